@@ -44,9 +44,12 @@ export {
   type Ranks,
 } from './collection.js';
 export { type CompletedCommand, type CompletedFlag, completionScript, completionShells } from './completion.js';
+export { Copies, copyBytes } from './copies.js';
 export { durationMs } from './duration.js';
 export { FrameReader } from './frame-reader.js';
 export { readItem, readScore, writeItem } from './items.js';
+export { fromLatin1, fromShortAscii } from './latin1.js';
+export { flatten, times } from './lists.js';
 export { type Logger, silentLogger } from './logger.js';
 export { mergeSort } from './merge-sort.js';
 export { Pulse } from './pulse.js';

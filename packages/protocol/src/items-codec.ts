@@ -120,9 +120,10 @@ export function readItemsUpdate(reader: ByteReader): ItemsUpdate {
   const event = itemsEvents[reader.u8()];
   if (event === undefined) throw new BytesError('unknown event of a collection');
   const bits = readBits(reader, 3);
-  const ttl = (bits & 2) === 0 ? {} : { newTtlMs: reader.varint() };
+  const newTtlMs = (bits & 2) === 0 ? undefined : reader.varint();
   const operation = readOperation(reader, collection);
-  return { type: UpdateType.items, collection, operation, event, replaces: (bits & 1) !== 0, ...ttl };
+  const update = { type: UpdateType.items, collection, event, operation, replaces: (bits & 1) !== 0 } as const;
+  return newTtlMs === undefined ? update : { ...update, newTtlMs };
 }
 
 function readOperation(reader: ByteReader, collection: CollectionType): ItemsOperation {
@@ -193,7 +194,7 @@ export function readItems(value: Uint8Array, type: CollectionType): Item[] {
 
 /** The `value` of a reply with these items. */
 export function itemsValue(items: readonly Item[], type: CollectionType): Uint8Array {
-  const writer = new ByteWriter();
+  const writer = new ByteWriter(64);
   for (const one of items) writeItem(writer, type, one);
   return writer.copy();
 }

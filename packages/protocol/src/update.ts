@@ -1,3 +1,4 @@
+import { fromLatin1 } from '@dcache/base';
 import type { ItemsChange } from './items-update.js';
 
 /** Operations that read and write the value of a key atomically. */
@@ -107,9 +108,17 @@ const most = 2n ** 63n - 1n;
  */
 export function parseInteger(bytes: Uint8Array): bigint | undefined {
   if (bytes.length === 0 || bytes.length > 20) return undefined;
-  const text = String.fromCharCode(...bytes);
-  if (!/^(?:0|-?[1-9]\d*)$/.test(text)) return undefined;
-  const value = BigInt(text);
+  const isNegative = bytes[0] === 0x2d;
+  const first = Number(isNegative);
+  if (first === bytes.length || (bytes[first] === 0x30 && bytes.length > 1)) return undefined;
+  let amount = 0;
+  for (let at = first; at < bytes.length; at++) {
+    const digit = bytes[at]! - 0x30;
+    if (digit < 0 || digit > 9) return undefined;
+    amount = amount * 10 + digit;
+  }
+  if (amount <= Number.MAX_SAFE_INTEGER) return BigInt(isNegative ? -amount : amount);
+  const value = BigInt(fromLatin1(bytes));
   return isInteger64(value) ? value : undefined;
 }
 

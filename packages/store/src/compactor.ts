@@ -1,8 +1,8 @@
-import { assert } from '@dcache/base';
+import { assert, copyBytes } from '@dcache/base';
 import { type Arena, Stream } from './arena.js';
 import type { Entries } from './entries.js';
 import type { KeyHash } from './hash.js';
-import { copyBytes, type RecordView } from './record.js';
+import type { RecordView } from './record.js';
 import type { SharedIndex } from './shared-index.js';
 import type { Table } from './table.js';
 

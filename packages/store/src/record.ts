@@ -69,8 +69,8 @@ export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, valu
     bytes[at++] = flags >>> 8;
     bytes[at++] = flags;
   }
-  copyInto(bytes, at, key);
-  copyInto(bytes, at + key.length, value);
+  bytes.set(key, at);
+  bytes.set(value, at + key.length);
 }
 
 /** Sets the dead bit of the record at `at`. */
@@ -82,20 +82,6 @@ export function markDead(bytes: Uint8Array, at: number): void {
 export function equalAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
   for (let i = 0; i < key.length; i++) if (bytes[at + i] !== key[i]) return false;
   return true;
-}
-
-/** For fewer bytes, a loop is faster than a call of `TypedArray.set`, which also needs a view. */
-const LOOP_BYTES = 48;
-
-function copyInto(target: Uint8Array, at: number, source: Uint8Array): void {
-  if (source.length > LOOP_BYTES) target.set(source, at);
-  else for (let i = 0; i < source.length; i++) target[at + i] = source[i]!;
-}
-
-/** Copies `length` bytes between arrays. Allocates no object for short copies. */
-export function copyBytes(source: Uint8Array, from: number, target: Uint8Array, to: number, length: number): void {
-  if (length > LOOP_BYTES) target.set(source.subarray(from, from + length), to);
-  else for (let i = 0; i < length; i++) target[to + i] = source[from + i]!;
 }
 
 function varintBytes(value: number): number {

@@ -1,7 +1,7 @@
-import { collectionTypeOf } from '@dcache/base';
+import { collectionTypeOf, copyBytes } from '@dcache/base';
 import { hasExpired } from './has-expired.js';
 import { seededHash } from './hash.js';
-import { copyBytes, equalAt, RecordView } from './record.js';
+import { equalAt, RecordView } from './record.js';
 import {
   directoryPlace,
   EMPTY,

@@ -1,11 +1,9 @@
-import { assert, collectionTypeOf } from '@dcache/base';
+import { assert, Copies, collectionTypeOf, copyBytes } from '@dcache/base';
 import { CollectionStore } from './collection-store.js';
-import { Copies } from './copies.js';
 import { Engine } from './engine.js';
 import { viewOf } from './engine-view.js';
 import { advance, makeRoom, set, setMaxBytes } from './limits.js';
 import { integer, type Local, resolveOptions, type StoreOptions } from './options.js';
-import { copyBytes } from './record.js';
 import { copy, deleteGroup, exchange, move } from './rewrite.js';
 import { metaOf, scan, scanFrom } from './scan.js';
 import { LEAST_INDEX_BYTES } from './shared-layout.js';

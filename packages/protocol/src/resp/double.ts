@@ -2,9 +2,9 @@
 
 /** A number as `strtod` of C reads it, also if it is beyond the range of doubles. Undefined for anything else. */
 export function parseAnyDouble(text: string): number | undefined {
+  if (/^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text)) return Number(text);
   const infinite = /^([+-]?)inf(?:inity)?$/i.exec(text);
   if (infinite) return infinite[1] === '-' ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
-  if (/^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text)) return Number(text);
   const [, sign, whole = '', behind = '', power = '0'] =
     /^([+-]?)0x([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d+))?$/i.exec(text) ?? [];
   if (sign === undefined || whole.length + behind.length === 0) return undefined;
@@ -16,7 +16,7 @@ export function parseAnyDouble(text: string): number | undefined {
 export function parseDouble(text: string): number | undefined {
   const value = parseAnyDouble(text);
   if (value === undefined || (!Number.isFinite(value) && !/inf/i.test(text))) return undefined;
-  return value === 0 && /[1-9a-f]/i.test(text.replace(/[ep].*/i, '')) ? undefined : value;
+  return value === 0 && text.length > 1 && /[1-9a-f]/i.test(text.replace(/[ep].*/i, '')) ? undefined : value;
 }
 
 /** Formats a number as Redis 7.0 does, with 17 significant digits: as `%.17g` in C. So 3.1 becomes 3.1000000000000001. */

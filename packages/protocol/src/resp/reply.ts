@@ -1,4 +1,4 @@
-import { utf8 } from '@dcache/base';
+import { flatten, fromLatin1, utf8 } from '@dcache/base';
 import { formatDouble } from './double.js';
 
 /** A simple string of the protocol, such as `OK`. Must not contain a line break. */
@@ -221,7 +221,7 @@ export class RespReplyWriter {
         this.write(value);
       }
     } else if (reply instanceof RespPairs) {
-      this.write(this.version === 3 ? reply.pairs : reply.pairs.flat());
+      this.write(this.version === 3 ? reply.pairs : flatten(reply.pairs));
     } else if (reply instanceof RespSet) {
       this.#text += `${this.version === 3 ? '~' : '*'}${reply.items.length}${lineEnd}`;
       for (const item of reply.items) this.write(item);
@@ -246,7 +246,7 @@ export class RespReplyWriter {
   #raw(value: Uint8Array): void {
     if (value.length < largeBytes) {
       // As Latin-1 text, bytes keep their values. Strings can grow without a copy each time.
-      this.#text += toText(value);
+      this.#text += fromLatin1(value);
       return;
     }
     this.#flushText();
@@ -271,15 +271,11 @@ export function encodeRespReply(reply: RespReply, version: RespVersion): Uint8Ar
   return Buffer.concat(writer.take());
 }
 
-function toText(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
-}
-
 function fromText(text: string): Uint8Array {
   return Buffer.from(text, 'latin1');
 }
 
 /** An error is a single line, but its text may come from a client. */
 function toLatin1(message: string): string {
-  return toText(utf8(message.replace(/[\r\n]/g, ' ')));
+  return fromLatin1(utf8(message.replace(/[\r\n]/g, ' ')));
 }

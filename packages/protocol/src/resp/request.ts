@@ -177,7 +177,7 @@ export class RespRequestReader {
 
   /** Reads the number after `*` or `$`. Undefined while its line is incomplete; then nothing is consumed. */
   #number(tooLong: string, wrong: string): number | undefined {
-    const end = this.#bytes.indexOf(carriageReturn, this.#at + 1);
+    const end = lineEndIn(this.#bytes, this.#at + 1);
     if (end === -1 || end + 1 >= this.#bytes.length) {
       if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError(tooLong);
       this.#waitsForLine = true;
@@ -205,6 +205,13 @@ export class RespRequestReader {
     if (words === undefined) throw new RespProtocolError('unbalanced quotes in request');
     return words;
   }
+}
+
+/** The position of the next carriage return, or -1. It is usually so near that a loop is faster than a search. */
+function lineEndIn(bytes: Uint8Array, from: number): number {
+  const near = Math.min(from + 8, bytes.length);
+  for (let at = from; at < near; at++) if (bytes[at] === carriageReturn) return at;
+  return bytes.indexOf(carriageReturn, near);
 }
 
 /** Parses a decimal integer in its normal form, with at most 15 digits and an optional minus sign. */

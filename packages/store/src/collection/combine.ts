@@ -1,5 +1,4 @@
-import { CollectionType, type Combining, item, noBytes, type Steps } from '@dcache/base';
-import { copyBytes } from '../record.js';
+import { CollectionType, type Combining, copyBytes, item, noBytes, type Steps } from '@dcache/base';
 import { CollectionHeader } from './collection-header.js';
 import { countItem, countSelected, countSize, digest } from './item-count.js';
 import { MOST_MEMBER_BYTES } from './member-key.js';

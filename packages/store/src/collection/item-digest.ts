@@ -1,6 +1,5 @@
-import { CollectionType, type Item } from '@dcache/base';
+import { CollectionType, copyBytes, type Item } from '@dcache/base';
 import { Digest } from '../digest.js';
-import { copyBytes } from '../record.js';
 
 /** The hash of an element of a list, in two halves. */
 export type PairHash = readonly [number, number];
@@ -24,7 +23,7 @@ export class ItemDigest {
     const isSorted = type === CollectionType.sortedSet;
     const length = member.length + (isSorted ? SCORE_BYTES : value.length);
     const content = length <= SHORT_BYTES ? this.#short : new DataView(new ArrayBuffer(length));
-    const bytes = new Uint8Array(content.buffer);
+    const bytes = length <= SHORT_BYTES ? this.#shortBytes : new Uint8Array(content.buffer);
     bytes.set(member);
     if (isSorted) content.setFloat64(member.length, score);
     else bytes.set(value, member.length);
@@ -48,7 +47,10 @@ export class ItemDigest {
   }
 
   hashOf(element: Uint8Array): PairHash {
-    return this.hashAt(new DataView(element.buffer, element.byteOffset, element.length), 0, element.length);
+    const { length } = element;
+    if (length > SHORT_BYTES) return this.hashAt(new DataView(element.buffer, element.byteOffset, length), 0, length);
+    this.#shortBytes.set(element);
+    return this.hashAt(this.#short, 0, length);
   }
 
   hashAt(view: DataView, at: number, length: number): PairHash {

@@ -4,6 +4,7 @@ import {
   ByteWriter,
   CollectionType,
   compareBytes,
+  copyBytes,
   type Item,
   item,
   noBytes,
@@ -13,12 +14,14 @@ import {
   writeItem,
 } from '@dcache/base';
 import { equalAt } from '../record.js';
-import { copyOf } from './item-copy.js';
+import { allocate, copyOf } from './item-copy.js';
 import { type Items, removeSingly } from './items.js';
 import { memberHash, memberKey } from './member-key.js';
 import { floatAt } from './score-key.js';
 
 const SCORE_BYTES = 8;
+/** Room for later items in a copy. */
+const SPARE_BYTES = 64;
 
 /**
  * The items of a small collection as the value of its entry, one after the other (`items.ts` of `@dcache/base`). A search reads them from
@@ -51,6 +54,14 @@ export class PackedItems implements Items {
   /** The encoded items. Valid until the next change. */
   get encoded(): Uint8Array {
     return this.#bytes.subarray(this.#start, this.#end);
+  }
+
+  /** The same items, until one of both objects changes. The result is valid as long as the bytes that this one was created with. */
+  share(): PackedItems {
+    this.#isOwn = false;
+    const shared = new PackedItems(this.type, this.#bytes, this.#start, this.#end);
+    shared.#size = this.#size;
+    return shared;
   }
 
   get size(): number {
@@ -264,12 +275,12 @@ export class PackedItems implements Items {
   #splice(from: number, to: number, one?: Item): void {
     writer.reset();
     if (one) writeItem(writer, this.type, one);
-    const added = writer.finish();
+    const added = writer.length;
     const size = this.size + (one ? 1 : 0) - (to > from ? 1 : 0);
-    const end = this.#end - this.#start + added.length - (to - from);
+    const end = this.#end - this.#start + added - (to - from);
     if (!this.#isOwn || end > this.#bytes.length) {
-      const copy = new Uint8Array(Math.max(this.bytes, end + end / 2) + 64);
-      copy.set(this.encoded);
+      const copy = allocate(Math.max(this.bytes, this.#isOwn ? 2 * end : end) + SPARE_BYTES);
+      copyBytes(this.#bytes, this.#start, copy, 0, this.bytes);
       from -= this.#start;
       to -= this.#start;
       this.#end -= this.#start;
@@ -277,8 +288,8 @@ export class PackedItems implements Items {
       this.#bytes = copy;
       this.#isOwn = true;
     }
-    this.#bytes.copyWithin(from + added.length, to, this.#end);
-    this.#bytes.set(added, from);
+    if (to < this.#end && added !== to - from) this.#bytes.copyWithin(from + added, to, this.#end);
+    if (one) this.#bytes.set(writer.finish(), from);
     this.#end = end;
     this.#size = size;
   }

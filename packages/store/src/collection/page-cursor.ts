@@ -1,4 +1,4 @@
-import { copyBytes } from '../record.js';
+import { copyBytes } from '@dcache/base';
 import { HAS_LONG, HEAD_BYTES, ITEMS, LEVEL, type PageMemory, USED } from './page-memory.js';
 
 /** The words of a slot: the head of the key, high and low half, and the position of the item in the page. */

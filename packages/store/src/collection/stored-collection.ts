@@ -136,6 +136,9 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
   }
 
   draft(): StoredCollection {
+    // The entries do not change during an attempt.
+    if (this.#items instanceof PackedItems && this.memory.isAttempting)
+      return new StoredCollection(this.#trees, this.#items.share());
     if (this.#items instanceof TreeItems) this.#trees.memory.fork();
     return new StoredCollection(this.#trees, this.#copy());
   }

@@ -1,4 +1,4 @@
-import { CollectionType, finish, type Item, noBytes, type Ranks, type Steps } from '@dcache/base';
+import { CollectionType, concatBytes, finish, type Item, noBytes, type Ranks, type Steps } from '@dcache/base';
 import type { CollectionHeader } from './collection-header.js';
 import { copyOf } from './item-copy.js';
 import { countItem, countSelected, countSize, digest } from './item-count.js';
@@ -12,6 +12,7 @@ import { MOST_KEY_BYTES, type Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 
 const SCORE_BYTES = 8;
+const zeroByte = new Uint8Array(1);
 const scoreValue = new Uint8Array(SCORE_BYTES);
 
 /** The roots of the trees of a collection. */
@@ -91,8 +92,7 @@ export class TreeItems implements Items {
     if (this.size === 0) return 0;
     const key = memberKey(member);
     // The lowest key above another one has a zero byte more.
-    const after = new Uint8Array(key.length + (orEqual ? 1 : 0));
-    after.set(key);
+    const after = orEqual ? concatBytes([key, zeroByte]) : key;
     if (this.type === CollectionType.stream) {
       this.#tree.seek(this.#ordered, 0, after, after.length);
       return this.#tree.rank();
