@@ -17,13 +17,19 @@ const flags = [
   ...['--target=wasm32-wasi', '-O3', '-mbulk-memory', '-ftls-model=local-exec', '-mthread-model', 'single', '-w'],
   // string.format uses integers of 64 bits.
   '-DLUA_USELONGLONG',
+  // See numbers.c.
+  ...['-Dsprintf=quick_sprintf', '-Dstrtod=quick_strtod'],
   ...['-nostartfiles', '-Wl,--no-entry', '-Wl,--strip-all', '-Wl,--export-table'],
   ...['-Wl,--export=__wasm_call_ctors', '-Wl,--export=__stack_pointer'],
   // The stack is first, so that an overflow is an access outside of the memory. The largest memory is the limit of a script.
-  ...['-Wl,--stack-first', '-Wl,-z,stack-size=1048576', '-Wl,--initial-memory=16777216', '-Wl,--max-memory=67108864'],
+  ...['-Wl,--stack-first', '-Wl,-z,stack-size=1179648', '-Wl,--initial-memory=16777216', '-Wl,--max-memory=67108864'],
 ];
 
 const target = fileURLToPath(new URL('../packages/server/lua/', import.meta.url));
+const own = readdirSync(target)
+  .filter((name) => /\.[ch]$/.test(name))
+  .sort()
+  .map((name) => join(target, name));
 const folder = mkdtempSync(join(tmpdir(), 'dcache-lua-'));
 try {
   const archive = downloadSource('lua5.1', folder);
@@ -34,7 +40,7 @@ try {
   const files = readdirSync(lua).filter((name) => name.endsWith('.c') && !unused.includes(name));
   const output = join(folder, 'lua.wasm');
   // Our folder comes first, because its setjmp.h replaces that of the system.
-  const sources = [join(target, 'host.c'), ...files.sort().map((name) => join(lua, name))];
+  const sources = [...own.filter((path) => path.endsWith('.c')), ...files.sort().map((name) => join(lua, name))];
   run('clang', [...flags, `-I${target}`, `-I${lua}`, '-o', output, ...sources], folder);
   writeFileSync(join(target, 'lua.wasm'), Buffer.concat([readFileSync(output), section('sources', sourcesDigest())]));
   console.log('wrote packages/server/lua/lua.wasm');
@@ -45,8 +51,7 @@ try {
 /** The digest of everything that decides the result, in the form that lua-sources.test.ts checks. */
 function sourcesDigest() {
   const hash = createHash('sha256');
-  for (const path of [join(target, 'host.c'), join(target, 'setjmp.h'), fileURLToPath(import.meta.url)])
-    hash.update(readFileSync(path));
+  for (const path of [...own, fileURLToPath(import.meta.url)]) hash.update(readFileSync(path));
   return hash.digest('hex');
 }
 

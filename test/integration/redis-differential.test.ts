@@ -10,6 +10,7 @@ import { engine, Node } from './harness.js';
 import { collections } from './redis-collections.js';
 import { databases, questions, scripts, subscribers, trackers, transactions } from './redis-commands.js';
 import { functions } from './redis-function-calls.js';
+import { luaValues } from './redis-lua-values.js';
 import { places } from './redis-places.js';
 import { comparable, typeCases } from './redis-types.js';
 import { RespWire } from './resp-wire.js';
@@ -342,6 +343,7 @@ describe('beside a real Redis', { skip }, () => {
     places,
     databases,
     functions,
+    'scripts that convert values': luaValues,
     questions,
     scripts,
     subscribers,

@@ -28,9 +28,16 @@ export class RespWire {
 
   /** Returns the reply. With RESP3, this can also be a push message that arrived before it. */
   send(...args: readonly (string | Buffer)[]): Promise<string> {
-    const parts = args.flatMap((arg) => [`$${Buffer.byteLength(arg)}\r\n`, arg, '\r\n']);
-    this.#socket.write(Buffer.concat([`*${args.length}\r\n`, ...parts].map((part) => Buffer.from(part))));
+    this.#socket.write(encoded(args));
     return this.next();
+  }
+
+  /** Sends commands in one write, and returns their replies. */
+  async pipeline(commands: readonly (readonly string[])[]): Promise<string[]> {
+    this.#socket.write(Buffer.concat(commands.map(encoded)));
+    const replies: string[] = [];
+    while (replies.length < commands.length) replies.push(await this.next());
+    return replies;
   }
 
   /** Returns the next reply or push message. */
@@ -57,6 +64,11 @@ export class RespWire {
   close(): void {
     this.#socket.destroy();
   }
+}
+
+function encoded(args: readonly (string | Buffer)[]): Buffer {
+  const parts = args.flatMap((arg) => [`$${Buffer.byteLength(arg)}\r\n`, arg, '\r\n']);
+  return Buffer.concat([`*${args.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
 }
 
 /** Returns the end of the reply that begins at `at`, or -1 if it is incomplete. */

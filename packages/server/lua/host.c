@@ -11,22 +11,21 @@
  *
  * A script returns the types of RESP3, too: , double   ~ count items   ( length bytes   = length bytes
  */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "lua.h"
-#include "lauxlib.h"
+#include "host.h"
+#include "lstate.h"
+#include "lstring.h"
 #include "lualib.h"
 
-#define IMPORT(name) __attribute__((import_module("host"), import_name(name)))
 #define EXPORT(name) __attribute__((export_name(name)))
 
 /* Runs a command or another function. Its reply is then in `room`. Returns 1 if it is an error for `redis.call`. */
 IMPORT("answer") int host_answer(int count, int is_command);
-/* Called regularly while a script runs. Does not return if the time is up. */
-IMPORT("look") void host_look(void);
 
-enum { instructions_between_looks = 100, most_depth = 1000, first_room_bytes = 65536 };
+enum { instructions_between_looks = 100, values_between_looks = 1000, most_depth = 1000 };
+/* What a usual script needs while it runs. Without this reserve, each run would repeat the same collection or resizing. */
+enum { spare_bytes = 1048576, spare_strings = 128, spare_slots = 128 };
 
 /* Read by JavaScript at the address that `create` returns. */
 static struct {
@@ -127,21 +126,37 @@ static void ensure(lua_State *L, size_t bytes) {
   at = room + used;
 }
 
-static void put(lua_State *L, char kind, const void *data, size_t bytes) {
-  ensure(L, bytes + 1);
-  *at++ = kind;
-  memcpy(at, data, bytes);
+void output_begin(void) { at = shared.room; }
+
+void output(lua_State *L, const void *data, size_t bytes) {
+  ensure(L, bytes);
+  if (bytes) memcpy(at, data, bytes);
   at += bytes;
+}
+
+void output_byte(lua_State *L, int byte) {
+  ensure(L, 1);
+  *at++ = (char)byte;
+}
+
+void output_push(lua_State *L) { lua_pushlstring(L, shared.room, (size_t)(at - shared.room)); }
+
+void count_work(void) {
+  static int values;
+  if (++values % values_between_looks == 0) host_look();
+}
+
+static void put(lua_State *L, char kind, const void *data, size_t bytes) {
+  output_byte(L, kind);
+  output(L, data, bytes);
 }
 
 static void put_string(lua_State *L, char kind, int index) {
   size_t bytes;
   const char *text = lua_tolstring(L, index, &bytes);
   unsigned length = (unsigned)bytes;
-  ensure(L, bytes + 5);
   put(L, kind, &length, 4);
-  memcpy(at, text, bytes);
-  at += bytes;
+  output(L, text, bytes);
 }
 
 static void put_number(lua_State *L, char kind, double number) { put(L, kind, &number, 8); }
@@ -194,6 +209,7 @@ static int put_special(lua_State *L, int table, int depth) {
 
 static void put_value(lua_State *L, int depth) {
   int table = lua_gettop(L);
+  count_work();
   if (depth > most_depth || !lua_checkstack(L, 8)) {
     lua_createtable(L, 0, 1);
     lua_pushliteral(L, "ERR reached lua stack limit");
@@ -235,21 +251,6 @@ static int refuse(lua_State *L, const char *text) {
   return 1;
 }
 
-/* Pushes a number as text with all of its digits, as Redis does for arguments. */
-static void push_exact(lua_State *L, double number) {
-  char text[40], *start = text + sizeof text;
-  long long left = number > -1e15 && number < 1e15 ? (long long)number : 0;
-  /* Most are integers, for which printf takes ten times as long. */
-  if (left == 0 || (double)left != number) {
-    lua_pushlstring(L, text, (size_t)snprintf(text, sizeof text, "%.17g", number));
-    return;
-  }
-  if (left < 0) left = -left;
-  for (; left; left /= 10) *--start = (char)('0' + left % 10);
-  if (number < 0) *--start = '-';
-  lua_pushlstring(L, start, (size_t)(text + sizeof text - start));
-}
-
 /* Gives all arguments to JavaScript, and pushes the reply. Returns whether it is an error. */
 static int ask(lua_State *L, int is_command) {
   int count = lua_gettop(L);
@@ -258,7 +259,9 @@ static int ask(lua_State *L, int is_command) {
   for (int i = 1; i <= count; i++) {
     int type = lua_type(L, i);
     if (type == LUA_TNUMBER) {
-      push_exact(L, lua_tonumber(L, i));
+      /* With all of its digits, as in Redis. */
+      char text[number_bytes];
+      lua_pushlstring(L, text, (size_t)format_number(text, lua_tonumber(L, i), 17));
       lua_replace(L, i);
     } else if (type != LUA_TSTRING) return refuse(L, "ERR Lua redis lib command arguments must be strings or integers");
     shared.given[i - 1].text = lua_tolstring(L, i, &shared.given[i - 1].bytes);
@@ -297,41 +300,93 @@ static int run_function(lua_State *L) {
 /* ----------------------------------------------------------------------------------- called by LuaMachine */
 
 /*
- * Creates the interpreter, and returns the address of `shared`. `exchange` is memory for `given` and the first room. It
- * is not a variable, so that it is not restored before each script.
+ * Returns the address of `shared`. `exchange` is memory for `given` and the first room. It is not a variable, so that it is not
+ * restored before each script.
  */
 EXPORT("create") void *create(char *exchange, size_t bytes) {
-  static const luaL_Reg libraries[] = {{"", luaopen_base}, {"table", luaopen_table}, {"string", luaopen_string},
-    {"math", luaopen_math}, {"debug", luaopen_debug}, {0, 0}};
-  static const luaL_Reg functions[] = {{"call", call}, {"pcall", protected_call}, {"ask", other}, {0, 0}};
   size_t given_bytes = LUAI_MAXCSTACK * sizeof *shared.given;
   shared.given = (void *)exchange;
   shared.room = first_room = exchange + given_bytes;
   shared.room_bytes = bytes - given_bytes;
+  return &shared;
+}
+
+static int write_code(lua_State *L, const void *data, size_t bytes, void *unused) {
+  (void)unused;
+  output(L, data, bytes);
+  return 0;
+}
+
+static int dump(lua_State *L) {
+  output_begin();
+  return lua_dump(L, write_code, 0);
+}
+
+/*
+ * Replaces the text in `room` by its bytecode, whose place is then in `given`. The compiler leaves more garbage than code, and all
+ * memory in use is copied before each run. So the bytecode is loaded into memory that the compiler has not used.
+ */
+static int to_bytecode(lua_State *L, size_t bytes, const char *name) {
+  lua_pushcfunction(L, dump);
+  int status = luaL_loadbuffer(L, shared.room, bytes, name);
+  if (!status) status = lua_pcall(L, 1, 0, 0);
+  shared.given->text = shared.room;
+  shared.given->bytes = (size_t)(at - shared.room);
+  return status;
+}
+
+static void postpone_collection(lua_State *L) { G(L)->GCthreshold = G(L)->totalbytes + spare_bytes; }
+
+static void reserve(lua_State *L) {
+  stringtable *strings = &G(L)->strt;
+  if (strings->nuse + spare_strings > (unsigned)strings->size) luaS_resize(L, 2 * strings->size);
+  lua_checkstack(L, spare_slots);
+  postpone_collection(L);
+}
+
+/*
+ * Creates the interpreter and runs the prelude, whose text is in `room`. It returns the function that explains errors. Returns 0,
+ * or a status; then `fault` has the message.
+ */
+EXPORT("prepare") int prepare(size_t bytes) {
+  static const luaL_Reg libraries[] = {{"", luaopen_base}, {"table", luaopen_table}, {"string", luaopen_string},
+    {"math", luaopen_math}, {"debug", luaopen_debug}, {0, 0}};
+  static const luaL_Reg functions[] = {{"call", call}, {"pcall", protected_call}, {"ask", other}, {0, 0}};
+  int status = to_bytecode(shared.state = lua_newstate(allocate, 0), bytes, "=redis");
+  if (status) return status;
+  lua_close(shared.state);
+  shared.top = 0;
   lua_State *L = shared.state = lua_newstate(allocate, 0);
   for (const luaL_Reg *one = libraries; one->func; one++) {
     lua_pushcfunction(L, one->func);
     lua_pushstring(L, one->name);
     lua_call(L, 1, 0);
   }
+  open_bit(L);
+  open_json(L);
+  open_msgpack(L);
   luaL_register(L, "host", functions);
   lua_settop(L, 0);
-  return &shared;
-}
-
-/* Runs the prelude, whose text is in `room`. It returns the function that explains errors. Returns 0, or a status. */
-EXPORT("prepare") int prepare(size_t bytes) {
-  lua_State *L = shared.state;
-  int status = luaL_loadbuffer(L, shared.room, bytes, "=redis");
+  status = luaL_loadbuffer(L, shared.room, shared.given->bytes, "=redis");
   if (!status) status = lua_pcall(L, 0, 1, 0);
+  if (status) return status;
   lua_pushcfunction(L, run_function);
+  lua_gc(L, LUA_GCCOLLECT, 0);
+  reserve(L);
   /* Coroutines inherit it. */
   lua_sethook(L, look, LUA_MASKCOUNT, instructions_between_looks);
-  return status;
+  return 0;
 }
 
-/* Compiles a script, whose text is in `room`. Returns 0, or a status; then `fault` has the message. */
-EXPORT("compile") int compile(size_t bytes) { return luaL_loadbuffer(shared.state, shared.room, bytes, "@user_script"); }
+/* Compiles a script, whose text is in `room`. Returns 0, and `given` has its bytecode, or a status; then `fault` has the message. */
+EXPORT("compile") int compile(size_t bytes) { return to_bytecode(shared.state, bytes, "@user_script"); }
+
+/* Loads the result of `compile`, which is in `room`. Returns 0, or a status; then `fault` has the message. */
+EXPORT("load") int load(size_t bytes) {
+  int status = luaL_loadbuffer(shared.state, shared.room, bytes, "@user_script");
+  if (!status) reserve(shared.state);
+  return status;
+}
 
 /*
  * Runs the code of a library, whose text is in `room`. `run` then calls its functions. Returns 0, or a status; then `fault` has
@@ -341,7 +396,9 @@ EXPORT("load_library") int load_library(size_t bytes) {
   lua_State *L = shared.state;
   lua_getfield(L, LUA_REGISTRYINDEX, "library");
   lua_pushlstring(L, shared.room, bytes);
-  return lua_pcall(L, 1, 1, 1);
+  int status = lua_pcall(L, 1, 1, 1);
+  if (!status) reserve(L);
+  return status;
 }
 
 /*

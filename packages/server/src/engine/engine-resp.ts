@@ -10,7 +10,6 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, EngineUser, Queued, RespCommand, RespEngine } from '../api/resp/definition.js';
 import { keysIn, withKeys } from '../api/resp/key-places.js';
-import { canWait } from '../api/resp/run-rules.js';
 import type { SubscriptionKind } from '../api/resp/subscriptions.js';
 import { nameOf } from '../state/key-name.js';
 import type { EngineLink } from './engine-link.js';
@@ -79,7 +78,7 @@ export class EngineResp implements RespEngine {
     const { kind, name } = command;
     const key = name === 'spublish' ? args[1] : keysIn(command, args)?.[0];
     const lane: LaneKind = { database: client.database, version: client.writer.version };
-    if (canWait(command))
+    if (command.canWait)
       return this.#link.wait(key, kind === 'read', args, lane, (wait) => {
         client.waiting = wait;
       });

@@ -39,6 +39,7 @@ import { moveEntry, updateItems } from './collection-content.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
 import { keepLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
+import { okWith } from './ok-with.js';
 import { Preparations } from './preparations.js';
 import { receiptIn } from './receipts.js';
 import { isRefused, refused } from './refused.js';
@@ -215,7 +216,7 @@ export class CacheContent {
       this.tell('set', key, ++this.revision, { by: event ?? updateNames[update.type], isTimed });
       // The store has not kept it.
       if (hasExpired(expiresAtMs, this.stampMs)) this.tell('expired', key, this.revision);
-      return { ...ok(this.revision), ...outcome.said };
+      return okWith(this.revision, outcome.said);
     }
     const { expiresAtMs } = outcome;
     this.store.expire(key, { revision: ++this.revision, expiresAtMs });
@@ -223,7 +224,7 @@ export class CacheContent {
     this.tell(isOver ? 'delete' : 'expire', key, this.revision, {
       by: expiresAtMs === 0 ? 'persist' : undefined,
     });
-    return { ...ok(this.revision), count: 1 };
+    return okWith(this.revision, { count: 1 });
   }
 
   #transact(command: TransactionCommand): Reply {
@@ -240,12 +241,13 @@ export class CacheContent {
     const isWhole = checks.length > 0 && this.eviction === 'none' && this.level >= collectionsLevel;
     const results = isWhole ? applyWhole(this, command, apply) : writes.map(apply);
     // Nothing was done.
-    if (isWhole && results.length > 0 && results.every(isRefused)) return { ...ok(this.revision), results };
+    if (isWhole && results.length > 0 && results.every(isRefused))
+      return { type: ReplyType.ok, revision: this.revision, results };
     for (const check of this.onReceipt ? checks : []) {
       const content = receiptIn(check);
       if (content) this.onReceipt!(results.some(isRefused) ? undefined : content);
     }
-    return { ...ok(this.revision), results };
+    return { type: ReplyType.ok, revision: this.revision, results };
   }
 
   #set(command: SetCommand): Reply {

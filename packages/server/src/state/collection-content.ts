@@ -24,6 +24,7 @@ import type { SetResult, Store } from '@dcache/store';
 import type { Change, ChangeKind } from './changes.js';
 import { derivingItems, isDerivation } from './derived-items.js';
 import { applyItems, applyTransfer, type Derivation, type ItemsOutcome, type Transfer } from './items.js';
+import { okWith } from './ok-with.js';
 import type { Preparations } from './preparations.js';
 import { refused } from './refused.js';
 
@@ -68,8 +69,8 @@ export function updateItems(host: ContentHost, key: Uint8Array, update: ItemsUpd
   const { isChanged, isTargetChanged, said } = outcome;
   if (isChanged) tellChanged(host, key, update, isTargetChanged);
   else if (isGone) host.tell('delete', key, ++host.revision);
-  else return { type: ReplyType.ok, revision: store.peekMeta(key)?.revision ?? 0, ...said };
-  return { type: ReplyType.ok, revision: host.revision, ...said };
+  else return okWith(store.peekMeta(key)?.revision ?? 0, said);
+  return okWith(host.revision, said);
 }
 
 /** Stores the result of an update if it was computed before. */

@@ -22,6 +22,7 @@ import {
   type Reply,
   ReplyType,
 } from '@dcache/protocol/commands';
+import type { Said } from './ok-with.js';
 import { drawingRanks } from './random-ranks.js';
 
 /** All operations that concern one key. */
@@ -62,7 +63,7 @@ interface Applied {
   readonly isChanged: boolean;
   /** For a transfer: false if the other set already has the member. */
   readonly isTargetChanged?: boolean;
-  readonly said: Pick<Reply, 'count' | 'value'>;
+  readonly said: Said;
 }
 
 const notInteger: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0 } };
@@ -239,34 +240,42 @@ function* drop(draft: CollectionDraft, { element, most, isReverse }: Drop): Step
 }
 
 function* cut(draft: CollectionDraft, operation: Cut): Steps<ItemsOutcome> {
-  const { range, most, isReverse, isOutside, isReturned } = operation;
-  const writer = isReturned ? new ByteWriter() : undefined;
+  const { range, most, isOutside, isReturned } = operation;
+  const writer = isReturned ? new ByteWriter(64) : undefined;
   const give = writer && ((one: Item): void => writeItem(writer, draft.type, one));
-  let count = 0;
-  const remove = function* (from: number, to: number): Steps<void> {
-    const length = Math.min(most - count, to - from);
-    if (length <= 0) return;
-    // In parts, so that few objects exist at the same time.
-    for (let done = 0; give && done < length; done += partItems) {
-      const most = Math.min(partItems, length - done);
-      for (const one of isReverse ? draft.range(to - 1 - done, most, -1) : draft.range(from + done, most)) give(one);
-      if (done + most < length) yield;
-    }
-    yield* draft.removingAt(isReverse ? to - length : from, length);
-    count += length;
-  };
-  if (range.by === 'random' && range.count >= draft.size) yield* remove(0, draft.size);
-  else if (range.by === 'random') {
+  let count: number;
+  if (range.by !== 'random') {
+    const [from, to] = ranksOf(draft, range);
+    if (isOutside) {
+      count = yield* cutRanks(draft, operation, to, draft.size, most, give);
+      count += yield* cutRanks(draft, operation, 0, from, most - count, give);
+    } else count = yield* cutRanks(draft, operation, from, to, most, give);
+  } else if (range.count >= draft.size) count = yield* cutRanks(draft, operation, 0, draft.size, most, give);
+  else {
     const ranks = yield* drawingRanks(draft.size, Math.min(range.count, most), range.seed);
     yield* draft.removingEach(ranks, give);
     count = ranks.length;
-  } else {
-    const [from, to] = ranksOf(draft, range);
-    if (isOutside) {
-      yield* remove(to, draft.size);
-      yield* remove(0, from);
-    } else yield* remove(from, to);
   }
-  const value = writer ? { value: writer.copy() } : {};
-  return { isChanged: count > 0, said: { count, ...value } };
+  return { isChanged: count > 0, said: writer ? { count, value: writer.copy() } : { count } };
+}
+
+/** Removes up to `most` items from one end of a range of ranks, and returns their number. */
+function* cutRanks(
+  draft: CollectionDraft,
+  { isReverse }: Cut,
+  from: number,
+  to: number,
+  most: number,
+  give: ((one: Item) => void) | undefined,
+): Steps<number> {
+  const length = Math.min(most, to - from);
+  if (length <= 0) return 0;
+  // In parts, so that few objects exist at the same time.
+  for (let done = 0; give && done < length; done += partItems) {
+    const count = Math.min(partItems, length - done);
+    for (const one of isReverse ? draft.range(to - 1 - done, count, -1) : draft.range(from + done, count)) give(one);
+    if (done + count < length) yield;
+  }
+  yield* draft.removingAt(isReverse ? to - length : from, length);
+  return length;
 }

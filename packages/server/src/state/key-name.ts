@@ -1,4 +1,6 @@
+import { fromLatin1 } from '@dcache/base';
+
 /** A key or another text as a string with one character for each byte, for use in a Map. */
 export function nameOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
+  return fromLatin1(key);
 }

@@ -14,7 +14,10 @@ import {
   type Update,
   UpdateType,
 } from '@dcache/protocol/commands';
-import type { Entry } from '@dcache/store';
+import type { Entry as StoredEntry } from '@dcache/store';
+import type { Said } from './ok-with.js';
+
+type Entry = Omit<StoredEntry, 'valueBytes' | 'collection'> & { readonly collection?: unknown };
 
 /** The updates of one entry that are not changes of collections. */
 export type ValueUpdate = Exclude<Update, ItemsUpdate | MoveUpdate>;
@@ -33,7 +36,7 @@ export interface Written {
  */
 export type Outcome =
   | { readonly refusal: Reply }
-  | { readonly write: Written; readonly said: Partial<Reply> }
+  | { readonly write: Written; readonly said: Said }
   | { readonly expiresAtMs: number };
 
 const notInteger: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0 } };
@@ -94,13 +97,12 @@ function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly)
   if (!entry) return { refusal: { type: ReplyType.notFound, revision: 0, count: 0 } };
   const now = entry.expiresAtMs === 0 ? Number.POSITIVE_INFINITY : entry.expiresAtMs;
   const then = expiresAtMs === 0 ? Number.POSITIVE_INFINITY : expiresAtMs;
-  const holds = {
-    [ExpireOnly.always]: true,
-    [ExpireOnly.ifNone]: entry.expiresAtMs === 0,
-    [ExpireOnly.ifSome]: entry.expiresAtMs !== 0,
-    [ExpireOnly.ifLater]: then > now,
-    [ExpireOnly.ifEarlier]: then < now,
-  }[only];
+  const holds =
+    only === ExpireOnly.always ||
+    (only === ExpireOnly.ifNone && entry.expiresAtMs === 0) ||
+    (only === ExpireOnly.ifSome && entry.expiresAtMs !== 0) ||
+    (only === ExpireOnly.ifLater && then > now) ||
+    (only === ExpireOnly.ifEarlier && then < now);
   return holds ? { expiresAtMs } : unchanged;
 }
 
@@ -108,8 +110,9 @@ function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly)
 function rewritten(entry: Entry | undefined, value: Uint8Array, newExpiresAtMs: number): Written {
   if (!entry) return { value, flags: 0, expiresAtMs: newExpiresAtMs };
   const { flags, expiresAtMs } = entry;
+  if (!hasTypePrefix(flags)) return { value, flags, expiresAtMs };
   const prefix = entry.value.subarray(0, entry.value.length - bareValue(entry).length);
-  return { value: prefix.length === 0 ? value : concatBytes([prefix, value]), flags, expiresAtMs };
+  return { value: concatBytes([prefix, value]), flags, expiresAtMs };
 }
 
 /** The value without the media type that may precede it. */

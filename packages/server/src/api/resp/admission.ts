@@ -15,14 +15,14 @@ function needsData({ kind, group, name }: RespCommand): boolean {
  * runs or is queued, on this node and on an engine. Throws a `RespError`.
  */
 export function checked(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
-  const name = textOf(args[0]!).slice(0, 128);
-  // A web page can make a browser send an HTTP request to this port. Its headers and body must not run as commands.
-  if (/^(post|host:)$/i.test(name)) {
-    client.end();
-    throw new RespError('ERR this server does not accept HTTP; start it with --http');
-  }
   const { access } = client;
   if (!command) {
+    const name = textOf(args[0]!).slice(0, 128);
+    // A web page can make a browser send an HTTP request to this port. Its headers and body must not run as commands.
+    if (/^(post|host:)$/i.test(name)) {
+      client.end();
+      throw new RespError('ERR this server does not accept HTTP; start it with --http');
+    }
     client.server.unknownCommands.add(name);
     // As in C, a text ends at its first zero byte. 128 characters contain at most 42 arguments.
     const begin = args.slice(1, 43).map((one) => `'${textOf(one.subarray(0, 128)).split('\0', 1)[0]}' `);

@@ -1,3 +1,4 @@
+import { fromShortAscii } from '@dcache/base';
 import { parseInteger, type Reply, ReplyType, RespError } from '@dcache/protocol/commands';
 
 export const syntaxError = (): RespError => new RespError('ERR syntax error');
@@ -11,7 +12,7 @@ export function word(argument: Uint8Array | undefined): string {
 }
 
 export function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+  return fromShortAscii(bytes) ?? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
 /** A signed 64-bit integer. Throws a `RespError` with the message. */

@@ -14,6 +14,8 @@ import {
 import { checkRefused, wrongType } from './arguments.js';
 import type { Entries } from './definition.js';
 
+type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
+
 /** The type of an entry with these flags, as TYPE returns it. */
 export function typeName(flags: number): string {
   const type = collectionTypeOf(flags);
@@ -61,22 +63,9 @@ export function remove(members: readonly Uint8Array[]): ItemsOperation {
 }
 
 /** Removes the items of a range, and returns them with `isReturned`. */
-export function cut(
-  range: ItemRange,
-  options: Partial<
-    Omit<Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>, 'type' | 'range'>
-  > = {},
-): ItemsOperation {
-  const most = Number.MAX_SAFE_INTEGER;
-  return {
-    type: ItemsOperationType.cut,
-    range,
-    most,
-    isReverse: false,
-    isOutside: false,
-    isReturned: false,
-    ...options,
-  };
+export function cut(range: ItemRange, options: Partial<Omit<Cut, 'type' | 'range'>> = {}): Cut {
+  const { most = Number.MAX_SAFE_INTEGER, isReverse = false, isOutside = false, isReturned = false } = options;
+  return { type: ItemsOperationType.cut, range, most, isReverse, isOutside, isReturned };
 }
 
 /** Different random items. The log contains the seed, so that all nodes select the same ones. */

@@ -128,6 +128,8 @@ export function keysAtOf(parts: readonly Argument[]): Description['keysAt'] {
   return (args) => {
     const count = Number(args[at] && textOf(args[at]));
     if (!(count > 0 && count < args.length - at)) return undefined;
-    return [...fixed, ...Array.from({ length: count }, (_, index) => at + 1 + index)];
+    const places = fixed.slice();
+    for (let index = 1; index <= count; index++) places.push(at + index);
+    return places;
   };
 }

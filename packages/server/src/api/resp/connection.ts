@@ -12,7 +12,6 @@ import {
 import type { AnswerRoom } from '../answer-room.js';
 import { endWith } from '../http/linger.js';
 import { checked } from './admission.js';
-import { textOf } from './arguments.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { tellMonitors } from './databases.js';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from './definition.js';
@@ -273,7 +272,7 @@ export class RespConnection implements QuickConnection {
   /** Returns false if the command must wait for running ones. */
   #start(args: Arguments): boolean {
     const { client } = this;
-    const command = commands.get(textOf(args[0]!).toLowerCase());
+    const command = commands.named(args[0]!);
     const claim = client.transaction ? undefined : claimOf(command, args);
     if (this.#isGone && command) {
       // A pipeline of scripts could keep the node busy for minutes. Later commands may depend on them.
@@ -290,10 +289,14 @@ export class RespConnection implements QuickConnection {
     // Tracking and engines need the reads of a client in their place.
     const canDelay = command?.kind === 'read' && claim && !client.tracking && !client.server.engine;
     const isDelayed = canDelay && !this.#pipeline.isFull && this.#pipeline.delays(claim);
-    if (!isDelayed && !this.#pipeline.admits(claim, joins)) return false;
+    const { scripts } = this.#changes;
+    if (scripts.holds(command, claim, this.#pipeline.runningScripts)) return false;
+    const isJoined = scripts.takes(command, claim, this.#pipeline.running);
+    if (!isDelayed && !isJoined && !this.#pipeline.admits(claim, joins)) return false;
     const isFollowed = this.#reader.heldBytes > 0;
     this.#joined.groups.starts(command, args, claim, isFollowed);
     this.#changes.groups.starts(command, args, claim, isFollowed);
+    scripts.starts(command, claim, isFollowed);
     // HELLO and RESET change the protocol only for their own replies and those after them.
     if (command?.kind === 'session') this.#replies.write();
     client.server.commands++;
@@ -313,6 +316,7 @@ export class RespConnection implements QuickConnection {
     this.#delayed = undefined;
     this.#joined.groups.started();
     this.#changes.groups.started();
+    scripts.started();
     // CLIENT REPLY ON is answered.
     slot.isSilent = client.replies === 'off' || client.replies === 'skip';
     nextReplies(client);

@@ -25,6 +25,8 @@ type Derived =
   | 'keysAt'
   | 'group'
   | 'flags'
+  | 'isForScripts'
+  | 'canWait'
   | 'subcommands';
 type Written<Command extends Description> = Omit<Command, Derived> &
   Partial<Pick<Description, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
@@ -47,7 +49,32 @@ export type Definition =
 
 /** Completes the definitions of a group. */
 export function define(group: Description['group'], definitions: readonly Definition[]): readonly RespCommand[] {
-  return definitions.map((definition) => complete(group, definition));
+  return definitions.map((definition) => inOneShape(complete(group, definition)));
+}
+
+type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyof SessionCommand;
+
+/** Every field of every kind. */
+const fields: Readonly<Record<Field, 0>> = {
+  ...{ name: 0, kind: 0, right: 0, syntax: 0, arity: 0, keys: 0, keysAt: 0, summary: 0, group: 0, flags: 0 },
+  ...{ isForScripts: 0, canWait: 0, categories: 0, subcommands: 0, run: 0, isLong: 0, toPlan: 0, runInSteps: 0 },
+  ...{ list: 0, combine: 0, toCommand: 0, isDivisible: 0, toReply: 0, removal: 0, insteadFor: 0 },
+  ...{ replaceCollection: 0, runPart: 0, asRead: 0, asWrite: 0, isImmediate: 0, outlivesClient: 0 },
+  ...{ declaresNoWrites: 0, isForSubscribers: 0, runInScript: 0 },
+};
+
+/** Gives all commands the same fields in the same order. With many shapes, V8 searches for a field at each access. */
+function inOneShape(command: RespCommand): RespCommand {
+  const { group, flags } = command;
+  const derived = {
+    isForScripts: group !== 'scripting' && !flags.includes('noscript'),
+    canWait: flags.includes('blocking'),
+  };
+  const values: Partial<Record<string, unknown>> = { ...command, ...derived };
+  // The copy has fast properties, which an object from so many entries has not.
+  return {
+    ...Object.fromEntries(Object.keys(fields).map((field) => [field, values[field]])),
+  } as unknown as RespCommand;
 }
 
 /** The kind of a command with its function, and what follows from them. */

@@ -183,6 +183,8 @@ export interface ChangeCommand extends Description {
   readonly runPart?: (args: Arguments, entries: Entries) => { readonly count: number; readonly isOver: boolean };
   /** How the command runs with arguments with which it changes nothing. Undefined for all others. */
   readonly asRead?: (args: Arguments) => Reading | undefined;
+  /** For scripts: whether this one has the flag `no-writes`, as far as this node knows. */
+  readonly declaresNoWrites?: (args: Arguments, server: RespServer) => boolean;
   /** How the command runs with arguments that one command of the log can express. Undefined for all others. */
   readonly asWrite?: (args: Arguments) => Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined;
 }

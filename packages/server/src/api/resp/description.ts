@@ -51,6 +51,10 @@ export interface Description {
   readonly group: Group;
   /** The flags that Redis 7.0 returns, in its order and separated by spaces. */
   readonly flags: string;
+  /** Whether scripts may call it. A session command needs `runInScript` instead. */
+  readonly isForScripts: boolean;
+  /** Whether it can wait for data. Then it runs alone on its connection. */
+  readonly canWait: boolean;
   /** Categories of access control, in addition to those that follow from the flags and the group. */
   readonly categories?: readonly string[];
   /** By their names in lower case. */

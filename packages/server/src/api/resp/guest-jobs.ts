@@ -90,12 +90,12 @@ export class GuestJobs {
 
 function runJob({ commands, kind, version }: RemoteJob, entries: Entries): JobOutcome {
   let bytes = 0;
-  const run = ({ args, database }: RemoteCommand): RespEncoded | RespError => {
-    const command = known.get(Buffer.from(args[0]!).toString().toLowerCase());
+  const run = ({ args, database }: RemoteCommand, seen: Entries): RespEncoded | RespError => {
+    const command = known.named(args[0]!);
     if (!command) throw new Declined();
     let reply: RespReply;
     try {
-      reply = command.kind === 'session' ? undefined : runOn(command, args, entries, database);
+      reply = command.kind === 'session' ? undefined : runOn(command, args, seen, database);
     } catch (error) {
       // The node that sent the job may know a script that this node does not know.
       if (kind !== 'transaction' || isUnknownScript(error)) throw error;
@@ -106,7 +106,17 @@ function runJob({ commands, kind, version }: RemoteJob, entries: Entries): JobOu
     if (bytes > smallBytes) throw new Declined();
     return reply instanceof RespError ? reply : encoded(reply, version);
   };
-  return kind === 'pipeline' ? runQuickPart(commands, entries, run) : commands.map(run);
+  if (kind !== 'pipeline') return commands.map((command) => run(command, entries));
+  let replies: readonly (RespEncoded | RespError)[];
+  try {
+    replies = runQuickPart(commands, entries, run);
+  } catch {
+    // The error concerns one of the commands. Their node runs each of them alone.
+    throw new Declined();
+  }
+  const unknown = replies.find(isUnknownScript);
+  if (unknown) throw unknown;
+  return replies;
 }
 
 /** Whether a script could not run because only its digest was sent. */

@@ -1,5 +1,13 @@
-import { CollectionType, item, utf8 } from '@dcache/base';
-import { ok, PutRule, ReplyType, RespError, type RespReply, type RespShape } from '@dcache/protocol/commands';
+import { CollectionType, item, times, utf8 } from '@dcache/base';
+import {
+  ok,
+  PutRule,
+  parseInteger,
+  ReplyType,
+  RespError,
+  type RespReply,
+  type RespShape,
+} from '@dcache/protocol/commands';
 import { checkRefused, integer, textOf } from './arguments.js';
 import { changeOf, collectionsOf, countOf, put } from './collections.js';
 import { commonCommands } from './common-commands.js';
@@ -17,7 +25,7 @@ const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 function pairsOf(args: Arguments): ReturnType<typeof item>[] {
   if (args.length % 2 !== 0)
     throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
-  return Array.from({ length: args.length / 2 - 1 }, (_, at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
+  return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
 }
 
 function setting(name: string, summary: string, toReply: (count: number) => RespReply): Definition {
@@ -96,7 +104,7 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
       if (reply?.type === ReplyType.notInteger && reply.count !== 1)
         throw new RespError('ERR hash value is not an integer');
       checkRefused(reply!);
-      return BigInt(textOf(reply!.value!));
+      return parseInteger(reply!.value!);
     },
   },
   {

@@ -22,5 +22,5 @@ export interface JobPlace {
   /** The same work for the leader. */
   readonly remote?: RemoteJob | undefined;
   /** Set for the work of another node. */
-  readonly guest?: Guest;
+  readonly guest?: Guest | undefined;
 }

@@ -3,6 +3,7 @@ import type { RemoteCommand } from '../../peers/job-codec.js';
 import type { Arguments, Entries, RespClient, RespCommand } from './definition.js';
 import { KeyGroups } from './key-groups.js';
 import { runQuickPart } from './quick-part.js';
+import { ScriptGroup } from './script-group.js';
 import { change } from './transact.js';
 
 interface JoinedChange {
@@ -15,26 +16,35 @@ interface JoinedChange {
 /**
  * The pipelined commands of one connection that read one key and write a result, such as `XADD`. As `JoinedWrites` does for
  * writes that read nothing, it joins those that arrive together: they run as between `MULTI` and `EXEC`.
+ * Pipelined scripts are one more group, whatever their keys are.
  */
 export class JoinedChanges {
   readonly groups: KeyGroups<JoinedChange> = new KeyGroups(
     // An earlier version would apply a part of the transaction in a full cache.
     (command, args) => this.#client.server.cache.level >= collectionsLevel && isSimple(command, args),
   );
+  readonly scripts: ScriptGroup<JoinedChange> = new ScriptGroup(() => {
+    const { cache, engine, monitors } = this.#client.server;
+    // Monitors see a script directly before its commands.
+    return !engine && !monitors.isOn && cache.level >= collectionsLevel;
+  });
   readonly #client: RespClient;
 
   constructor(client: RespClient) {
     this.#client = client;
     client.join = (run, command) => {
-      if (!this.groups.isJoining) return undefined;
+      const group = this.groups.isJoining ? this.groups : this.scripts.isJoining ? this.scripts : undefined;
+      if (!group) return undefined;
       const bytes = command.args.reduce((sum, one) => sum + one.length, 0);
-      return new Promise((resolve, reject) => this.groups.add({ run, command, resolve, reject }, bytes));
+      return new Promise((resolve, reject) => group.add({ run, command, resolve, reject }, bytes));
     };
   }
 
   /** Runs the changes. Call it at the end of a turn. */
   flush(): void {
     for (const group of this.groups.takeAll()) void this.#run(group);
+    const scripts = this.scripts.take();
+    if (scripts) void this.#run(scripts);
   }
 
   /** Never rejects. */
@@ -44,8 +54,16 @@ export class JoinedChanges {
 
   /** Returns how many of the changes have ended. */
   async #runPart(group: readonly JoinedChange[]): Promise<number> {
-    const runSome = (entries: Entries): readonly RespReply[] =>
-      runQuickPart(group, entries, ({ run }) => run(entries) as RespReply);
+    /** The error of one change, such as the time limit of a script. Then none of them was done. */
+    let ownError: unknown;
+    const runSome = (entries: Entries): readonly RespReply[] => {
+      try {
+        return runQuickPart(group, entries, ({ run }, own) => run(own) as RespReply);
+      } catch (error) {
+        ownError = error;
+        throw error;
+      }
+    };
     const commands = group.map(({ command }) => command);
     try {
       const results = (await change(this.#client, [], runSome, commands, 'pipeline')) as readonly RespReply[];
@@ -56,7 +74,7 @@ export class JoinedChanges {
       }
       return results.length;
     } catch (error) {
-      if (group.length > 1 && isRefusal(error)) await this.#runEach(group);
+      if (group.length > 1 && (error === ownError || isRefusal(error))) await this.#runEach(group);
       else for (const { reject } of group) reject(error);
       return group.length;
     }

@@ -62,7 +62,8 @@ export class Joint {
   run<Result>(run: (entries: Entries) => Result, place: JobPlace = {}): Promise<Result> {
     return new Promise((resolve, reject) => {
       const job: Job = {
-        ...place,
+        remote: place.remote,
+        guest: place.guest,
         run,
         resolve: resolve as (result: unknown) => void,
         reject,

@@ -27,9 +27,9 @@ export class KeyGroups<Member> {
 
   /** Call it before a command starts, and `started` after it. `isFollowed` tells whether the client has sent more. */
   starts(command: RespCommand | undefined, args: Arguments, claim: Claim | undefined, isFollowed: boolean): void {
-    const name = claim?.keys.length === 1 ? claim.keys[0] : undefined;
-    if (name !== undefined && (isFollowed || this.#groups.has(name)) && this.#isJoined(command, args))
-      this.#starting = name;
+    if (!claim || (!isFollowed && this.#groups.size === 0) || !this.#isJoined(command, args)) return;
+    const name = claim.keys.length === 1 ? claim.keys[0] : undefined;
+    if (name !== undefined && (isFollowed || this.#groups.has(name))) this.#starting = name;
   }
 
   started(): void {

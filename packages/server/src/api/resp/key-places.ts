@@ -21,6 +21,11 @@ export function keysIn(command: Description, args: Arguments): Arguments | undef
   return forEachKey(command, args, (at) => keys.push(args[at]!)) ? keys : undefined;
 }
 
+/** Whether `keysIn` returns keys. */
+export function hasKnownKeys({ keys, keysAt }: Description, args: Arguments): boolean {
+  return keysAt ? keysAt(args) !== undefined : keys !== undefined;
+}
+
 /** The first of the keys, without a list of them. */
 export function firstKey({ keys, keysAt }: Description, args: Arguments): Uint8Array | undefined {
   const at = keys ? keys[0] : keysAt?.(args)?.[0];
@@ -33,14 +38,20 @@ export function withKeys(command: Description, args: Arguments, change: (key: Ui
   return forEachKey(command, args, (at) => (changed[at] = change(args[at]!))) ? changed : args;
 }
 
+function hasDatabase(key: Uint8Array): boolean {
+  return databaseOf(key) !== 0;
+}
+
 /**
  * Returns the arguments with the keys as the store keeps them. All commands run on such arguments. Throws a `RespError`
  * if a key of database 0 looks like one of another database.
  */
 export function withStoredKeys(command: Description, args: Arguments, database: number): Arguments {
   if (database !== 0) return withKeys(command, args, (key) => keyIn(database, key));
+  // Hardly any argument looks so, and finding the keys costs more than looking at all arguments.
+  if (!args.some(hasDatabase)) return args;
   forEachKey(command, args, (at) => {
-    if (databaseOf(args[at]!) !== 0)
+    if (hasDatabase(args[at]!))
       throw new RespError('ERR the key begins like those of the databases 1 to 15; use SELECT to reach them');
   });
   return args;

@@ -1,4 +1,4 @@
-import { ByteReader, type Collection, type Item, type KeptCollection, readItem } from '@dcache/base';
+import { ByteReader, type Collection, flatten, type Item, type KeptCollection, readItem, times } from '@dcache/base';
 import {
   type Reply,
   RespEncoded,
@@ -54,7 +54,7 @@ export function listingBytes({ collection, count }: Listing): number {
 /** Some items of a listing, from a position on. */
 export function itemsOf({ collection, at, step, rankOf }: Listing, from: number, count: number): readonly Item[] {
   if (!rankOf) return collection!.range(at + step * from, count, step);
-  return Array.from({ length: count }, (_, i) => collection!.at(rankOf(from + i))!);
+  return times(count, (i) => collection!.at(rankOf(from + i))!);
 }
 
 export function replyOf(listing: Listing): RespReply {
@@ -64,7 +64,7 @@ export function replyOf(listing: Listing): RespReply {
   const items = count > 0 ? itemsOf(listing, 0, count).map(toElements) : [];
   if (shape === 'map') return new RespMap(items as [RespReply, RespReply][]);
   if (shape === 'pairs') return new RespPairs(items as [RespReply, RespReply][]);
-  return shape === 'set' ? new RespSet(items.flat()) : items.flat();
+  return shape === 'set' ? new RespSet(flatten(items)) : flatten(items);
 }
 
 /**
@@ -136,7 +136,7 @@ export function encodedRemoval(
 ): Promise<RespReply> | undefined {
   if (!value || count <= stepItems) return undefined;
   const reader = new ByteReader(value);
-  const next: NextItems = (_, most) => Array.from({ length: most }, () => toElements(readItem(reader, type)));
+  const next: NextItems = (_, most) => times(most, () => toElements(readItem(reader, type)));
   return encode(shape, count, next, version, nextTurn);
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectionType, item, utf8 } from '@dcache/base';
+import { CollectionType, type Item, item, utf8 } from '@dcache/base';
 import { CommandType, collectionsLevel, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import { changeOf, put, remove } from './collections.js';
@@ -60,7 +60,7 @@ test('the log gets the changes of collections in their order, and not those that
   const { overlay, log } = fresh();
   for (const field of ['a', 'b']) assert.equal(overlay.apply(hset('h', field)).count, 1);
   assert.equal(overlay.find(utf8('h'))!.collection!.size, 2);
-  assert.deepEqual(log(), ['hset h', 'hset h']);
+  assert.deepEqual(log(), ['hset h']);
   overlay.apply({ type: CommandType.delete, key: utf8('h') });
   overlay.apply(hset('h', 'c'));
   assert.deepEqual(log(), [`${CommandType.delete} h`, 'hset h']);
@@ -68,6 +68,31 @@ test('the log gets the changes of collections in their order, and not those that
   overlay.apply({ type: CommandType.set, key: utf8('h'), value: utf8('x'), ttlMs: 0, flags: 0 });
   assert.deepEqual(log(), [`${CommandType.set} h`]);
   assert.equal(overlay.apply(hset('h', 'd')).type, ReplyType.wrongType);
+});
+
+test('consecutive items for one collection become one write, unless clients are notified of each', () => {
+  const fields = Array.from({ length: 1_000 }, (_, at) => `field ${at}`);
+  const written = (tellsEach: boolean): readonly (readonly string[])[] => {
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), collectionsLevel, tellsEach);
+    for (const field of fields) overlay.apply(hset('h', field));
+    return overlay.writes.map((write) => {
+      const { items } = (write as unknown as { update: { operation: { items: Item[] } } }).update.operation;
+      return items.map(({ member }) => Buffer.from(member).toString());
+    });
+  };
+  assert.equal(written(true).length, fields.length);
+  assert.equal(written(false).length, 3, 'one write has a limited size');
+  assert.deepEqual(written(false).flat(), fields);
+});
+
+test('items are not joined with those before another change of their key', () => {
+  const { overlay, log } = fresh();
+  for (const field of ['a', 'b']) overlay.apply(hset('h', field));
+  overlay.apply(changeOf(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
+  overlay.apply(hset('h', 'a'));
+  overlay.apply(updateCommand(utf8('h'), { type: UpdateType.move, to: utf8('copy'), isCareful: false, keeps: true }));
+  overlay.apply(hset('h', 'c'));
+  assert.deepEqual(log(), ['hset h', 'hdel h', 'hset h', `update ${UpdateType.move} h`, 'hset h']);
 });
 
 test('a moved collection keeps its items, and both keys can be written again', () => {

@@ -8,6 +8,7 @@ import {
   collectionsLevel,
   databaseCount,
   databaseOf,
+  type EntryWrite,
   ExpireOnly,
   type Found,
   hasTypePrefix,
@@ -30,16 +31,31 @@ import { derivingItems, isDerivation } from '../../state/derived-items.js';
 import { FoundCollection } from '../../state/found-collection.js';
 import { applyItems, type Derivation, type OwnOperation, type Transfer } from '../../state/items.js';
 import { nameOf } from '../../state/key-name.js';
+import { okWith } from '../../state/ok-with.js';
 import { applyUpdate, type Written } from '../../state/updates.js';
 import type { ScannedPage } from './cache.js';
+import { cut } from './collections.js';
 import { atTime } from './expiry-arguments.js';
 import { eventOf, PendingWrites } from './pending-writes.js';
 
-/** An entry after the commands that have run. Undefined if the key does not exist. */
+/** An entry after the commands that have run. */
 interface Held extends Written {
   readonly revision: number;
   /** A collection instead of the value. */
-  readonly collection?: Found['collection'];
+  readonly collection: Found['collection'];
+}
+
+/** What the commands have done with one key. */
+interface KeyState {
+  readonly key: Uint8Array;
+  readonly name: string;
+  /** Whether the key existed when it was first read. */
+  readonly wasThere: boolean;
+  /** Undefined if the key does not exist. */
+  held: Held | undefined;
+  /** The collection of `held`, if it is a private copy. */
+  draft: CollectionDraft | undefined;
+  isWritten: boolean;
 }
 
 /** The changes since a call of `Overlay.begin`. */
@@ -54,14 +70,17 @@ export interface OverlayPart {
 type Drafts = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
 
 /** Maximum number of keys in one transaction. All are checked at once, and no other client is served meanwhile. */
-const mostChecks = 100_000;
+const mostKeys = 100_000;
 
 /** The revision of an entry that is not in the log yet. */
 const pending = -1;
 
 const done: Reply = { type: ReplyType.ok, revision: 0 };
+const doneOnce: Reply = { type: ReplyType.ok, revision: 0, count: 1 };
 const missing: Reply = { type: ReplyType.notFound, revision: 0 };
 const wrongType: Reply = { type: ReplyType.wrongType, revision: 0 };
+
+const absent: Condition = { type: ConditionType.absent, revision: 0 };
 
 /**
  * Runs the commands of a transaction or script before they are in the log. Commands read from `find` and see the
@@ -72,11 +91,10 @@ export class Overlay {
   readonly #find: Find;
   readonly #nowMs: number;
   readonly #store: Drafts;
-  readonly #held = new Map<string, Held | undefined>();
-  readonly #checks = new Map<string, Check>();
-  readonly #written = new Map<string, Uint8Array>();
-  /** The private copies of collections, by the names of their keys. */
-  readonly #drafts = new Map<string, CollectionDraft>();
+  /** By the names of the keys. */
+  readonly #keys = new Map<string, KeyState>();
+  readonly #checks: Check[] = [];
+  #isChanged = false;
   readonly #log: PendingWrites;
   readonly #isNamed: boolean;
   readonly #cleared = new Set<number>();
@@ -95,31 +113,25 @@ export class Overlay {
   size(database: number, before: number): number {
     const isCleared = this.#cleared.has(database);
     let size = isCleared ? 0 : before;
-    for (const [name, key] of this.#written) {
-      if (databaseOf(key) !== database) continue;
-      const wasThere = !isCleared && this.#checks.get(name)?.condition.type === ConditionType.revision;
-      size += Number(this.#held.get(name) !== undefined) - Number(wasThere);
-    }
+    for (const { key, isWritten, held, wasThere } of this.#keys.values())
+      if (isWritten && databaseOf(key) === database)
+        size += Number(held !== undefined) - Number(wasThere && !isCleared);
     return size;
   }
 
   /** A page of the keys of a database, including the changes. New keys are in the first page. */
   scan({ entries, next }: ScannedPage, place: number, database: number): ScannedPage {
     const isCleared = this.#cleared.has(database);
-    if (!isCleared && this.#written.size === 0) return { entries, next };
+    if (!this.#isChanged) return { entries, next };
     const now = ({ key, flags }: ScannedPage['entries'][number]): ScannedPage['entries'] => {
-      const name = nameOf(key);
-      if (!this.#written.has(name)) return [{ key, flags }];
-      const held = this.#held.get(name);
-      return held ? [{ key, flags: held.flags }] : [];
+      const state = this.#keys.get(nameOf(key));
+      if (!state?.isWritten) return [{ key, flags }];
+      return state.held ? [{ key, flags: state.held.flags }] : [];
     };
     const kept = isCleared ? [] : entries.flatMap(now);
     const added: { readonly key: Uint8Array; readonly flags: number }[] = [];
-    for (const [name, key] of place === 0 ? this.#written : []) {
-      const held = this.#held.get(name);
-      const wasThere = !isCleared && this.#checks.get(name)?.condition.type === ConditionType.revision;
-      if (held && !wasThere && databaseOf(key) === database) added.push({ key, flags: held.flags });
-    }
+    for (const { key, held, wasThere } of place === 0 ? this.#keys.values() : [])
+      if (held && (isCleared || !wasThere) && databaseOf(key) === database) added.push({ key, flags: held.flags });
     return { entries: [...added, ...kept], next };
   }
 
@@ -130,12 +142,12 @@ export class Overlay {
   }
 
   get isChanged(): boolean {
-    return this.#written.size > 0 || this.#cleared.size > 0;
+    return this.#isChanged;
   }
 
   /** The conditions under which the writes are valid. */
   get checks(): readonly Check[] {
-    return [...this.#checks.values()];
+    return this.#checks;
   }
 
   get writes(): readonly TransactionWrite[] {
@@ -143,42 +155,38 @@ export class Overlay {
   }
 
   readonly find: Find = (key) => {
-    const held = this.#read(key);
+    const { held } = this.#read(key);
     if (!held) return undefined;
     if (held.collection) return new FoundCollection(held.collection, held);
     const { value, flags, revision, expiresAtMs } = held;
-    return { ...(hasTypePrefix(flags) ? splitTyped(value) : { value }), revision, expiresAtMs, flags };
+    if (hasTypePrefix(flags)) return { ...splitTyped(value), revision, expiresAtMs, flags };
+    return { value, revision, expiresAtMs, flags };
   };
 
   /** Returns the reply that the log would give. */
   apply(command: Command): Reply {
     switch (command.type) {
       case CommandType.set: {
-        const { key, value, flags, ttlMs, condition } = command;
-        return (
-          this.#failed(key, condition) ?? this.#set(key, { value, flags, expiresAtMs: ttlMs && this.#nowMs + ttlMs })
-        );
+        const state = this.#read(command.key);
+        return failed(state, command.condition) ?? this.#set(state, this.#written(command));
       }
       case CommandType.delete: {
-        const failed = this.#failed(command.key, command.condition);
-        if (failed) return failed;
-        if (!this.#read(command.key)) return missing;
-        return this.#delete(command.key);
+        const state = this.#read(command.key);
+        return failed(state, command.condition) ?? (state.held ? this.#delete(state) : missing);
       }
       case CommandType.update: {
-        const { key, update, condition } = command;
-        return this.#failed(key, condition) ?? this.#update(key, update);
+        const state = this.#read(command.key);
+        return failed(state, command.condition) ?? this.#update(state, command.update);
       }
       case CommandType.setMany: {
-        const failed = command.sets.map(({ key, condition }) => this.#failed(key, condition));
-        const at = failed.findIndex((one) => one !== undefined);
-        if (at !== -1) return { ...failed[at]!, count: at };
-        for (const { key, value, flags, ttlMs } of command.sets)
-          this.#set(key, { value, flags, expiresAtMs: ttlMs && this.#nowMs + ttlMs });
+        const failures = command.sets.map(({ key, condition }) => failed(this.#read(key), condition));
+        const at = failures.findIndex((one) => one !== undefined);
+        if (at !== -1) return { ...failures[at]!, count: at };
+        for (const set of command.sets) this.#set(this.#read(set.key), this.#written(set));
         return done;
       }
       case CommandType.transaction:
-        return { ...done, results: command.writes.map((write) => this.apply(write)) };
+        return { type: ReplyType.ok, revision: 0, results: command.writes.map((write) => this.apply(write)) };
       case CommandType.clear:
         for (let database = 0; database < databaseCount; database++) this.#clear(database);
         this.#log.clear(undefined);
@@ -194,199 +202,195 @@ export class Overlay {
     }
   }
 
-  #update(key: Uint8Array, update: Update): Reply {
-    if (update.type === UpdateType.move) return this.#move(key, update);
+  #written({ value, flags, ttlMs }: EntryWrite): Written {
+    return { value, flags, expiresAtMs: ttlMs && this.#nowMs + ttlMs };
+  }
+
+  #update(state: KeyState, update: Update): Reply {
+    if (update.type === UpdateType.move) return this.#move(state, update);
     if (update.type === UpdateType.items) {
       const { operation } = update;
-      if (isDerivation(operation)) return this.#derive(key, update, operation);
+      if (isDerivation(operation)) return this.#derive(state, update, operation);
       return operation.type === ItemsOperationType.transfer
-        ? this.#transfer(key, update, operation)
-        : this.#changeItems(key, { ...update, operation });
+        ? this.#transfer(state, update, operation)
+        : this.#changeItems(state, update, operation);
     }
-    const held = this.#read(key);
-    const outcome = applyUpdate(held && { ...held, valueBytes: held.value.length }, update, this.#nowMs);
+    const { name, key, held } = state;
+    const outcome = applyUpdate(held, update, this.#nowMs);
     if ('refusal' in outcome) return outcome.refusal;
-    const name = nameOf(key);
     if ('write' in outcome) {
       const { write, said } = outcome;
       if (update.type !== UpdateType.setRange && update.type !== UpdateType.append)
-        this.#set(key, write, eventOf(update));
-      else if (this.#hold(key, write)) this.#log.change(name, key, update, write);
-      return { ...done, ...said };
+        this.#set(state, write, eventOf(update));
+      else if (this.#hold(state, write)) this.#log.change(name, key, update, write);
+      return okWith(0, said);
     }
     const { expiresAtMs } = outcome;
-    const after = { ...held!, expiresAtMs };
+    const { value, flags, collection } = held!;
+    const after = { value, flags, expiresAtMs };
     const change = { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always };
-    if (!this.#hold(key, after)) this.#log.delete(name, key);
-    else if (held!.collection) this.#log.update(name, key, change);
+    if (!this.#hold(state, after, collection)) this.#log.delete(name, key);
+    else if (collection) this.#log.update(name, key, change);
     else this.#log.change(name, key, change, after);
-    return { ...done, count: 1 };
+    return doneOnce;
   }
 
-  #changeItems(key: Uint8Array, update: ItemsUpdate & { readonly operation: OwnOperation }): Reply {
-    const { collection: type, operation, replaces } = update;
-    const held = this.#read(key);
+  /** `operation` is that of `update`. */
+  #changeItems(state: KeyState, update: ItemsUpdate, operation: OwnOperation): Reply {
+    const { collection: type, replaces } = update;
+    const { name, key, held } = state;
     if (held && !replaces && held.collection?.type !== type) return wrongType;
-    const name = nameOf(key);
-    const isOwn = !replaces && this.#drafts.has(name);
-    const draft = isOwn
-      ? this.#drafts.get(name)!
-      : (!replaces && held?.collection?.draft()) || this.#store.newDraft(type);
+    const draft = (!replaces && (state.draft ?? held?.collection?.draft())) || this.#store.newDraft(type);
     const outcome = applyItems(draft, operation);
     if ('refusal' in outcome) return outcome.refusal;
-    if (!outcome.isChanged && !(replaces && held)) return { ...done, ...outcome.said };
+    if (!outcome.isChanged && !(replaces && held)) return okWith(0, outcome.said);
     const expiresAtMs = replaces ? 0 : (held?.expiresAtMs ?? 0);
-    const after = { value: noBytes, flags: collectionFlags(type), expiresAtMs, collection: draft };
-    const isThere = this.#hold(key, draft.size === 0 ? undefined : after);
-    if (isThere) this.#drafts.set(name, draft);
+    const after = draft.size === 0 ? undefined : { value: noBytes, flags: collectionFlags(type), expiresAtMs };
+    const isThere = this.#hold(state, after, draft);
+    if (isThere) state.draft = draft;
     if (!replaces) this.#log.update(name, key, update);
     else if (isThere) this.#log.renew(name, key, update);
     else this.#log.delete(name, key);
-    return { ...done, ...outcome.said };
+    return okWith(0, outcome.said);
   }
 
   /** The log gets the items, not their origin: a later command of the transaction can replace the original collections. */
-  #derive(key: Uint8Array, update: ItemsUpdate, operation: Derivation): Reply {
+  #derive(state: KeyState, update: ItemsUpdate, derivation: Derivation): Reply {
     const read = (one: Uint8Array): Held['collection'] | null => {
-      const held = this.#read(one);
+      const { held } = this.#read(one);
       return held && (held.collection ?? null);
     };
-    const derived = finish(derivingItems(this.#store, update.collection, operation, read));
+    const derived = finish(derivingItems(this.#store, update.collection, derivation, read));
     if ('refusal' in derived) return derived.refusal;
     const items = derived.range(0, derived.size);
-    const change: OwnOperation =
+    const operation: OwnOperation =
       update.collection === CollectionType.list
         ? { type: ItemsOperationType.insert, at: 0, elements: items.map(({ value }) => value) }
         : { type: ItemsOperationType.put, items, rules: 0 };
-    return this.#changeItems(key, { ...update, operation: change });
+    return this.#changeItems(state, { ...update, operation }, operation);
   }
 
   /** Moves an item in two steps, because the log contains the changes of each key in their order. */
-  #transfer(key: Uint8Array, update: ItemsUpdate, { to, member, from, at }: Transfer): Reply {
+  #transfer(source: KeyState, update: ItemsUpdate, { to, member, from, at }: Transfer): Reply {
     const { collection: type } = update;
-    const source = this.#read(key);
-    if (!source) return missing;
+    if (!source.held) return missing;
     const target = this.#read(to);
-    if (source.collection?.type !== type || (target && target.collection?.type !== type)) return wrongType;
+    const { collection } = source.held;
+    if (collection?.type !== type || (target.held && target.held.collection?.type !== type)) return wrongType;
     const isList = type === CollectionType.list;
-    const moved = isList
-      ? source?.collection?.at(from === 0 ? 0 : source.collection.size - 1)
-      : source?.collection?.find(member);
+    const moved = isList ? collection.at(from === 0 ? 0 : collection.size - 1) : collection.find(member);
     if (!moved) return missing;
-    const change = (one: Uint8Array, event: ItemsUpdate['event'], operation: OwnOperation): Reply =>
-      this.#changeItems(one, { ...update, replaces: false, event, operation });
-    if (!isList) {
-      change(key, 'srem', { type: ItemsOperationType.remove, members: [member] });
-      change(to, 'sadd', { type: ItemsOperationType.put, items: [moved], rules: 0 });
-      return { ...done, value: moved.value };
+    const change = (one: KeyState, event: ItemsUpdate['event'], operation: OwnOperation): Reply =>
+      this.#changeItems(one, { ...update, replaces: false, event, operation }, operation);
+    if (isList) {
+      change(source, from === 0 ? 'lpop' : 'rpop', cut({ by: 'rank', from, to: from }, { most: 1 }));
+      change(target, at === 0 ? 'lpush' : 'rpush', { type: ItemsOperationType.insert, at, elements: [moved.value] });
+    } else {
+      change(source, 'srem', { type: ItemsOperationType.remove, members: [member] });
+      change(target, 'sadd', { type: ItemsOperationType.put, items: [moved], rules: 0 });
     }
-    const range = { by: 'rank', from, to: from } as const;
-    const cut = {
-      type: ItemsOperationType.cut,
-      range,
-      most: 1,
-      isReverse: false,
-      isOutside: false,
-      isReturned: false,
-    } as const;
-    change(key, from === 0 ? 'lpop' : 'rpop', cut);
-    change(to, at === 0 ? 'lpush' : 'rpush', { type: ItemsOperationType.insert, at, elements: [moved.value] });
-    return { ...done, value: moved.value };
+    return { type: ReplyType.ok, revision: 0, value: moved.value };
   }
 
-  #move(key: Uint8Array, update: MoveUpdate): Reply {
-    const { to, isCareful, keeps } = update;
-    const held = this.#read(key);
+  #move(source: KeyState, update: MoveUpdate): Reply {
+    const { isCareful, keeps } = update;
+    const { held } = source;
     if (!held) return missing;
-    const [name, toName] = [nameOf(key), nameOf(to)];
-    const target = this.#read(to);
-    if (isCareful && target) return { type: ReplyType.preconditionFailed, revision: target.revision };
-    if (name === toName) return done;
+    const target = this.#read(update.to);
+    if (isCareful && target.held) return { type: ReplyType.preconditionFailed, revision: target.held.revision };
+    if (source === target) return done;
     if (!held.collection && !this.#isNamed) {
-      this.#set(to, held);
-      return keeps ? done : this.#delete(key);
+      this.#set(target, held);
+      return keeps ? done : this.#delete(source);
     }
     // Later changes of one copy must not change the other one.
-    const draft = keeps ? held.collection?.draft() : this.#drafts.get(name);
-    if (!keeps) this.#hold(key, undefined);
-    this.#hold(to, draft ? { ...held, collection: draft } : held);
-    if (draft) this.#drafts.set(toName, draft);
-    this.#log.move(name, key, toName, update);
+    const draft = keeps ? held.collection?.draft() : source.draft;
+    if (!keeps) this.#hold(source, undefined);
+    if (this.#hold(target, held, draft ?? held.collection)) target.draft = draft;
+    this.#log.move(source.name, source.key, target.name, update);
     return done;
   }
 
-  #set(key: Uint8Array, value: Written, event?: ValueEvent): Reply {
-    const name = nameOf(key);
-    if (this.#hold(key, value)) this.#log.set(name, key, value, event);
-    else this.#log.delete(name, key);
+  #set(state: KeyState, value: Written, event?: ValueEvent): Reply {
+    if (this.#hold(state, value)) this.#log.set(state.name, state.key, value, event);
+    else this.#log.delete(state.name, state.key);
     return done;
   }
 
-  #delete(key: Uint8Array): Reply {
-    this.#hold(key, undefined);
-    this.#log.delete(nameOf(key), key);
+  #delete(state: KeyState): Reply {
+    this.#hold(state, undefined);
+    this.#log.delete(state.name, state.key);
     return done;
   }
 
   #clear(database: number): void {
+    this.#isChanged = true;
     this.#part.isCleared = true;
     this.#cleared.add(database);
-    for (const [name, key] of this.#written) if (databaseOf(key) === database) this.#written.delete(name);
-    for (const name of this.#held.keys())
-      if (databaseOf(Buffer.from(name, 'latin1')) === database) this.#held.delete(name);
-    for (const name of this.#drafts.keys())
-      if (databaseOf(Buffer.from(name, 'latin1')) === database) this.#drafts.delete(name);
+    for (const state of this.#keys.values()) {
+      if (databaseOf(state.key) !== database) continue;
+      state.held = undefined;
+      state.draft = undefined;
+      state.isWritten = false;
+    }
   }
 
-  #read(key: Uint8Array): Held | undefined {
+  /** The first read of a key adds its check, unless its database was cleared. */
+  #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
-    if (this.#held.has(name)) return this.#held.get(name);
-    if (this.#cleared.has(databaseOf(key))) return undefined;
-    const found = this.#find(key);
-    const condition: Condition = found
-      ? { type: ConditionType.revision, revision: found.revision }
-      : { type: ConditionType.absent, revision: 0 };
-    if (this.#checks.size >= mostChecks)
-      throw new RespError(`ERR a transaction or script reads and writes at most ${mostChecks} keys; divide it`);
-    this.#checks.set(name, { key, condition });
+    const known = this.#keys.get(name);
+    if (known) return known;
+    if (this.#keys.size >= mostKeys)
+      throw new RespError(`ERR a transaction or script reads and writes at most ${mostKeys} keys; divide it`);
+    let found: Found | undefined;
+    if (this.#cleared.size === 0 || !this.#cleared.has(databaseOf(key))) {
+      found = this.#find(key);
+      this.#checks.push({
+        key,
+        condition: found ? { type: ConditionType.revision, revision: found.revision } : absent,
+      });
+    }
     const held = found && stored(found);
-    this.#held.set(name, held);
-    return held;
+    const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };
+    this.#keys.set(name, state);
+    return state;
   }
 
   /** Changes what later commands see. Returns false if the key does not exist afterwards. */
-  #hold(key: Uint8Array, held: Omit<Held, 'revision'> | undefined): boolean {
-    const name = nameOf(key);
-    // Adds the check, which `size` needs.
-    if (!this.#written.has(name)) this.#read(key);
-    const isOver = held !== undefined && hasExpired(held.expiresAtMs, this.#nowMs);
-    const after = isOver || !held ? undefined : { ...held, revision: pending };
-    this.#held.set(name, after);
+  #hold(state: KeyState, written: Written | undefined, collection?: Held['collection']): boolean {
+    const isThere = written !== undefined && !hasExpired(written.expiresAtMs, this.#nowMs);
+    state.held = isThere
+      ? { value: written.value, flags: written.flags, expiresAtMs: written.expiresAtMs, revision: pending, collection }
+      : undefined;
     // The draft is outdated if the key now has another collection, such as that of a renamed key.
-    if (after?.collection !== this.#drafts.get(name)) this.#drafts.delete(name);
-    this.#written.set(name, key);
-    this.#part.names.push(name);
-    return after !== undefined;
+    if (state.held?.collection !== state.draft) state.draft = undefined;
+    state.isWritten = true;
+    this.#isChanged = true;
+    this.#part.names.push(state.name);
+    return isThere;
   }
+}
 
-  #failed(key: Uint8Array, condition: Condition | undefined): Reply | undefined {
-    if (!condition) return undefined;
-    const held = this.#read(key);
-    const { type, revision } = condition;
-    const holds =
-      type === ConditionType.absent
-        ? !held
-        : type === ConditionType.present
-          ? held !== undefined
-          : held?.revision === revision;
-    return holds ? undefined : { type: ReplyType.preconditionFailed, revision: held?.revision ?? 0 };
-  }
+/** The reply if a condition does not hold. */
+function failed({ held }: KeyState, condition: Condition | undefined): Reply | undefined {
+  if (!condition) return undefined;
+  const { type, revision } = condition;
+  const holds =
+    type === ConditionType.absent
+      ? !held
+      : type === ConditionType.present
+        ? held !== undefined
+        : held?.revision === revision;
+  return holds ? undefined : { type: ReplyType.preconditionFailed, revision: held?.revision ?? 0 };
 }
 
 /** A found entry as the store keeps it. The value may begin with the media type. */
 function stored(found: Found): Held {
-  const { collection, flags, contentType, expiresAtMs, revision } = found;
-  if (collection) return { value: noBytes, flags, expiresAtMs, revision, collection };
-  const { value } = found;
-  return { value: hasTypePrefix(flags) ? typedValue(contentType, value).value : value, flags, expiresAtMs, revision };
+  const { collection, flags, expiresAtMs, revision } = found;
+  const value = collection
+    ? noBytes
+    : hasTypePrefix(flags)
+      ? typedValue(found.contentType, found.value).value
+      : found.value;
+  return { value, flags, expiresAtMs, revision, collection };
 }

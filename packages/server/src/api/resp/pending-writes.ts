@@ -12,6 +12,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Written } from '../../state/updates.js';
 import { atTime } from './expiry-arguments.js';
+import { JoinedPuts } from './joined-puts.js';
 
 /** If a value has more partial changes, the log gets the whole value. */
 const mostParts = 16;
@@ -23,6 +24,8 @@ interface KeyWrites {
   readonly places: number[];
   /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
   isWhole: boolean;
+  /** The last write, if later items can become a part of it. */
+  puts: JoinedPuts | undefined;
 }
 
 /** The keyspace event of a change. Undefined for `set`. */
@@ -41,6 +44,12 @@ export function eventOf(update: Update): ValueEvent | undefined {
   }
 }
 
+function withoutEvent(update: Update): Update {
+  if (update.type !== UpdateType.setRange) return update;
+  const { event: _, ...unnamed } = update;
+  return unnamed;
+}
+
 /**
  * The writes of a transaction that is not in the log yet, in their order. A write of a whole key replaces the earlier ones
  * of this key.
@@ -49,16 +58,18 @@ export class PendingWrites {
   readonly #writes: (TransactionWrite | undefined)[] = [];
   readonly #own = new Map<string, KeyWrites>();
   readonly #isNamed: boolean;
+  readonly #tellsEach: boolean;
   /** How many more bytes of replaced writes can stay. */
   #toldBytes: number;
 
   /**
    * `isNamed`: whether changes in the log may contain the name of their keyspace event. During an upgrade, earlier nodes
-   * cannot read it. Redis clients are then notified of a `set`. `tellsEach`: whether replaced writes stay, so that Redis clients
-   * are notified of them.
+   * cannot read it. Redis clients are then notified of a `set`. `tellsEach`: whether no write is replaced or joined with
+   * another one, so that Redis clients are notified of each.
    */
   constructor(isNamed: boolean, tellsEach = false) {
     this.#isNamed = isNamed;
+    this.#tellsEach = tellsEach;
     this.#toldBytes = tellsEach ? mostTold : 0;
   }
 
@@ -90,9 +101,11 @@ export class PendingWrites {
 
   /** Adds a change that has no shorter form. */
   update(name: string, key: Uint8Array, named: Update): void {
-    const { event: _, ...unnamed } = named as Extract<Update, { readonly type: typeof UpdateType.setRange }>;
-    const update = this.#isNamed || named.type !== UpdateType.setRange ? named : unnamed;
-    this.#ownOf(name).places.push(this.#writes.push({ type: CommandType.update, key, update }) - 1);
+    const own = this.#ownOf(name);
+    if (own.puts?.takes(named)) return;
+    own.puts = this.#tellsEach ? undefined : JoinedPuts.of(named);
+    const update = own.puts?.update ?? (this.#isNamed ? named : withoutEvent(named));
+    own.places.push(this.#writes.push({ type: CommandType.update, key, update }) - 1);
   }
 
   /** Adds a change that does not depend on the old content of the key. */
@@ -123,13 +136,17 @@ export class PendingWrites {
       if (bytes < this.#toldBytes) this.#toldBytes -= bytes;
       else this.#writes[place] = undefined;
     }
-    this.#own.set(name, { places: writes.map((write) => this.#writes.push(write) - 1), isWhole: true });
+    this.#own.set(name, {
+      places: writes.map((write) => this.#writes.push(write) - 1),
+      isWhole: true,
+      puts: undefined,
+    });
   }
 
   #ownOf(name: string): KeyWrites {
     let own = this.#own.get(name);
     if (!own) {
-      own = { places: [], isWhole: false };
+      own = { places: [], isWhole: false, puts: undefined };
       this.#own.set(name, own);
     }
     return own;

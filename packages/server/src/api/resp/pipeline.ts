@@ -5,7 +5,6 @@ import type { Accounting } from './accounting.js';
 import type { Arguments, RespCommand } from './definition.js';
 import { type Claim, KeyClaims } from './key-claims.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
-import { canWait } from './run-rules.js';
 
 /** Limit for the concurrent commands of one connection. */
 const mostRunning = 1_024;
@@ -30,6 +29,7 @@ export class Pipeline {
   /** The reads that wait for writes of their keys, in the order of the commands. */
   readonly #reads: { readonly claim: Claim; readonly run: () => void }[] = [];
   #running = 0;
+  #runningScripts = 0;
   /** The running command does not allow any other command at the same time. */
   #isAlone = false;
   #isScheduled = false;
@@ -46,6 +46,16 @@ export class Pipeline {
     this.#guard = guard;
     this.#accounting = accounting;
     this.#onTurn = onTurn;
+  }
+
+  /** The number of commands that have begun and not ended. */
+  get running(): number {
+    return this.#running;
+  }
+
+  /** How many of them are scripts that may write. */
+  get runningScripts(): number {
+    return this.#runningScripts;
   }
 
   /** Whether as many commands run as one connection may have. */
@@ -84,16 +94,19 @@ export class Pipeline {
     claim: Claim | undefined,
     startMs: number,
   ): EndCommand {
+    const scripts = Number(command?.group === 'scripting' && command.kind === 'change');
     this.#running++;
+    this.#runningScripts += scripts;
     this.#isAlone = claim === undefined;
     if (claim) this.#claims.take(claim);
     return (reply, error) => {
       // The time in which a client has waited for data says nothing about the server.
-      const sinceMs = command && canWait(command) ? performance.now() : startMs;
+      const sinceMs = command?.canWait ? performance.now() : startMs;
       if (command) this.#accounting.done(command, args, sinceMs, error);
       slot.reply = reply;
       slot.isDone = true;
       this.#running--;
+      this.#runningScripts -= scripts;
       this.#isAlone = false;
       if (claim) this.#claims.release(claim);
       while (this.#reads[0] && this.#claims.isFree(this.#reads[0].claim)) this.#reads.shift()!.run();

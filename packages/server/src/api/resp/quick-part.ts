@@ -1,31 +1,52 @@
 import { type RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
+import { smallBytes } from '../answer-room.js';
 import type { Entries } from './definition.js';
 import { failureOf } from './errors.js';
+import { bytesOf } from './reply-bytes.js';
 
 /** Time after which no further command begins, in milliseconds. */
 const mostMs = 10;
+/** The same for the size of the replies, so that they rarely need a reservation of memory. In bytes. */
+const mostBytes = smallBytes * 0.75;
 
 /**
  * Runs pipelined commands one after the other, each on the result of the earlier ones. Returns the replies of those that ran,
  * at least one. The others need a transaction of their own: large values must not delay other clients, and the limit for
- * what a transaction reads must not make a command fail that would succeed alone.
+ * what a transaction reads must not make a command fail that would succeed alone. If it throws, none of them may have an effect.
  */
 export function runQuickPart<One, Reply extends RespReply>(
   all: readonly One[],
   entries: Entries,
-  run: (one: One) => Reply,
+  run: (one: One, entries: Entries) => Reply,
 ): readonly (Reply | RespError)[] {
   const { clock } = entries.server;
   const endMs = clock.monotonicMs() + mostMs;
   const replies: (Reply | RespError)[] = [];
+  let bytes = 0;
+  let hasEffect = false;
+  const own: Entries = {
+    ...entries,
+    apply: (command) => {
+      hasEffect = true;
+      return entries.apply(command);
+    },
+    later: (effect) => {
+      hasEffect = true;
+      entries.later(effect);
+    },
+    // A script that may exceed the limit of the cache does so alone.
+    exceed: all.length === 1 ? entries.exceed : undefined,
+  };
   for (const one of all) {
+    hasEffect = false;
     try {
-      replies.push(run(one));
+      replies.push(run(one, own));
     } catch (error) {
-      if (replies.length > 0 && toDcacheError(error).code === 'too-large') break;
+      if (replies.length > 0 && !hasEffect && toDcacheError(error).code === 'too-large') break;
       replies.push(failureOf(error));
     }
-    if (clock.monotonicMs() >= endMs) break;
+    bytes += bytesOf(replies.at(-1));
+    if (bytes > mostBytes || clock.monotonicMs() >= endMs) break;
   }
   return replies;
 }

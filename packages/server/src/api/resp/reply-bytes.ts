@@ -1,3 +1,4 @@
+import { flatten } from '@dcache/base';
 import {
   RespEncoded,
   RespMap,
@@ -18,7 +19,7 @@ export function bytesOf(reply: RespReply): number {
   if (reply instanceof RespPush || reply instanceof RespSet) return sumOf(reply.items);
   if (reply instanceof RespEncoded) return reply.bytes + overheadBytes;
   if (reply instanceof RespReplies) return sumOf(reply.all);
-  if (reply instanceof RespMap || reply instanceof RespPairs) return sumOf(reply.pairs.flat());
+  if (reply instanceof RespMap || reply instanceof RespPairs) return sumOf(flatten(reply.pairs));
   return Array.isArray(reply) ? sumOf(reply) : overheadBytes;
 }
 

@@ -2,11 +2,6 @@ import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { rightOf } from './rights.js';
 import { hasArity } from './subcommands.js';
 
-/** Whether a command can wait for data. Then it runs alone on its connection. */
-export function canWait({ flags }: RespCommand): boolean {
-  return flags.includes('blocking');
-}
-
 /**
  * Whether a command runs although its client has disconnected. Its reply is not needed, but other clients see its
  * effect.
@@ -14,7 +9,7 @@ export function canWait({ flags }: RespCommand): boolean {
 export function outlives(command: RespCommand, { transaction }: RespClient): boolean {
   if (command.kind === 'session') return command.outlivesClient ?? false;
   // An item that is taken for a client that has gone would be lost.
-  return transaction !== undefined || (command.kind !== 'read' && !canWait(command));
+  return transaction !== undefined || (command.kind !== 'read' && !command.canWait);
 }
 
 /** Whether CLIENT PAUSE delays a command. */
@@ -25,9 +20,10 @@ export function isPaused(command: RespCommand, args: Arguments, { server, transa
   // It only gets an error.
   if (!hasArity(command.arity, args)) return false;
   if (pause.holdsAll) return true;
-  const isWrite = (one: RespCommand): boolean => one.kind === 'write' || one.kind === 'change';
-  if (command.name === 'exec' && transaction?.queue.some((one) => isWrite(one.command))) return true;
-  return isWrite(command) || (command.kind === 'session' && rightOf(command, args) === 'write');
+  const isWrite = (one: RespCommand, given: Arguments): boolean =>
+    one.kind === 'write' || (one.kind === 'change' && !one.declaresNoWrites?.(given, server));
+  if (command.name === 'exec' && transaction?.queue.some((one) => isWrite(one.command, one.args))) return true;
+  return isWrite(command, args) || (command.kind === 'session' && rightOf(command, args) === 'write');
 }
 
 /** CLIENT REPLY SKIP applies to the next command. */

@@ -92,12 +92,15 @@ function localEntriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'> 
 export function runCommand(asked: RespCommand, args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   const { server } = client;
   const read = asked.kind === 'change' ? asked.asRead?.(args) : undefined;
-  const write = asked.kind === 'change' ? asked.asWrite?.(args) : undefined;
+  const written = asked.kind === 'change' ? asked.asWrite?.(args) : undefined;
   const command: RespCommand = read
     ? { ...asked, ...read, run: read.read, kind: 'read', right: 'read', toPlan: () => undefined }
-    : write
-      ? { ...asked, ...write, kind: 'write', right: 'write' }
+    : written
+      ? { ...asked, ...written, kind: 'write', right: 'write' }
       : asked;
+  // The most frequent writes, without the promises of `runLater`.
+  if (command.kind === 'write' && !command.insteadFor?.(args)) return write(command, args, client);
+  if (command.kind === 'change' && !command.toPlan && !command.runPart) return runChange(command, args, client);
   const find = command.kind === 'read' && args.length <= mostNow ? server.cache.findNow() : undefined;
   if (command.kind !== 'read' || !find || isLong(command) || takesLong(command, args, client))
     return runLater(command, args, client);
@@ -131,19 +134,19 @@ async function runLater(command: RespCommand, args: Arguments, client: RespClien
       const instead = command.insteadFor?.(args);
       return instead ? change(client, [], (entries) => instead(args, entries, database)) : write(command, args, client);
     }
-    case 'change': {
-      if (command.runPart) return runInParts(command.runPart, args, client);
-      const remember = client.server.tracking.reader(client);
-      return change(
-        client,
-        [],
-        (entries) => command.run(args, forScripts(entries, command, args, client, remember), database),
-        [{ args, database }],
-      );
-    }
+    case 'change':
+      return command.runPart ? runInParts(command.runPart, args, client) : runChange(command, args, client);
     case 'session':
       return command.run(args, client);
   }
+}
+
+function runChange(command: ChangeCommand, args: Arguments, client: RespClient): Promise<RespReply> {
+  const { database } = client;
+  const remember = client.server.tracking.reader(client);
+  const run = (entries: Entries): RespReply =>
+    command.run(args, forScripts(entries, command, args, client, remember), database);
+  return change(client, [], run, [{ args, database }]);
 }
 
 function read(command: ReadCommand, args: Arguments, client: RespClient): Promise<RespReply> {

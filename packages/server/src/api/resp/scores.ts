@@ -1,4 +1,4 @@
-import type { Item } from '@dcache/base';
+import { flatten, type Item } from '@dcache/base';
 import {
   type Bound,
   formatDouble,
@@ -53,7 +53,7 @@ export function memberRange(min: Uint8Array, max: Uint8Array): ItemRange {
 export function scoredReply(items: readonly Item[], withScores: boolean): RespReply {
   const [, toElements] = scoredShape(withScores);
   const elements = items.map(toElements);
-  return withScores ? new RespPairs(elements as [RespReply, RespReply][]) : elements.flat();
+  return withScores ? new RespPairs(elements as [RespReply, RespReply][]) : flatten(elements);
 }
 
 /** The shape of a reply with members, and their scores if `withScores`. */

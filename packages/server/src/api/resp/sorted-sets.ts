@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, type Item, item } from '@dcache/base';
+import { type Collection, CollectionType, type Item, item, times } from '@dcache/base';
 import {
   type ItemRange,
   type ItemsEvent,
@@ -33,10 +33,18 @@ const addRules: Readonly<Record<string, number>> = {
   INCR: PutRule.add,
 };
 
+/** The rule that an argument of ZADD names, or 0. */
+function ruleOf(argument: Uint8Array | undefined): number {
+  // Scores begin with a character before the letters.
+  if (!argument || argument[0]! < 0x41) return 0;
+  const option = word(argument);
+  return Object.hasOwn(addRules, option) ? addRules[option]! : 0;
+}
+
 /** The items and rules of ZADD. Throws a `RespError`. */
 function additions(args: Arguments): { readonly items: readonly Item[]; readonly rules: number } {
   let [rules, at] = [0, 2];
-  for (; at < args.length && Object.hasOwn(addRules, word(args[at])); at++) rules |= addRules[word(args[at])]!;
+  for (let rule = ruleOf(args[at]); rule !== 0; rule = ruleOf(args[++at])) rules |= rule;
   const pairs = (args.length - at) / 2;
   if (pairs < 1 || !Number.isInteger(pairs)) throw syntaxError();
   const has = (rule: number): boolean => (rules & rule) !== 0;
@@ -45,9 +53,7 @@ function additions(args: Arguments): { readonly items: readonly Item[]; readonly
   if ([absent, greater, less].filter(has).length > 1)
     throw new RespError('ERR GT, LT, and/or NX options at the same time are not compatible');
   if (has(add) && pairs > 1) throw new RespError('ERR INCR option supports a single increment-element pair');
-  const items = Array.from({ length: pairs }, (_, i) =>
-    item(args[at + 2 * i + 1]!, undefined, scoreOf(args[at + 2 * i])),
-  );
+  const items = times(pairs, (i) => item(args[at + 2 * i + 1]!, undefined, scoreOf(args[at + 2 * i])));
   return { items, rules };
 }
 
@@ -59,7 +65,7 @@ function sumOf(reply: Reply | undefined): RespReply {
 }
 
 const isIncrement = (args: Arguments): boolean => {
-  for (let at = 2; Object.hasOwn(addRules, word(args[at])); at++) if (word(args[at]) === 'INCR') return true;
+  for (let at = 2; ruleOf(args[at]) !== 0; at++) if (ruleOf(args[at]) === PutRule.add) return true;
   return false;
 };
 

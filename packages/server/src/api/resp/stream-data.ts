@@ -1,10 +1,19 @@
-import { ByteReader, ByteWriter, type Collection, CollectionType, concatBytes, type Item, item } from '@dcache/base';
+import {
+  ByteReader,
+  ByteWriter,
+  type Collection,
+  CollectionType,
+  Copies,
+  concatBytes,
+  type Item,
+  item,
+} from '@dcache/base';
 import type { ItemsEvent, ItemsOperation, RespReply } from '@dcache/protocol/commands';
 import { checkRefused } from './arguments.js';
 import { changeOf, collectionOf, cut, put, remove } from './collections.js';
 import type { Entries, Listing } from './definition.js';
 import { listed } from './listing.js';
-import { readId, type StreamId, writeId } from './stream-ids.js';
+import { readId, type StreamId, writeId, writeWord } from './stream-ids.js';
 
 /*
  * A stream is an ordered map (`CollectionType.stream`) with these keys. All numbers are big-endian.
@@ -54,6 +63,13 @@ export interface Pending {
 
 const { stream } = CollectionType;
 const idBytes = 16;
+const aboutKey = Uint8Array.of(Key.about);
+const firstEntryKey = Uint8Array.of(Key.entry);
+const firstGroupKey = Uint8Array.of(Key.group);
+const scratchBytes = 4_096;
+/** Encodes small values, because a new writer costs more than its work. */
+const scratch = new ByteWriter(scratchBytes);
+const copies = new Copies();
 const empty: About = { lastId: 0n, highestDeletedId: 0n, added: 0, nextGroup: 1 };
 
 /** A stream, and its changes that are not applied yet. */
@@ -68,7 +84,7 @@ export class Stream {
 
   constructor(collection: Collection | undefined) {
     this.#collection = collection;
-    const about = collection?.find(Uint8Array.of(Key.about));
+    const about = collection?.find(aboutKey);
     this.#oldAbout = about && readAbout(about.value);
     this.about = this.#oldAbout ?? empty;
   }
@@ -81,7 +97,7 @@ export class Stream {
 
   /** The number of entries, without pending changes. */
   get length(): number {
-    return this.#count(Uint8Array.of(Key.entry), Uint8Array.of(Key.group));
+    return this.#count(firstEntryKey, firstGroupKey);
   }
 
   /** Up to `most` entries from `from` to `to`, or in reverse order. */
@@ -119,11 +135,11 @@ export class Stream {
   }
 
   get groups(): readonly Group[] {
-    return this.#between(Uint8Array.of(Key.group), Uint8Array.of(Key.consumer)).map(readGroup);
+    return this.#between(firstGroupKey, Uint8Array.of(Key.consumer)).map(readGroup);
   }
 
   group(name: Uint8Array): Group | undefined {
-    const found = this.#collection?.find(concatBytes([Uint8Array.of(Key.group), name]));
+    const found = this.#collection?.find(concatBytes([firstGroupKey, name]));
     return found && readGroup(found);
   }
 
@@ -159,25 +175,27 @@ export class Stream {
   }
 
   putEntry(id: StreamId, fields: readonly Uint8Array[]): void {
-    const writer = new ByteWriter();
+    let bytes = 0;
+    for (const field of fields) bytes += field.length + 5;
+    const writer = bytes <= scratchBytes ? emptyScratch() : new ByteWriter(bytes);
     for (const field of fields) writer.bytes(field);
-    this.#puts.push(item(entryKey(id), writer.copy()));
+    this.#puts.push(item(entryKey(id), writer === scratch ? takeScratch() : writer.finish()));
   }
 
   putGroup({ name, number, lastId, read }: Group): void {
     const value = new Uint8Array(4 + idBytes);
-    new DataView(value.buffer).setUint32(0, number);
+    writeWord(value, 0, number);
     writeId(value, 4, lastId);
-    const rest = new ByteWriter().varint(read === undefined ? 0 : read + 1).copy();
-    this.#puts.push(item(concatBytes([Uint8Array.of(Key.group), name]), concatBytes([value, rest])));
+    const rest = new ByteWriter(16).varint(read === undefined ? 0 : read + 1).copy();
+    this.#puts.push(item(concatBytes([firstGroupKey, name]), concatBytes([value, rest])));
   }
 
   putConsumer({ number }: Group, { name, seenMs }: Consumer): void {
-    this.#puts.push(item(concatBytes([groupKey(Key.consumer, number), name]), new ByteWriter().u64(seenMs).copy()));
+    this.#puts.push(item(concatBytes([groupKey(Key.consumer, number), name]), new ByteWriter(8).u64(seenMs).copy()));
   }
 
   putPending({ number }: Group, { id, consumer, deliveredMs, deliveries }: Pending): void {
-    const value = new ByteWriter().bytes(consumer).u64(deliveredMs).varint(deliveries).copy();
+    const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(deliveries).copy();
     this.#puts.push(item(pendingKey(number, id), value));
   }
 
@@ -195,12 +213,12 @@ export class Stream {
 
   /** Removes the first `count` entries. The log contains a range, not all ids. */
   removeFirst(count: number): void {
-    this.#cuts.push(keysFrom(Uint8Array.of(Key.entry), Uint8Array.of(Key.group), count));
+    this.#cuts.push(keysFrom(firstEntryKey, firstGroupKey, count));
   }
 
   /** Removes a group with its consumers and pending entries. */
   removeGroup({ name, number }: Group): void {
-    this.#removed.push(concatBytes([Uint8Array.of(Key.group), name]));
+    this.#removed.push(concatBytes([firstGroupKey, name]));
     for (const kind of [Key.consumer, Key.pending])
       this.#cuts.push(keysFrom(groupKey(kind, number), groupKey(kind, number + 1)));
   }
@@ -214,8 +232,8 @@ export class Stream {
     // full cache refuses a transaction that begins with a `put`.
     const operations = this.#puts.length > 0 ? [...puts, ...removals] : [...removals, ...puts];
     // The last operation always changes something. Otherwise, there would be no event.
-    for (const [at, operation] of operations.entries())
-      checkRefused(entries.apply(changeOf(key, stream, at === operations.length - 1 ? event : 'quiet', operation)));
+    for (const operation of operations)
+      checkRefused(entries.apply(changeOf(key, stream, operation === operations.at(-1) ? event : 'quiet', operation)));
   }
 
   #count(from: Uint8Array, to: Uint8Array, orEqual = false): number {
@@ -253,7 +271,7 @@ function entryKey(id: StreamId): Uint8Array {
 function groupKey(kind: number, group: number): Uint8Array {
   const key = new Uint8Array(5);
   key[0] = kind;
-  new DataView(key.buffer).setUint32(1, group);
+  writeWord(key, 1, group);
   return key;
 }
 
@@ -300,5 +318,15 @@ function aboutItem({ lastId, highestDeletedId, added, nextGroup }: About): Item 
   const ids = new Uint8Array(2 * idBytes);
   writeId(ids, 0, lastId);
   writeId(ids, idBytes, highestDeletedId);
-  return item(Uint8Array.of(Key.about), concatBytes([ids, new ByteWriter().u64(added).u32(nextGroup).copy()]));
+  emptyScratch().raw(ids).u64(added).u32(nextGroup);
+  return item(aboutKey, takeScratch());
+}
+
+function emptyScratch(): ByteWriter {
+  scratch.reset();
+  return scratch;
+}
+
+function takeScratch(): Uint8Array {
+  return copies.take(scratch.finish(), 0, scratch.length);
 }

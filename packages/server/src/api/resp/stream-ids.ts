@@ -1,3 +1,4 @@
+import { copyBytes } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import { textOf } from './arguments.js';
 
@@ -36,16 +37,28 @@ export function parseId(argument: Uint8Array, missingSequence = 0n): StreamId {
   return idOf(high, low);
 }
 
+/** Ids are converted here, because a view of a small array costs a microsecond. */
+const halves = new DataView(new ArrayBuffer(16));
+const halvesBytes = new Uint8Array(halves.buffer);
+
 /** An id of 16 bytes with the order of ids. */
 export function writeId(bytes: Uint8Array, at: number, id: StreamId): void {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  view.setBigUint64(at, msOf(id));
-  view.setBigUint64(at + 8, sequenceOf(id));
+  halves.setBigUint64(0, id === 0n ? id : msOf(id));
+  // Takes the lowest 64 bits.
+  halves.setBigUint64(8, id);
+  bytes.set(halvesBytes, at);
 }
 
 export function readId(bytes: Uint8Array, at: number): StreamId {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  return idOf(view.getBigUint64(at), view.getBigUint64(at + 8));
+  copyBytes(bytes, at, halvesBytes, 0, halvesBytes.length);
+  const ms = halves.getBigUint64(0);
+  return ms === 0n ? halves.getBigUint64(8) : idOf(ms, halves.getBigUint64(8));
+}
+
+/** Writes a big-endian number of 32 bits. */
+export function writeWord(bytes: Uint8Array, at: number, word: number): void {
+  halves.setUint32(0, word);
+  copyBytes(halvesBytes, 0, bytes, at, 4);
 }
 
 /** The ends of a range: `-`, `+`, an id, or `(` and an id that is excluded. Throws a `RespError`. */

@@ -1,4 +1,4 @@
-import { CollectionType, utf8 } from '@dcache/base';
+import { CollectionType, times, utf8 } from '@dcache/base';
 import {
   keyWithoutDatabase,
   nullArray,
@@ -49,7 +49,7 @@ function streamsAt(args: Arguments): readonly number[] | undefined {
   let at = 1;
   while (at < args.length && Object.hasOwn(options, word(args[at]))) at += 1 + options[word(args[at])]!;
   if (word(args[at]) !== 'STREAMS') return undefined;
-  return Array.from({ length: Math.ceil((args.length - at - 1) / 2) }, (_, index) => at + 1 + index);
+  return times(Math.ceil((args.length - at - 1) / 2), (index) => at + 1 + index);
 }
 
 /** `checkKey` is called for each key before its id is read. Throws a `RespError`. */

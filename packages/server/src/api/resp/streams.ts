@@ -22,15 +22,21 @@ export function entryReply({ id, fields }: StreamEntry): RespReply {
   return [utf8(idText(id)), fields];
 }
 
+const star = 0x2a;
+
+function isStar(argument: Uint8Array): boolean {
+  return argument.length === 1 && argument[0] === star;
+}
+
 /** Reads `[NOMKSTREAM] [MAXLEN | MINID ...]` from `at` on. */
 function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; trimmed?: Trim; isCareful: boolean } {
   let trimmed: Trim | undefined;
   let limit: number | undefined;
   let isCareful = false;
   for (; at < args.length; at++) {
+    if (isAdding && isStar(args[at]!)) break;
     const option = word(args[at]);
     const hasMore = at + 1 < args.length;
-    if (isAdding && textOf(args[at]!) === '*') break;
     if ((option === 'MAXLEN' || option === 'MINID') && hasMore) {
       if (trimmed && trimmed.by !== option)
         throw new RespError('ERR syntax error, MAXLEN and MINID options at the same time are not compatible');
@@ -72,8 +78,8 @@ function trim(
 ): { readonly count: number; readonly isOver: boolean } {
   const stream = Stream.find(entries, key);
   if (!stream) return { count: 0, isOver: true };
-  const old = by === 'MAXLEN' ? stream.length - length : minId === 0n ? 0 : stream.countOf(0n, minId - 1n);
   const { length: present, about } = stream;
+  const old = by === 'MAXLEN' ? present - length : minId === 0n ? 0 : stream.countOf(0n, minId - 1n);
   const isWhole = old >= present && present <= most;
   // Every `blockEntries` added entries are a block, even if some of them are gone. A rough limit removes only whole blocks.
   const before = about.added - present;
@@ -87,14 +93,14 @@ function trim(
 
 /** The id of a new entry: `*`, `ms-*`, or a whole one. */
 function newId(argument: Uint8Array, last: StreamId, nowMs: number): StreamId {
-  const text = textOf(argument);
   const tooSmall = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
   if (last === lastId)
     throw new RespError('ERR The stream has exhausted the last possible ID, unable to add more items');
-  if (text === '*') {
+  if (isStar(argument)) {
     const now = idOf(BigInt(nowMs), 0n);
     return now > last ? now : last + 1n;
   }
+  const text = textOf(argument);
   if (text.endsWith('-*')) {
     const ms = msOf(parseId(utf8(text.slice(0, -2))));
     if (ms < msOf(last) || (ms === msOf(last) && sequenceOf(last) === lastSequence)) throw new RespError(tooSmall);
@@ -112,7 +118,7 @@ function add(args: Arguments, entries: Entries): RespReply {
   if (!id || fields.length < 2 || fields.length % 2 !== 0)
     throw new RespError("ERR wrong number of arguments for 'xadd' command");
   // An invalid id is an error even if there is no stream.
-  if (!textOf(id).endsWith('*') && parseId(id) === 0n)
+  if (id.at(-1) !== star && parseId(id) === 0n)
     throw new RespError('ERR The ID specified in XADD must be greater than 0-0');
   const found = Stream.find(entries, args[1]!);
   if (!found && isCareful) return undefined;

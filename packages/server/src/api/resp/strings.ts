@@ -1,4 +1,4 @@
-import { utf8 } from '@dcache/base';
+import { equalBytes, times, utf8 } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -11,6 +11,7 @@ import {
   isInteger64,
   keepExpiry,
   ok,
+  parseInteger,
   type Reply,
   ReplyType,
   RespError,
@@ -73,6 +74,13 @@ function setOptions(args: Arguments, { nowMs }: Pick<Entries, 'nowMs'>): SetOpti
   return { expiry, condition: condition === 'NX' ? absent : condition === 'XX' ? present : undefined, wantsOld };
 }
 
+/** Whether SET has an option. */
+function hasOption(args: Arguments, option: string): boolean {
+  for (let at = 3; at < args.length; at++)
+    if (args[at]!.length === option.length && word(args[at]) === option) return true;
+  return false;
+}
+
 /** SET with NX and GET returns the value that prevented the write. The reply of the log does not contain it. */
 function setNewAndGet(args: Arguments, entries: Entries): RespReply {
   const { expiry } = setOptions(args, entries);
@@ -130,7 +138,7 @@ function adding(name: string, syntax: string, summary: string, amountOf: (args: 
     toCommand: (args) => updateCommand(args[1]!, { type: UpdateType.add, amount: amountOf(args), expiry: keepExpiry }),
     toReply: (reply) => {
       checkRefused(reply!);
-      return BigInt(textOf(reply!.value!));
+      return parseInteger(reply!.value!);
     },
   };
 }
@@ -166,12 +174,27 @@ function range(name: string): Definition {
 function setMany(args: Arguments, condition?: Condition): Command {
   if (args.length % 2 === 0)
     throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
-  const sets = new Map<string, SetManyCommand['sets'][number]>();
-  for (let at = 1; at < args.length; at += 2) {
-    const [key, value] = [args[at]!, args[at + 1]!];
-    sets.set(nameOf(key), { key, value, ttlMs: 0, flags: 0, condition });
+  let sets = times(args.length >> 1, (at) => {
+    return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs: 0, flags: 0, condition };
+  });
+  if (mayRepeat(sets)) sets = [...new Map(sets.map((set) => [nameOf(set.key), set])).values()];
+  return { type: CommandType.setMany, sets, session: undefined };
+}
+
+/** Up to this number of keys, comparing all pairs is cheaper than a map. */
+const mostCompared = 16;
+
+/** False if all keys are different. Similar keys usually differ in their last byte. */
+function mayRepeat(sets: SetManyCommand['sets']): boolean {
+  if (sets.length > mostCompared) return true;
+  for (let at = 1; at < sets.length; at++) {
+    const { key } = sets[at]!;
+    for (let before = 0; before < at; before++) {
+      const other = sets[before]!.key;
+      if (other[other.length - 1] === key[key.length - 1] && equalBytes(other, key)) return true;
+    }
   }
-  return { type: CommandType.setMany, sets: [...sets.values()], session: undefined };
+  return false;
 }
 
 /** As in Redis, MGET returns null for a key of another type. */
@@ -198,15 +221,11 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
     },
     toReply: (reply, args) => {
-      const wantsOld = args.slice(3).some((one) => word(one) === 'GET');
-      if (!wantsOld) return withWrite(reply);
+      if (!hasOption(args, 'GET')) return withWrite(reply);
       checkRefused(reply!);
       return reply!.value;
     },
-    insteadFor: (args) => {
-      const options = new Set(args.slice(3).map(word));
-      return options.has('NX') && options.has('GET') ? setNewAndGet : undefined;
-    },
+    insteadFor: (args) => (hasOption(args, 'GET') && hasOption(args, 'NX') ? setNewAndGet : undefined),
     replaceCollection: setAnew,
   },
   {

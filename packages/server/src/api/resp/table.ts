@@ -2,6 +2,7 @@ import { aclCommand } from './acl.js';
 import { bitmapCommands } from './bitmaps.js';
 import { clusterCommands } from './cluster-commands.js';
 import { commandCommand } from './command-info.js';
+import { CommandTable } from './command-table.js';
 import { connectionCommands } from './connection-commands.js';
 import { databaseCommands } from './databases.js';
 import { define } from './define.js';
@@ -57,6 +58,4 @@ export const definitions: readonly RespCommand[] = [
 ];
 
 /** Every command, by its name in lower case. An engine can have more subcommands. */
-export const commands: ReadonlyMap<string, RespCommand> = new Map(
-  definitions.map((command) => [command.name, command]),
-);
+export const commands: CommandTable<RespCommand> = new CommandTable(definitions);

@@ -75,12 +75,12 @@ export async function transact<Result>(
         if (!watched.every((check) => holds(check, find))) return undefined;
         const overlay = new Overlay(find, cache.nowMs(), store, cache.level, server.notifications.isOn);
         const later: (() => void)[] = [];
-        const entries = entriesOn(overlay, entriesOf(server, find), (effect) => void later.push(effect));
         let mayExceed = false;
         const exceed = (): void => {
           mayExceed = true;
         };
-        const result = store.attempt(() => run({ ...entries, exceed }, overlay));
+        const entries = entriesOn(overlay, entriesOf(server, find), (effect) => void later.push(effect), exceed);
+        const result = store.attempt(() => run(entries, overlay));
         return { overlay, result, later, mayExceed };
       });
       if (!ran) return undefined;
@@ -100,10 +100,10 @@ export async function transact<Result>(
           continue;
         }
         isWholeRefused = writes.length > 0 && (reply.results?.every(isRefused) ?? false);
-        for (const [at, one] of (reply.results ?? []).entries()) {
+        reply.results?.forEach((one, at) => {
           const written = writes[at]!;
           if (isRefused(one) && 'key' in written) refused.set(nameOf(written.key), one);
-        }
+        });
       }
       for (const effect of later) effect();
       return { result, refused, failures: tries, isRefused: isWholeRefused };
@@ -115,9 +115,17 @@ export async function transact<Result>(
 }
 
 /** The entries of `base` with the changes of `overlay`. */
-function entriesOn(overlay: Overlay, base: Omit<Entries, 'apply'>, later: Entries['later']): Entries {
+function entriesOn(
+  overlay: Overlay,
+  base: Omit<Entries, 'apply'>,
+  later: Entries['later'],
+  exceed: () => void,
+): Entries {
   return {
-    ...base,
+    server: base.server,
+    nowMs: base.nowMs,
+    maxValueBytes: base.maxValueBytes,
+    exceed,
     find: limited(overlay.find),
     later,
     apply: (command) => {
@@ -134,7 +142,7 @@ function entriesOn(overlay: Overlay, base: Omit<Entries, 'apply'>, later: Entrie
  * result, nothing is changed, and `run` is called again later. `commands` have the same effect as `run`, so that the
  * leader can run them instead.
  */
-export async function change<Result>(
+export function change<Result>(
   client: RespClient,
   watched: readonly Check[],
   run: (entries: Entries) => Result,
@@ -160,7 +168,7 @@ export async function change<Result>(
   );
 }
 
-async function changeNow<Result>(
+function changeNow<Result>(
   client: RespClient,
   watched: readonly Check[],
   run: (entries: Entries) => Result,
@@ -168,10 +176,11 @@ async function changeNow<Result>(
 ): Promise<Result | typeof nullArray> {
   const { server, tracking } = client;
   if (watched.length === 0 && !tracking?.isNoLoop) return server.joint.run(run, { remote });
-  const done = await transact(server, watched, run, (command) => server.tracking.write(client, command));
-  if (!done) return nullArray;
-  for (const reply of done.refused.values()) checkRefused(reply);
-  return done.result;
+  return transact(server, watched, run, (command) => server.tracking.write(client, command)).then((done) => {
+    if (!done) return nullArray;
+    for (const reply of done.refused.values()) checkRefused(reply);
+    return done.result;
+  });
 }
 
 function holds({ key, condition }: Check, find: Find): boolean {

@@ -5,14 +5,14 @@ import { type Definition, define } from '../define.js';
 import type { Arguments, Entries, RespCommand, RespServer } from '../definition.js';
 import { readsOnly } from '../rights.js';
 import { evaluate, permissions, type Seen, type Table } from './evaluate.js';
-import type { Script } from './scripts.js';
+import { type Script, withoutFlags } from './scripts.js';
 
 /** The number of keys among the arguments of EVAL or FCALL. Throws a `RespError`, with the message if it is no integer. */
 export function keyCount(args: Arguments, message?: string): number {
-  const count = integer(args[2], message);
-  if (count > BigInt(args.length - 3)) throw new RespError("ERR Number of keys can't be greater than number of args");
-  if (count < 0n) throw new RespError("ERR Number of keys can't be negative");
-  return Number(count);
+  const count = Number(integer(args[2], message));
+  if (count > args.length - 3) throw new RespError("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new RespError("ERR Number of keys can't be negative");
+  return count;
 }
 
 /** Stores a script on all nodes, because the client may send its digest to another one next. */
@@ -28,10 +28,9 @@ function learn(text: Uint8Array, { scripts, relay }: RespServer): Script {
 /** EVAL and EVALSHA. They differ in how they identify the script. */
 function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): Definition {
   const find = (args: Arguments, { server }: Seen): Script => {
-    const isUnknown = name === 'evalsha' && args[1]!.length !== 40;
-    if (!isUnknown) keyCount(args);
     if (name === 'eval') return learn(args[1]!, server);
-    const script = server.scripts.get(textOf(args[1]!).toLowerCase());
+    const digest = textOf(args[1]!);
+    const script = server.scripts.get(digest) ?? server.scripts.get(digest.toLowerCase());
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
     return script;
   };
@@ -41,20 +40,23 @@ function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
     summary: name === 'eval' ? 'Runs a script.' : 'Runs a script that the node knows by its digest.',
   };
   const run = (args: Arguments, entries: Seen, database: number): RespReply => {
+    // As in Redis, a digest of a wrong length is reported first.
+    const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + keyCount(args);
     const source = find(args, entries);
-    const end = 3 + keyCount(args);
     const { flags } = source;
-    return evaluate(
-      {
-        ...{ source, keys: args.slice(3, end), args: args.slice(end) },
-        ...permissions(flags ?? (isReadOnly ? ['no-writes'] : []), isReadOnly),
-      },
-      entries,
-      database,
-      all,
-    );
+    const allowed = flags ? permissions(flags, isReadOnly) : { isReadOnly, mayExceed: false };
+    return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, all);
   };
-  return isReadOnly ? { ...described, read: run } : { ...described, change: run };
+  const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
+    if (name === 'evalsha') return scripts.get(textOf(script!).toLowerCase())?.flags?.includes('no-writes') ?? false;
+    try {
+      return withoutFlags(script!).flags?.includes('no-writes') ?? false;
+    } catch {
+      // The script only gets an error.
+      return true;
+    }
+  };
+  return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
 }
 
 function script(args: Arguments, entries: Pick<Entries, 'server'>): RespReply {

@@ -1,5 +1,6 @@
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import { textOf } from '../arguments.js';
+import type { CommandTable } from '../command-table.js';
 import { selectedBy } from '../databases.js';
 import type { Arguments, Entries, RespCommand } from '../definition.js';
 import { failureOf } from '../errors.js';
@@ -12,7 +13,7 @@ import type { LuaHost, LuaSource } from './lua-machine.js';
 import type { LuaWriter } from './lua-values.js';
 import { sha1 } from './scripts.js';
 
-export type Table = () => ReadonlyMap<string, RespCommand>;
+export type Table = () => CommandTable<RespCommand>;
 export type Seen = Omit<Entries, 'apply'> & Partial<Pick<Entries, 'apply'>>;
 
 /** The database that the script has selected. The client keeps its own. */
@@ -30,7 +31,7 @@ const noWrites = (): RespError => new RespError('ERR Write commands are not allo
 
 /** Implements `redis.call`: runs a command on the entries that the script sees. Throws a `RespError`. */
 function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, selected: Selected): RespReply {
-  const command = all().get(textOf(args[0]!).toLowerCase());
+  const command = all().named(args[0]!);
   if (!command) {
     entries.server.unknownCommands.add(textOf(args[0]!));
     throw new RespError('ERR Unknown Redis command called from script');
@@ -56,8 +57,7 @@ function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, s
     if (!mayWrite && rightOf(command, args) === 'write') throw noWrites();
     return command.runInScript(args, entries);
   }
-  if (command.group === 'scripting' || command.flags.includes('noscript'))
-    throw new RespError('ERR This Redis command is not allowed from script');
+  if (!command.isForScripts) throw new RespError('ERR This Redis command is not allowed from script');
   if (kind === 'read') {
     entries.noteRead?.();
     return command.run(stored, entries, database);
@@ -72,15 +72,16 @@ export interface Evaluated {
   /** In the form of the store. */
   readonly keys: Arguments;
   readonly args: Arguments;
+  readonly allowed: Permissions;
+}
+
+interface Permissions {
   readonly isReadOnly: boolean;
-  readonly mayExceed?: boolean;
+  readonly mayExceed: boolean;
 }
 
 /** What a script or function with these flags may do. The other flags need nothing: see docs/redis.md. Throws a `RespError`. */
-export function permissions(
-  flags: readonly FunctionFlag[],
-  mustRead: boolean,
-): Pick<Evaluated, 'isReadOnly' | 'mayExceed'> {
+export function permissions(flags: readonly FunctionFlag[], mustRead: boolean): Permissions {
   const isReadOnly = flags.includes('no-writes');
   if (mustRead && !isReadOnly) throw new RespError('ERR Can not execute a script with write flag using *_ro command.');
   return { isReadOnly, mayExceed: flags.includes('allow-oom') };
@@ -88,7 +89,7 @@ export function permissions(
 
 /** Runs a script or function on the entries. Errors of the script are returned. `all` returns the commands that it can call. */
 export function evaluate(
-  { source, keys, args, isReadOnly, mayExceed }: Evaluated,
+  { source, keys, args, allowed: { isReadOnly, mayExceed } }: Evaluated,
   entries: Seen,
   database: number,
   all: Table,

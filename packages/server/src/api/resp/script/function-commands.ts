@@ -11,7 +11,7 @@ import {
 } from '@dcache/protocol/commands';
 import { textOf, word } from '../arguments.js';
 import { type Definition, define } from '../define.js';
-import type { Arguments, Entries, RespCommand } from '../definition.js';
+import type { Arguments, Entries, RespCommand, RespServer } from '../definition.js';
 import { latest, opened } from '../dump/payload.js';
 import { PayloadError } from '../dump/payload-reader.js';
 import { sealed, stringParts } from '../dump/payload-writer.js';
@@ -61,20 +61,25 @@ function calling(isReadOnly: boolean, all: Table): Definition {
     if (!found) throw new RespError('ERR Function not found');
     const [library, { name, flags }] = found;
     const end = 3 + keyCount(args, 'ERR Bad number of keys provided');
-    const may = permissions(flags, isReadOnly);
+    const allowed = permissions(flags, isReadOnly);
     return evaluate(
       {
         source: { ...sourceFor(library), name },
         keys: args.slice(3, end),
         args: [...args.slice(end), Buffer.from(name.toLowerCase())],
-        ...may,
+        allowed,
       },
       entries,
       database,
       all,
     );
   };
-  return isReadOnly ? { ...described, read: run } : { ...described, change: run };
+  return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
+}
+
+function declaresNoWrites([, name]: Arguments, { scripts, cache }: RespServer): boolean {
+  const found = scripts.libraries(cache.store.get(librariesKey)?.value).find(textOf(name!));
+  return found?.[1].flags.includes('no-writes') ?? false;
 }
 
 /** Runs the code of a library to learn its functions. Throws a `RespError`. */
@@ -83,7 +88,12 @@ function load(code: Uint8Array, name: string, entries: Seen, all: Table): Functi
   let found: RespReply;
   try {
     const source = { ...sourceFor(library), name };
-    found = evaluate({ source, keys: [], args: [new Uint8Array()], isReadOnly: true }, entries, 0, all);
+    found = evaluate(
+      { source, keys: [], args: [new Uint8Array()], allowed: { isReadOnly: true, mayExceed: false } },
+      entries,
+      0,
+      all,
+    );
   } catch (error) {
     if (!(error instanceof DcacheError) || error.code !== 'timeout') throw error;
     throw new RespError(`ERR Error registering functions: FUNCTION LOAD timeout: ${error.message}`);

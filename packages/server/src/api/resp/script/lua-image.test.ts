@@ -22,7 +22,8 @@ const show = `local t, out = {}, {} for i = 1, 20 do t[{}] = i t['k' .. i] = i e
 const sources = [
   show,
   `${show} -- another digest`,
-  `--${'x'.repeat(100_000)}\n${show}`,
+  `--${'x'.repeat(250_000)}\n${show}`,
+  `local long = '${'x'.repeat(250_000)}'\n${show}`,
   'return #ARGV[1] .. KEYS[1]',
   "rawset(_G, 'left', 1) string.rep = nil cjson.encode_max_depth(1) return 'a'",
   'return cjson.encode({{{1}}})',
@@ -40,7 +41,7 @@ function run(scripts: Scripts, source: string): string {
   const text = (reply: RespReply): string =>
     reply instanceof Uint8Array ? Buffer.from(reply).toString() : String(reply);
   try {
-    return text(scripts.run(scripts.add(utf8(source)), [utf8('key')], [new Uint8Array(70_000)], host));
+    return text(scripts.run(scripts.add(utf8(source)), [utf8('key')], [new Uint8Array(200_000)], host));
   } catch (error) {
     return String(error);
   }

@@ -5,8 +5,11 @@ const mostKeptBytes = 16_777_216;
 /** Limit for the names of scripts that have run once. */
 const mostSeen = 10_000;
 
-interface Difference {
+/** The memory after a script was compiled. */
+interface Compiled {
+  /** All of it. The parts that have not changed are views of the base state. */
   readonly parts: readonly { readonly at: number; readonly bytes: Uint8Array }[];
+  /** The size of the other parts. */
   readonly bytes: number;
 }
 
@@ -17,7 +20,7 @@ interface Difference {
 export class LuaImage {
   readonly #from: number;
   readonly #base: Uint8Array;
-  readonly #kept = new Map<string, Difference>();
+  readonly #kept = new Map<string, Compiled>();
   /** Scripts that have run once. Storing the difference costs more than compiling, so it is done at the second run. */
   readonly #seen = new Set<string>();
   #keptBytes = 0;
@@ -33,13 +36,12 @@ export class LuaImage {
     memory.set(this.#base, this.#from);
   }
 
-  /** Restores the state in which a script is compiled. Returns false if it is not known. */
+  /** Restores the state in which a script is compiled. If it is not known, restores the base state and returns false. */
   restoreCompiled(memory: Uint8Array, sha: string): boolean {
-    this.restore(memory);
     const known = this.#kept.get(sha);
-    if (!known) return false;
-    for (const { at, bytes } of known.parts) memory.set(bytes, at);
-    return true;
+    if (!known) this.restore(memory);
+    else for (const { at, bytes } of known.parts) memory.set(bytes, at);
+    return known !== undefined;
   }
 
   /** Call it after compiling a script. `to` is the end of the highest allocation. */
@@ -60,16 +62,23 @@ export class LuaImage {
     }
   }
 
-  #difference(memory: Uint8Array, to: number): Difference {
+  #difference(memory: Uint8Array, to: number): Compiled {
+    const from = this.#from;
+    const end = Math.max(to, from + this.#base.length);
+    const baseOf = (start: number, stop: number): Uint8Array => this.#base.subarray(start - from, stop - from);
+    const isChanged = (at: number): boolean => {
+      const stop = Math.min(at + blockBytes, end);
+      return Buffer.compare(memory.subarray(at, stop), baseOf(at, stop)) !== 0;
+    };
     const parts: { at: number; bytes: Uint8Array }[] = [];
-    const baseEnd = this.#from + this.#base.length;
-    const keep = (at: number, end: number): void => void parts.push({ at, bytes: memory.slice(at, end) });
-    for (let at = this.#from; at < baseEnd; at += blockBytes) {
-      const end = Math.min(at + blockBytes, baseEnd);
-      const before = this.#base.subarray(at - this.#from, end - this.#from);
-      if (Buffer.compare(memory.subarray(at, end), before) !== 0) keep(at, end);
+    let bytes = 0;
+    for (let at = from, stop = from; at < end; at = stop) {
+      const isOwn = isChanged(at);
+      do stop = Math.min(stop + blockBytes, end);
+      while (stop < end && isChanged(stop) === isOwn);
+      parts.push({ at, bytes: isOwn ? memory.slice(at, stop) : baseOf(at, stop) });
+      if (isOwn) bytes += stop - at;
     }
-    if (to > baseEnd) keep(baseEnd, to);
-    return { parts, bytes: parts.reduce((sum, { bytes }) => sum + bytes.length, 0) };
+    return { parts, bytes };
   }
 }

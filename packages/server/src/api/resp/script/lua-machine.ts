@@ -1,6 +1,8 @@
 import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { Copies, copyBytes } from '@dcache/base';
 import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
+import { textOf } from '../arguments.js';
 import { LuaImage } from './lua-image.js';
 import { LuaWriter, readResult } from './lua-values.js';
 import { prelude } from './prelude.js';
@@ -14,6 +16,7 @@ interface LuaModule {
   create(exchange: number, bytes: number): number;
   prepare(bytes: number): number;
   compile(bytes: number): number;
+  load(bytes: number): number;
   load_library(bytes: number): number;
   run(): number;
   fault(): void;
@@ -38,13 +41,14 @@ export interface LuaSource {
   readonly name: string;
 }
 
-export interface LuaScript extends LuaSource {
+/** What a script gets as `KEYS` and `ARGV`. */
+export interface LuaInput {
   readonly keys: readonly Uint8Array[];
   readonly args: readonly Uint8Array[];
 }
 
 /** Memory for the arguments and replies of calls. It is a part of the stack that the interpreter does not use. */
-const exchangeBytes = 131_072;
+const exchangeBytes = 262_144;
 /** The allocator writes a header behind the highest allocation. */
 const headerBytes = 64;
 /** The fields of `shared` in `lua/host.c`, in words. */
@@ -79,6 +83,9 @@ export class LuaMachine {
   readonly #lua: LuaModule;
   readonly #image: LuaImage;
   readonly #writer = new LuaWriter();
+  readonly #copies = new Copies();
+  /** The functions that Lua calls in protected mode, by their address. */
+  readonly #protected: ((state: number, data: number) => void)[] = [];
   readonly #stackTop: number;
   readonly #firstBytes: number;
   /** The address of `shared`, in words. */
@@ -96,8 +103,17 @@ export class LuaMachine {
       fail: () => {
         throw luaError;
       },
-      answer: (count: number, isCommand: number) => this.#outside(() => this.#answer(count, isCommand)),
-      look: () => this.#outside(this.#look),
+      answer: (count: number, isCommand: number) => {
+        this.#hasFailed = true;
+        const isError = this.#answer(count, isCommand);
+        this.#hasFailed = false;
+        return isError;
+      },
+      look: () => {
+        this.#hasFailed = true;
+        this.#look();
+        this.#hasFailed = false;
+      },
     };
     // The library of C imports functions for files, which do not exist here. 8 is EBADF.
     const files = new Proxy({}, { get: () => () => 8 });
@@ -110,7 +126,7 @@ export class LuaMachine {
     this.#stackTop = stackEnd - exchangeBytes;
     lua.__stack_pointer.value = this.#stackTop;
     this.#shared = lua.create(this.#stackTop, exchangeBytes) >>> 2;
-    if (lua.prepare(this.#pass(Buffer.from(prelude))) !== 0) throw new Error(this.#fault().toString());
+    if (lua.prepare(this.#pass(Buffer.from(prelude))) !== 0) throw new Error(this.#fault());
     this.#view();
     this.#firstBytes = this.#bytes.length;
     this.#image = new LuaImage(this.#bytes, stackEnd, this.#top());
@@ -118,7 +134,7 @@ export class LuaMachine {
 
   /** Whether a script has enlarged the memory. WebAssembly cannot reduce it, so a new interpreter is needed. */
   get isWorn(): boolean {
-    return this.#lua.memory.buffer.byteLength !== this.#firstBytes;
+    return this.#bytes.length !== this.#firstBytes;
   }
 
   /** Compiles a script without running it. Throws a `RespError` that describes the syntax error. */
@@ -133,20 +149,16 @@ export class LuaMachine {
    * script; errors of `look` and `host` are thrown. Throws a `RespError` if the source does not compile, or if the library
    * cannot be loaded.
    */
-  run(script: LuaScript, host: LuaHost, look: () => void): RespReply {
-    const { name, keys, args } = script;
+  run(script: LuaSource, { keys, args }: LuaInput, host: LuaHost, look: () => void): RespReply {
+    const { name } = script;
     this.#begin();
     this.#look = look;
     let status: number;
     try {
-      this.#prepare(script, host);
+      this.#prepare(script, args, host);
       this.#host = host;
-      const { written } = this.#writer
-        .begin()
-        .word(randomInt(2 ** 31 - 1))
-        .strings(keys)
-        .strings(args);
-      this.#pass(written);
+      const writer = this.#writer.begin().word(randomInt(2 ** 31 - 1));
+      this.#pass(writer.strings(keys).strings(args).buffer, writer.length);
       status = this.#lua.run();
     } catch (error) {
       if (this.#hasFailed || !(error instanceof WebAssembly.RuntimeError || error instanceof RangeError)) throw error;
@@ -158,7 +170,7 @@ export class LuaMachine {
   }
 
   /** Restores the memory in which the script is compiled, or compiles it. */
-  #prepare({ source, sha, isLibrary, args }: LuaScript, host: LuaHost): void {
+  #prepare({ source, sha, isLibrary }: LuaSource, args: LuaInput['args'], host: LuaHost): void {
     // The same text can be a script and a library.
     const id = isLibrary ? `library ${sha}` : sha;
     if (this.#image.restoreCompiled(this.#bytes, id)) return;
@@ -167,13 +179,18 @@ export class LuaMachine {
       this.#host = args.at(-1)!.length === 0 ? host : silentHost;
       const status = this.#lua.load_library(this.#pass(source));
       if (status !== 0) throw new RespError(this.#explained(status).text);
-    } else this.#compile(source);
+    } else {
+      this.#compile(source);
+      const bytecode = this.#given();
+      this.#image.restore(this.#bytes);
+      this.#checkCompiled(this.#lua.load(this.#pass(bytecode)));
+    }
     this.#view();
     this.#image.compiled(this.#bytes, id, this.#top());
   }
 
   #explained(status: number): { readonly text: string; readonly place?: string } {
-    const text = this.#fault().toString();
+    const text = this.#fault();
     const end = status === explained ? text.indexOf('\n') : -1;
     return end === -1 ? { text: `ERR ${text}` } : { text: text.slice(end + 1), place: text.slice(0, end) };
   }
@@ -186,16 +203,20 @@ export class LuaMachine {
 
   #compile(source: Uint8Array): void {
     if (source[0] === 0x1b) throw new RespError('ERR Error compiling script (new function): bytecode is not allowed');
-    if (this.#lua.compile(this.#pass(source)) !== 0)
-      throw new RespError(`ERR Error compiling script (new function): ${this.#fault()}`);
+    this.#checkCompiled(this.#lua.compile(this.#pass(source)));
+  }
+
+  #checkCompiled(status: number): void {
+    if (status !== 0) throw new RespError(`ERR Error compiling script (new function): ${this.#fault()}`);
   }
 
   /** Implements protected calls. Returns 0, or 1 after an error. */
   #attempt(run: number, state: number, data: number): number {
     const { __indirect_function_table: functions, __stack_pointer: stack } = this.#lua;
     const top = stack.value;
+    this.#protected[run] ??= functions.get(run);
     try {
-      functions.get(run)(state, data);
+      this.#protected[run]!(state, data);
       return 0;
     } catch (error) {
       // A script may catch errors of Lua and a full stack, but none of the host.
@@ -203,13 +224,6 @@ export class LuaMachine {
       stack.value = top;
       return 1;
     }
-  }
-
-  #outside<Result>(run: () => Result): Result {
-    this.#hasFailed = true;
-    const result = run();
-    this.#hasFailed = false;
-    return result;
   }
 
   /** Handles a call from a script. */
@@ -221,27 +235,27 @@ export class LuaMachine {
     const result = this.#writer.begin();
     let isError = false;
     if (isCommand) isError = this.#host!.call(args, result);
-    else this.#host!.ask(Buffer.from(args[0]!).toString(), args.slice(1), result);
-    this.#pass(result.written);
+    else this.#host!.ask(textOf(args[0]!), args.slice(1), result);
+    this.#pass(result.buffer, result.length);
     return Number(isError);
   }
 
   /** Copies bytes into the room, from which the interpreter reads. Returns their number. */
-  #pass(bytes: Uint8Array): number {
+  #pass(bytes: Uint8Array, length: number = bytes.length): number {
     this.#view();
-    if (bytes.length > this.#words[this.#shared + shared.roomBytes]!) {
-      if (!this.#lua.grow(2 * bytes.length))
+    if (length > this.#words[this.#shared + shared.roomBytes]!) {
+      if (!this.#lua.grow(2 * length))
         throw new DcacheError('too-large', 'the script takes too much memory; nothing was done');
       this.#view();
     }
-    this.#bytes.set(bytes, this.#words[this.#shared + shared.room]!);
-    return bytes.length;
+    copyBytes(bytes, 0, this.#bytes, this.#words[this.#shared + shared.room]!, length);
+    return length;
   }
 
-  /** Renews the views of the memory, which end when it grows. */
+  /** Renews the views of the memory, which become empty when it grows. */
   #view(): void {
+    if (this.#bytes.length > 0) return;
     const { buffer } = this.#lua.memory;
-    if (this.#bytes.buffer === buffer) return;
     this.#bytes = new Uint8Array(buffer);
     this.#words = new Uint32Array(buffer);
   }
@@ -251,19 +265,19 @@ export class LuaMachine {
   }
 
   /** The message on the stack of Lua. */
-  #fault(): Buffer {
+  #fault(): string {
     this.#lua.fault();
-    return this.#given();
+    return textOf(this.#given());
   }
 
-  #given(): Buffer {
+  #given(): Uint8Array {
     this.#view();
     return this.#copy(this.#words[this.#shared + shared.given]! >>> 2);
   }
 
   /** Copies the string whose address and length are at this place. */
-  #copy(at: number): Buffer {
+  #copy(at: number): Uint8Array {
     const start = this.#words[at]!;
-    return Buffer.from(this.#bytes.subarray(start, start + this.#words[at + 1]!));
+    return this.#copies.take(this.#bytes, start, start + this.#words[at + 1]!);
   }
 }

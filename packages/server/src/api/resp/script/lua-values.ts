@@ -1,3 +1,4 @@
+import { flatten, times, utf8 } from '@dcache/base';
 import {
   formatDouble,
   noReply,
@@ -16,6 +17,7 @@ import {
   RespVerbatim,
 } from '@dcache/protocol/commands';
 import { nameOf } from '../../../state/key-name.js';
+import { textOf } from '../arguments.js';
 
 /* The values that scripts exchange with this process. `lua/host.c` describes the format. */
 
@@ -43,23 +45,29 @@ const mostJsonDepth = 1_000;
 
 /** Encodes values for Lua in a buffer that it uses again. */
 export class LuaWriter {
-  #buffer = Buffer.allocUnsafeSlow(firstBytes);
+  #buffer = new Uint8Array(firstBytes);
+  #view = new DataView(this.#buffer.buffer);
   #at = 0;
 
-  /** The encoded values. Valid until the next `begin`. */
-  get written(): Uint8Array {
-    return this.#buffer.subarray(0, this.#at);
+  /** The encoded values are its first `length` bytes. Valid until the next change. */
+  get buffer(): Uint8Array {
+    return this.#buffer;
+  }
+
+  get length(): number {
+    return this.#at;
   }
 
   begin(): this {
-    if (this.#buffer.length > mostKeptBytes) this.#buffer = Buffer.allocUnsafeSlow(firstBytes);
+    if (this.#buffer.length > mostKeptBytes) this.#use(new Uint8Array(firstBytes));
     this.#at = 0;
     return this;
   }
 
   word(value: number): this {
     this.#ensure(4);
-    this.#at = this.#buffer.writeUInt32LE(value, this.#at);
+    this.#view.setUint32(this.#at, value, true);
+    this.#at += 4;
     return this;
   }
 
@@ -82,7 +90,7 @@ export class LuaWriter {
     if (reply instanceof RespVerbatim) return this.#text(kinds.string, reply.text);
     if (reply instanceof RespBigNumber) return this.#text(kinds.string, reply.digits);
     if (reply instanceof RespMap && reply.isNested) return this.#replies(reply.pairs);
-    if (reply instanceof RespMap || reply instanceof RespPairs) return this.#replies(reply.pairs.flat());
+    if (reply instanceof RespMap || reply instanceof RespPairs) return this.#replies(flatten(reply.pairs));
     // Only replies to clients are encoded in steps.
     if (reply instanceof RespEncoded) throw new Error('a script received an encoded reply');
     if (reply instanceof RespReplies) return this.#replies(reply.all);
@@ -165,7 +173,8 @@ export class LuaWriter {
 
   #number(value: number): this {
     this.#kind(kinds.number).#ensure(8);
-    this.#at = this.#buffer.writeDoubleLE(value, this.#at);
+    this.#view.setFloat64(this.#at, value, true);
+    this.#at += 8;
     return this;
   }
 
@@ -177,15 +186,20 @@ export class LuaWriter {
   }
 
   #text(kind: number, text: string): this {
-    return this.#bytes(kind, Buffer.from(text));
+    return this.#bytes(kind, utf8(text));
   }
 
   #ensure(bytes: number): void {
     const needed = this.#at + bytes;
     if (needed <= this.#buffer.length) return;
-    const larger = Buffer.allocUnsafeSlow(2 * needed);
+    const larger = new Uint8Array(2 * needed);
     larger.set(this.#buffer.subarray(0, this.#at));
-    this.#buffer = larger;
+    this.#use(larger);
+  }
+
+  #use(buffer: Uint8Array<ArrayBuffer>): void {
+    this.#buffer = buffer;
+    this.#view = new DataView(buffer.buffer);
   }
 }
 
@@ -194,66 +208,87 @@ function parseJson(text: Uint8Array): unknown {
   const bytes = nameOf(text);
   if (!bytes.includes('\\u')) return JSON.parse(bytes);
   // Escaped characters become bytes of UTF-8, too.
-  const utf8 = (...units: readonly string[]): string =>
+  const encoded = (...units: readonly string[]): string =>
     Buffer.from(String.fromCharCode(...units.map((unit) => Number.parseInt(unit, 16)))).toString('latin1');
   return JSON.parse(
     bytes.replace(
       /\\(?:u(d[89ab][\da-f]{2})\\u(d[c-f][\da-f]{2})|u([\da-f]{4})|[^u])/gi,
       (whole, high?: string, low?: string, one?: string) => {
-        if (high !== undefined && low !== undefined) return utf8(high, low);
-        return one === undefined || Number.parseInt(one, 16) < 0x80 ? whole : utf8(one);
+        if (high !== undefined && low !== undefined) return encoded(high, low);
+        return one === undefined || Number.parseInt(one, 16) < 0x80 ? whole : encoded(one);
       },
     ),
   );
 }
 
 /** Decodes the result of a script. The reply refers to parts of `bytes`. */
-export function readResult(bytes: Buffer): RespReply {
-  let at = 0;
-  const count = (): number => {
-    at += 4;
-    return bytes.readUInt32LE(at - 4);
-  };
-  const number = (): number => {
-    at += 8;
-    return bytes.readDoubleLE(at - 8);
-  };
-  const take = (): Buffer => {
-    const length = count();
-    at += length;
-    return bytes.subarray(at - length, at);
-  };
-  const line = (): string =>
-    take()
-      .toString()
-      .replace(/[\r\n]/g, ' ');
-  const next = (): RespReply => {
-    switch (bytes[at++]) {
+export function readResult(bytes: Uint8Array): RespReply {
+  return new ResultReader(bytes).next();
+}
+
+const float = new DataView(new ArrayBuffer(8));
+
+class ResultReader {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  next(): RespReply {
+    switch (this.#bytes[this.#at++]) {
       case kinds.string:
-        return take();
+        return this.#string();
       case kinds.number:
-        return toInteger(number());
+        return toInteger(this.#number());
       case kinds.double:
-        return new RespDouble(number());
+        return new RespDouble(this.#number());
       case kinds.status:
-        return new RespSimple(line());
+        return new RespSimple(this.#line());
       case kinds.error:
-        return new RespError(take().toString());
+        return new RespError(textOf(this.#string()));
       case kinds.list:
-        return Array.from({ length: count() }, next);
+        return this.#list();
       case kinds.map:
-        return new RespMap(Array.from({ length: count() }, () => [next(), next()] as const));
+        return new RespMap(times(this.#count(), () => [this.next(), this.next()] as const));
       case kinds.set:
-        return new RespSet(Array.from({ length: count() }, next));
+        return new RespSet(this.#list());
       case kinds.bigNumber:
-        return new RespBigNumber(line());
+        return new RespBigNumber(this.#line());
       case kinds.verbatim:
-        return new RespVerbatim(take().toString());
+        return new RespVerbatim(textOf(this.#string()));
       default:
         return undefined;
     }
-  };
-  return next();
+  }
+
+  #list(): RespReply[] {
+    const all: RespReply[] = [];
+    for (let left = this.#count(); left > 0; left--) all.push(this.next());
+    return all;
+  }
+
+  #count(): number {
+    let count = 0;
+    for (let shift = 0; shift < 32; shift += 8) count |= this.#bytes[this.#at++]! << shift;
+    return count;
+  }
+
+  #number(): number {
+    for (let at = 0; at < 8; at++) float.setUint8(at, this.#bytes[this.#at++]!);
+    return float.getFloat64(0, true);
+  }
+
+  #string(): Uint8Array {
+    const length = this.#count();
+    this.#at += length;
+    return this.#bytes.subarray(this.#at - length, this.#at);
+  }
+
+  #line(): string {
+    return textOf(this.#string()).replace(/[\r\n]/g, ' ');
+  }
 }
 
 /** Converts a double to a 64-bit integer like C. */

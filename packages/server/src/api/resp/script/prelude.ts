@@ -1,19 +1,19 @@
 import { redisVersion, redisVersionNumber } from '../version.js';
 import { functionPrelude } from './function-prelude.js';
-import { libraries } from './libraries.js';
+import { structLibrary } from './struct-library.js';
 
 /**
- * The functions for scripts beside the libraries of Lua, in Lua 5.1. The table `host` is from `lua/host.c`. The prelude
+ * The functions for scripts beside the libraries of Lua, in Lua 5.1. The tables `host` and `cjson` are from the folder `lua`. The prelude
  * returns the function that explains errors.
  */
 export const prelude: string = String.raw`
 local call, protectedCall, ask, getinfo = host.call, host.pcall, host.ask, debug.getinfo
 local error, select, type, tostring, unpack, pairs = error, select, type, tostring, unpack, pairs
 local setfenv, setmetatable, getmetatable, rawset, registry = setfenv, setmetatable, getmetatable, rawset, debug.getregistry()
-local format, byte, gsub, find, lower, concat, floor, huge =
-  string.format, string.byte, string.gsub, string.find, string.lower, table.concat, math.floor, math.huge
+local byte, gsub, find, lower, concat, floor, huge =
+  string.byte, string.gsub, string.find, string.lower, table.concat, math.floor, math.huge
 
-cjson = { null = newproxy() }
+cjson.null = newproxy()
 registry.null = cjson.null
 
 -- What reaches out of the script, or runs code that no compiler made.
@@ -38,15 +38,18 @@ end
 function collectgarbage(what) return what == 'count' and gcinfo() or 0 end
 
 -- Loops inside of a library function cannot be ended from outside, so they are bounded before.
-local repeatText = string.rep
+-- These functions convert numbers and strings into each other, and report wrong arguments themselves.
+local repeatText, tonumber = string.rep, tonumber
+local function sizeOf(text) return type(text) == 'string' and #text or type(text) == 'number' and #tostring(text) or -1 end
 function string.rep(text, count)
-  if #text == 0 or count <= 0 then return '' end
-  if #text * count > 16777216 then error('resulting string too large', 2) end
+  local size, times = sizeOf(text), tonumber(count or '')
+  if size == 0 and times then return '' end
+  if size > 0 and times and size * times > 16777216 then error('resulting string too large', 2) end
   return repeatText(text, count)
 end
 local function bounded(match)
   return function(text, pattern, ...)
-    if #text > 16 and #pattern > 3 then
+    if type(text) == 'string' and #text > 16 and type(pattern) == 'string' and #pattern > 3 then
       local _, loops = gsub(gsub(gsub(pattern, '%%.', 'x'), '%b[]', 'x'), '[*+?-]', '')
       local ways = 1
       for at = 1, loops do ways = ways * (#text + at) / at end
@@ -110,24 +113,8 @@ redis = {
 }
 
 -- cjson
-local escapes = { ['"'] = '\\"', ['\\'] = '\\\\', ['/'] = '\\/', ['\b'] = '\\b', ['\f'] = '\\f', ['\n'] = '\\n', ['\r'] = '\\r', ['\t'] = '\\t' }
-local function quote(text)
-  return '"' .. gsub(text, '[%c"\\/]', function(one) return escapes[one] or format('\\u%04x', byte(one)) end) .. '"'
-end
-
-local null = cjson.null
-local mostDepth, numberForm = 1000, '%.14g'
-function cjson.encode_max_depth(depth) mostDepth = depth or mostDepth return mostDepth end
-function cjson.encode_number_precision(digits)
-  if digits then numberForm = '%.' .. digits .. 'g' end
-  return digits or 14
-end
-local mostDecoded, takesInvalid = 1000, false
+local mostDecoded = 1000
 function cjson.decode_max_depth(depth) mostDecoded = depth or mostDecoded return mostDecoded end
-function cjson.encode_invalid_numbers(takes)
-  if takes ~= nil then takesInvalid = takes end
-  return takesInvalid
-end
 local function depthOf(value)
   if type(value) ~= 'table' then return 0 end
   local depth = 0
@@ -138,52 +125,6 @@ end
 for _, name in pairs { 'encode_keep_buffer', 'encode_sparse_array', 'decode_invalid_numbers' } do
   cjson[name] = function(...) return ... end
 end
-local function refuse(what, why) error('Cannot serialise ' .. what .. ': ' .. why, 0) end
-local function json(value, out, depth)
-  local kind = type(value)
-  if kind == 'string' then out[#out + 1] = quote(value)
-  elseif kind == 'number' then
-    if not takesInvalid and (value ~= value or value == huge or value == -huge) then refuse('number', 'must not be NaN or Infinity') end
-    out[#out + 1] = format(numberForm, value)
-  elseif kind == 'boolean' then out[#out + 1] = tostring(value)
-  elseif kind == 'nil' or value == null then out[#out + 1] = 'null'
-  elseif kind ~= 'table' then refuse(kind, 'type not supported')
-  else
-    if depth > mostDepth then error('Cannot serialise, excessive depth (' .. depth .. ')', 0) end
-    local last, items = 0, 0
-    for key in pairs(value) do
-      if type(key) ~= 'number' or key < 1 or floor(key) ~= key then last = nil break end
-      if key > last then last = key end
-      items = items + 1
-    end
-    if last and last > 0 then
-      if last > 10 and last > items * 2 then refuse('table', 'excessively sparse array') end
-      out[#out + 1] = '['
-      for at = 1, last do
-        if at > 1 then out[#out + 1] = ',' end
-        json(value[at], out, depth + 1)
-      end
-      out[#out + 1] = ']'
-      return
-    end
-    local separator = '{'
-    for key, one in pairs(value) do
-      if type(key) == 'number' then key = format('%.14g', key)
-      elseif type(key) ~= 'string' then refuse('table', 'table key must be a number or string') end
-      out[#out + 1] = separator .. quote(key) .. ':'
-      json(one, out, depth + 1)
-      separator = ','
-    end
-    out[#out + 1] = separator == '{' and '{}' or '}'
-  end
-end
-function cjson.encode(...)
-  if select('#', ...) ~= 1 then error('expected 1 argument', 2) end
-  local out = {}
-  local ok, fault = pcall(json, (...), out, 1)
-  if not ok then error(fault, 2) end
-  return concat(out)
-end
 function cjson.decode(text)
   if type(text) == 'number' then text = tostring(text) end
   if type(text) ~= 'string' then error('bad argument #1 to \'decode\' (string expected, got ' .. type(text) .. ')', 2) end
@@ -193,7 +134,7 @@ function cjson.decode(text)
   return found[1]
 end
 
-${libraries}
+${structLibrary}
 -- A fault that a script catches is a text, as in Redis.
 local function caught(ok, fault, ...)
   if not ok and type(fault) == 'table' and fault.err then return false, fault.err end

@@ -38,7 +38,19 @@ describe('a script that', () => {
       assert.equal(run('return 1', timed), 1);
     });
 
+  // 10 to the power of 15 values, in 15 tables.
+  const nested = 'local t = {} for i = 1, 15 do t = {t, t, t, t, t, t, t, t, t, t} end';
+  for (const result of ['t', 'cjson.encode(t)', 'cmsgpack.pack(t)'])
+    test(`returns ${result} of a table with endless content is ended in time`, () => {
+      let nowMs = 0;
+      const counted = new Scripts(() => nowMs++);
+      assert.throws(() => run(`${nested} return ${result}`, counted), { code: 'timeout' });
+    });
+
   const large = {
+    'unpacks a list that is nested without end': "return cmsgpack.unpack(('\\145'):rep(1e6))",
+    'encodes a table that holds itself':
+      "cjson.encode_max_depth(1e9) local t = {} t[1] = t return select(2, pcall(cjson.encode, t)) and error('too large')",
     'doubles a string for ever': "local s = 'a' while true do s = s .. s end",
     'repeats nothing very often': "return #string.rep('', 1e9) .. string.rep('a', 1e9)",
     'lets a pattern try every way': "return string.find(('a'):rep(40), ('a?'):rep(40) .. ('a'):rep(40))",

@@ -9,6 +9,8 @@ import { type LuaHost, LuaMachine, type LuaSource } from './lua-machine.js';
  * in which other processes use the processor does not count.
  */
 const maxScriptMs = 200;
+/** The processor time of a script counts from this time on, in milliseconds. */
+const shortScriptMs = 1;
 /** Memory for all scripts that can be run by their digest, in bytes. Above it, the oldest are deleted. */
 const maxSourceBytes = 16_777_216;
 
@@ -26,6 +28,8 @@ export class Scripts {
   readonly #known = new Map<string, Script>();
   /** The same scripts by their text, because the digest of a text takes longer than a short script. */
   readonly #texts = new Map<string, Script>();
+  /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
+  readonly #lengths = new Map<number, Script>();
   #bytes = 0;
   #machine: LuaMachine | undefined;
   /** The libraries that were decoded last, and their bytes. */
@@ -47,7 +51,11 @@ export class Scripts {
 
   /** The script with this text. */
   find(text: Uint8Array): Script | undefined {
-    return this.#texts.get(nameOf(text));
+    const last = this.#lengths.get(text.length);
+    if (last && Buffer.compare(last.text, text) === 0) return last;
+    const found = this.#texts.get(nameOf(text));
+    if (found) this.#lengths.set(text.length, found);
+    return found;
   }
 
   /** Stores a script. Throws a `RespError` for unknown flags. */
@@ -62,6 +70,7 @@ export class Scripts {
       if (this.#bytes <= maxSourceBytes || oldest === script) break;
       this.#known.delete(oldest.sha);
       this.#texts.delete(nameOf(oldest.text));
+      this.#lengths.delete(oldest.text.length);
       this.#bytes -= 2 * oldest.text.length;
     }
     return script;
@@ -76,6 +85,7 @@ export class Scripts {
   clear(): void {
     this.#known.clear();
     this.#texts.clear();
+    this.#lengths.clear();
     this.#bytes = 0;
   }
 
@@ -97,13 +107,15 @@ export class Scripts {
    * then none of its writes are applied.
    */
   run(script: LuaSource, keys: readonly Uint8Array[], args: readonly Uint8Array[], host: LuaHost): RespReply {
-    const untilMs = this.#monotonicMs() + maxScriptMs;
+    const startMs = this.#monotonicMs();
     let maxProcessorMs: number | undefined;
-    return this.#ready().run({ ...script, keys, args }, host, () => {
-      // Reading the processor time costs as much as a short script. So the first reading is here, when a script takes longer,
-      // and the next ones follow only after `untilMs`.
+    return this.#ready().run(script, { keys, args }, host, () => {
+      // Reading the processor time costs as much as a short script. So it is read once when a script takes longer, and then only
+      // after the limit has passed on the clock.
+      const ms = this.#monotonicMs() - startMs;
+      if (ms < shortScriptMs) return;
       maxProcessorMs ??= this.#processorMs() + maxScriptMs;
-      if (this.#monotonicMs() > untilMs && this.#processorMs() > maxProcessorMs)
+      if (ms > maxScriptMs && this.#processorMs() > maxProcessorMs)
         throw new DcacheError(
           'timeout',
           `the script ran for more than ${maxScriptMs} ms and was ended; nothing was done`,
@@ -122,7 +134,7 @@ export function sha1(text: Uint8Array): string {
 }
 
 /** Parses a first line such as `#!lua flags=no-writes`. Throws the errors of Redis if it is invalid. */
-function withoutFlags(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
+export function withoutFlags(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
   if (text[0] !== 0x23 || text[1] !== 0x21) return { source: text, flags: undefined };
   const end = text.indexOf(0x0a);
   const [engine, ...options] = Buffer.from(text.subarray(0, end === -1 ? text.length : end))

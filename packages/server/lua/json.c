@@ -1,0 +1,131 @@
+/* `cjson.encode` of Redis (RFC 8259). The prelude has the other functions of the library. */
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+#include "host.h"
+
+/* A script can change them. They are restored with the rest of the memory. */
+static int most_depth = 1000, digits = 14, takes_invalid = 0;
+
+static void refuse(lua_State *L, int index, const char *why) {
+  luaL_error(L, "Cannot serialise %s: %s", luaL_typename(L, index), why);
+}
+
+static void put_text(lua_State *L, const char *text) { output(L, text, strlen(text)); }
+
+static void put_string(lua_State *L, int index) {
+  static const char special[] = "\"\\/\b\f\n\r\t", letters[] = "\"\\/bfnrt", hex[] = "0123456789abcdef";
+  size_t bytes, plain = 0;
+  const char *text = lua_tolstring(L, index, &bytes);
+  output_byte(L, '"');
+  for (size_t i = 0; i < bytes; i++) {
+    unsigned char one = (unsigned char)text[i];
+    if (one >= 0x20 && one != 0x7f && one != '"' && one != '\\' && one != '/') continue;
+    output(L, text + plain, i - plain);
+    plain = i + 1;
+    const char *known = one ? strchr(special, one) : 0;
+    char escape[] = {'\\', known ? letters[known - special] : 'u', '0', '0', hex[one >> 4], hex[one & 15]};
+    output(L, escape, known ? 2 : 6);
+    count_work();
+  }
+  output(L, text + plain, bytes - plain);
+  output_byte(L, '"');
+}
+
+static void put_number(lua_State *L, int index) {
+  double number = lua_tonumber(L, index);
+  if (!takes_invalid && !isfinite(number)) refuse(L, index, "must not be NaN or Infinity");
+  char text[number_bytes];
+  output(L, text, (size_t)format_number(text, number, digits));
+}
+
+/* The highest key of a table whose keys are all positive integers. Otherwise 0. */
+static int length_of(lua_State *L, int table) {
+  double last = 0, items = 0;
+  for (lua_pushnil(L); lua_next(L, table); lua_pop(L, 1), items++) {
+    double key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
+    if (key < 1 || key != floor(key)) {
+      lua_pop(L, 2);
+      return 0;
+    }
+    if (key > last) last = key;
+  }
+  if (last > 10 && last > 2 * items) refuse(L, table, "excessively sparse array");
+  return (int)last;
+}
+
+static void put_value(lua_State *L, int depth);
+
+static void put_table(lua_State *L, int table, int depth) {
+  if (depth > most_depth || !lua_checkstack(L, 4)) luaL_error(L, "Cannot serialise, excessive depth (%d)", depth);
+  int length = length_of(L, table), count = 0;
+  output_byte(L, length ? '[' : '{');
+  if (length)
+    while (count < length) {
+      if (count) output_byte(L, ',');
+      lua_rawgeti(L, table, ++count);
+      put_value(L, depth + 1);
+    }
+  else
+    for (lua_pushnil(L); lua_next(L, table); put_value(L, depth + 1)) {
+      if (count++) output_byte(L, ',');
+      if (lua_type(L, -2) == LUA_TSTRING) put_string(L, -2);
+      else if (lua_type(L, -2) == LUA_TNUMBER) {
+        output_byte(L, '"');
+        put_number(L, -2);
+        output_byte(L, '"');
+      } else refuse(L, -2, "table key must be a number or string");
+      output_byte(L, ':');
+    }
+  output_byte(L, length ? ']' : '}');
+}
+
+/* Writes the value on top of the stack, and removes it. */
+static void put_value(lua_State *L, int depth) {
+  int top = lua_gettop(L);
+  count_work();
+  switch (lua_type(L, top)) {
+    case LUA_TSTRING: put_string(L, top); break;
+    case LUA_TNUMBER: put_number(L, top); break;
+    case LUA_TBOOLEAN: put_text(L, lua_toboolean(L, top) ? "true" : "false"); break;
+    case LUA_TTABLE: put_table(L, top, depth); break;
+    /* A script has no other userdata than `cjson.null`. */
+    case LUA_TNIL: case LUA_TUSERDATA: put_text(L, "null"); break;
+    default: refuse(L, top, "type not supported");
+  }
+  lua_pop(L, 1);
+}
+
+static int encode(lua_State *L) {
+  luaL_argcheck(L, lua_gettop(L) == 1, 1, "expected 1 argument");
+  output_begin();
+  put_value(L, 1);
+  output_push(L);
+  return 1;
+}
+
+/* Changes a setting if there is an argument, and returns it. */
+static int set_number(lua_State *L, int *setting, int most) {
+  if (!lua_isnoneornil(L, 1)) {
+    double number = luaL_checknumber(L, 1);
+    if (!(number >= 1 && number <= most)) luaL_argerror(L, 1, lua_pushfstring(L, "expected integer between 1 and %d", most));
+    *setting = (int)number;
+  }
+  lua_pushinteger(L, *setting);
+  return 1;
+}
+
+static int set_depth(lua_State *L) { return set_number(L, &most_depth, 0x7fffffff); }
+static int set_digits(lua_State *L) { return set_number(L, &digits, 17); }
+
+static int set_invalid(lua_State *L) {
+  if (!lua_isnoneornil(L, 1)) takes_invalid = lua_toboolean(L, 1);
+  lua_pushboolean(L, takes_invalid);
+  return 1;
+}
+
+void open_json(lua_State *L) {
+  static const luaL_Reg functions[] = {{"encode", encode}, {"encode_max_depth", set_depth},
+    {"encode_number_precision", set_digits}, {"encode_invalid_numbers", set_invalid}, {0, 0}};
+  luaL_register(L, "cjson", functions);
+}

@@ -1,0 +1,113 @@
+/** Scripts that a client sends together share entries of the log. Each must behave as if it ran alone. */
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+import { Cluster, ofCluster } from './harness.js';
+import { RespWire } from './resp-wire.js';
+
+const script = (text: string, key: string, ...args: string[]): string[] => ['EVAL', text, '1', key, ...args];
+const push = (key: string, value: string): string[] =>
+  script("return redis.call('RPUSH', KEYS[1], ARGV[1])", key, value);
+const elementsOf = (reply: string): string[] => reply.split('\r\n').filter((_, at) => at > 0 && at % 2 === 0);
+/** Appends to its list, and then does something else. */
+const pushAnd = (key: string, more: string): string[] => script(`redis.call('RPUSH', KEYS[1], 'bad') ${more}`, key);
+
+describe('pipelined scripts', ofCluster, () => {
+  let cluster: Cluster;
+  let wires: RespWire[];
+  let wire: RespWire;
+
+  before(async () => {
+    cluster = await Cluster.start(3, ['--resp']);
+    wires = cluster.nodes.map(({ rpcPort }) => new RespWire(rpcPort));
+    wire = wires[1]!;
+  });
+
+  after(async () => {
+    for (const one of wires) one.close();
+    await cluster.destroy();
+  });
+
+  const listOf = async (key: string): Promise<string[]> => elementsOf(await wire.send('LRANGE', key, '0', '-1'));
+
+  test('of one key run in their order, in few entries of the log', async () => {
+    const applied = async (): Promise<number> => (await cluster.nodes[1]!.status()).appliedIndex;
+    const values = Array.from({ length: 300 }, (_, at) => `${at}`);
+    const first = await applied();
+    const replies = await wire.pipeline(values.map((value) => push('order', value)));
+    assert.deepEqual(
+      replies,
+      values.map((_, at) => `:${at + 1}\r\n`),
+    );
+    assert.deepEqual(await listOf('order'), values);
+    const entries = (await applied()) - first;
+    assert.ok(entries < 100, `${entries} entries`);
+  });
+
+  test('run in their order also if they do not name the key that they share', async () => {
+    const text = "local count = redis.call('INCR', 'unnamed') return {count, ('x'):rep(ARGV[1])}";
+    const replies = await wire.pipeline(Array.from({ length: 500 }, (_, at) => script(text, `own ${at}`, `${at}`)));
+    assert.deepEqual(
+      replies.map((reply) => reply.split('\r\n')[1]),
+      replies.map((_, at) => `:${at + 1}`),
+    );
+  });
+
+  test('keep their place between other commands of their keys', async () => {
+    const replies = await wire.pipeline([
+      ...[push('mixed', 'a'), push('mixed', 'b'), ['LLEN', 'mixed'], push('mixed', 'c'), ['RPUSH', 'mixed', 'd']],
+      ...[push('other', 'x'), push('mixed', 'e'), ['DEL', 'mixed'], push('mixed', 'f'), ['LLEN', 'mixed']],
+    ]);
+    assert.equal(replies.join('').replaceAll('\r\n', ''), ':1:2:2:3:4:1:5:1:1:1');
+  });
+
+  test('have large replies', async () => {
+    const large = script("return ('x'):rep(10000) .. redis.call('INCR', KEYS[1])", 'large');
+    const replies = await wire.pipeline(Array.from({ length: 40 }, () => large));
+    for (const [at, reply] of replies.entries()) assert.ok(reply.endsWith(`x${at + 1}\r\n`), `reply ${at}`);
+  });
+
+  const failures: Record<string, readonly [(key: string) => string[], RegExp, readonly string[]]> = {
+    'raises an error': [(key) => pushAnd(key, "error('no')"), /^-ERR.*no/, ['a', 'bad', 'b']],
+    'is unknown': [(key) => ['EVALSHA', '0'.repeat(40), '1', key], /^-NOSCRIPT/, ['a', 'b']],
+    'does not compile': [(key) => script('return return', key), /^-ERR Error compiling/, ['a', 'b']],
+    'never ends': [(key) => pushAnd(key, 'while true do end'), /nothing was done/, ['a', 'b']],
+    'reads too much': [
+      (key) => pushAnd(key, "for i = 1, 200 do redis.call('STRLEN', 'big') end"),
+      /take more than|nothing was done/,
+      ['a', 'b'],
+    ],
+  };
+  for (const [what, [failing, error, left]] of Object.entries(failures))
+    test(`are applied once if one between them ${what}`, async () => {
+      await wire.send('SET', 'big', 'x'.repeat(1_000_000));
+      const replies = await wire.pipeline([push(what, 'a'), failing(what), push(what, 'b')]);
+      assert.match(replies[1]!, error);
+      assert.deepEqual([replies[0], replies[2]], [':1\r\n', `:${left.length}\r\n`]);
+      assert.deepEqual(await listOf(what), left);
+    });
+
+  test('of all nodes on one key are applied once and in the order of each client', async () => {
+    const rounds = 30;
+    const sent = wires.map((): string[] => []);
+    const work = async (one: RespWire, client: number): Promise<void> => {
+      for (let round = 0; round < rounds; round++) {
+        const values = Array.from({ length: 40 }, (_, at) => `${client}:${round}:${at}`);
+        const commands = values.map((value) => push('busy', value));
+        // The leader, which runs the scripts of a busy key, leaves these to their node.
+        if (round % 10 === 5) commands.splice(3, 0, ['EVALSHA', '0'.repeat(40), '1', 'busy']);
+        if (round === 20 + client) commands.splice(7, 0, pushAnd('busy', 'while true do end'));
+        const replies = await one.pipeline(commands);
+        assert.equal(replies.filter((reply) => reply.startsWith(':')).length, values.length, replies.join(''));
+        sent[client]!.push(...values);
+      }
+    };
+    await Promise.all(wires.map(work));
+    const all = await listOf('busy');
+    assert.equal(all.length, sent.flat().length);
+    for (const [client, values] of sent.entries())
+      assert.deepEqual(
+        all.filter((value) => value.startsWith(`${client}:`)),
+        values,
+      );
+  });
+});
