@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { connect } from 'node:net';
 import { parseArgs } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
 import { Bench, median, processorMs } from './cluster.mjs';
+import { ask, encoded, startRedis } from './redis.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -70,11 +70,8 @@ const bench = new Bench();
 try {
   const flags = values.profile === undefined ? [] : ['--cpu-prof'];
   const [node] = await bench.cluster(() => ['--resp', '--read-consistency', 'local'], flags, { count: 1 });
-  const port = await freePort();
-  const child = bench.start('redis-server', ['--port', String(port), '--save', '', '--bind', '127.0.0.1']);
-  const redis = { rpc: port, child };
-  await eventually('Redis answers', () => ask(port, ['PING']));
-  await ask(port, ['SET', 'key', 'x'.repeat(100)]);
+  const redis = await startRedis(bench);
+  await ask(redis.rpc, ['SET', 'key', 'x'.repeat(100)]);
   await ask(node.rpc, ['SET', 'key', 'x'.repeat(100)]);
   const chosen = Object.entries(rows).filter(([name]) => name.startsWith(values.profile ?? ''));
   const results = new Map(chosen.map(([name]) => [name, []]));
@@ -95,20 +92,6 @@ try {
   }
 } finally {
   bench.end();
-}
-
-function encoded(words) {
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
-}
-
-async function ask(port, words) {
-  const socket = connect(port, '127.0.0.1');
-  try {
-    socket.write(encoded(words));
-    return String((await once(socket, 'data'))[0]);
-  } finally {
-    socket.destroy();
-  }
 }
 
 /** Microseconds of processor time for each request. */

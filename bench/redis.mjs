@@ -1,0 +1,26 @@
+// Debian's redis-server as the reference of a benchmark, and single commands for it and for dcache.
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { eventually, freePort } from '@dcache/testing';
+
+/** Starts a server without files, which ends with `bench`. The result has the fields of a node. */
+export async function startRedis(bench) {
+  const rpc = await freePort();
+  const child = bench.start('redis-server', ['--port', String(rpc), '--save', '', '--bind', '127.0.0.1']);
+  await eventually('Redis answers', () => ask(rpc, ['PING']));
+  return { rpc, child };
+}
+
+export function encoded(words) {
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+}
+
+export async function ask(port, words) {
+  const socket = connect(port, '127.0.0.1');
+  try {
+    socket.write(encoded(words));
+    return String((await once(socket, 'data'))[0]);
+  } finally {
+    socket.destroy();
+  }
+}
