@@ -47,6 +47,16 @@ test('a command that waits ends when its time has passed', async () => {
   assert.equal(await waiting, null);
 });
 
+test('XREAD with BLOCK waits, although the server can read without waiting', async () => {
+  const { redis, client } = await start();
+  const other = connect(redis.url);
+  await client.ping();
+  const waiting = client.xread('BLOCK', 0, 'STREAMS', 'events', '0');
+  await other.ping();
+  await other.xadd('events', '1-1', 'a', 'b');
+  assert.deepEqual(await waiting, [['events', [['1-1', ['a', 'b']]]]]);
+});
+
 test('an expired value causes its event', async () => {
   const { redis, client } = await start();
   await client.config('SET', 'notify-keyspace-events', 'Ex');

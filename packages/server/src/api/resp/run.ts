@@ -102,7 +102,7 @@ export function runCommand(asked: RespCommand, args: Arguments, client: RespClie
   if (command.kind === 'write' && !command.insteadFor?.(args)) return write(command, args, client);
   if (command.kind === 'change' && !command.toPlan && !command.runPart) return runChange(command, args, client);
   const find = command.kind === 'read' && args.length <= mostNow ? server.cache.findNow() : undefined;
-  if (command.kind !== 'read' || !find || isLong(command) || takesLong(command, args, client))
+  if (command.kind !== 'read' || !find || isLong(command) || takesLong(command, args, client) || command.toPlan?.(args))
     return runLater(command, args, client);
   if (client.tracking) server.tracking.reader(client)(keyNamesOf(command, args) ?? []);
   const isMany = args.length > 3;
