@@ -63,6 +63,18 @@ export const luaValues: readonly (readonly string[])[] = [
   "return {pcall(string.rep), pcall(string.rep, 'a'), pcall(string.rep, {}, 1), (pcall(string.find, nil, 'a'))}",
   "local ok, a, b = pcall(cjson.decode, 12) return {ok, a, b, redis.sha1hex(12), loadstring('return 1')()}",
   'return cjson.encode(function() end)',
+  // Redis keeps the settings for later scripts.
+  ...['', 'true', "'on', 3, 0", 'false, 0', 'nil, nil, 20'].map(
+    (settings) => `local set = {cjson.encode_sparse_array(${settings})}
+      local all = {set, {pcall(cjson.encode, {[20] = 1})}, {pcall(cjson.encode, {[4] = 1})}}
+      cjson.encode_sparse_array(false, 2, 10) return all`,
+  ),
+  ...['true', "'on'", "'off'", "'null'"].map(
+    (
+      setting,
+    ) => `local all = {cjson.encode_invalid_numbers(${setting}), (select(2, pcall(cjson.encode, {1 / 0}))):sub(1, 9)}
+      cjson.encode_invalid_numbers(false) return all`,
+  ),
   "return cmsgpack.unpack('\\221\\255\\255\\255\\255')",
   "return bit.band('x')",
 ].map((script) => ['EVAL', script, '0']);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "host.h"
+#include "ldo.h"
 #include "lstate.h"
 #include "lstring.h"
 #include "lualib.h"
@@ -23,7 +24,7 @@
 /* Runs a command or another function. Its reply is then in `room`. Returns 1 if it is an error for `redis.call`. */
 IMPORT("answer") int host_answer(int count, int is_command);
 
-enum { instructions_between_looks = 100, values_between_looks = 1000, most_depth = 1000 };
+enum { instructions_between_looks = 100, values_between_looks = 1000, slots_of_value = 16, most_depth = 1000 };
 /* What a usual script needs while it runs. Without this reserve, each run would repeat the same collection or resizing. */
 enum { spare_bytes = 1048576, spare_strings = 128, spare_slots = 128 };
 
@@ -118,7 +119,7 @@ static void ensure(lua_State *L, size_t bytes) {
   if (used + bytes <= shared.room_bytes) return;
   size_t larger = 2 * (used + bytes);
   char *room = noted(malloc(larger), larger);
-  if (!room) luaL_error(L, "not enough memory");
+  if (!room) luaD_throw(L, LUA_ERRMEM);
   memcpy(room, shared.room, used);
   if (shared.room != first_room) free(shared.room);
   shared.room = room;
@@ -141,9 +142,18 @@ void output_byte(lua_State *L, int byte) {
 
 void output_push(lua_State *L) { lua_pushlstring(L, shared.room, (size_t)(at - shared.room)); }
 
-void count_work(void) {
+static void count_values(int count) {
   static int values;
-  if (++values % values_between_looks == 0) host_look();
+  if ((values += count) < values_between_looks) return;
+  values = 0;
+  host_look();
+}
+
+void count_work(void) { count_values(1); }
+
+void count_table(lua_State *L, int table) {
+  const Table *content = lua_topointer(L, table);
+  count_values((content->sizearray + sizenode(content)) / slots_of_value);
 }
 
 static void put(lua_State *L, char kind, const void *data, size_t bytes) {
@@ -188,6 +198,7 @@ static int put_special(lua_State *L, int table, int depth) {
       unsigned count = 0;
       put(L, kind, &count, 4);
       size_t place = (size_t)(at - shared.room) - 4;
+      count_table(L, table + 1);
       for (lua_pushnil(L); lua_next(L, table + 1); count++) {
         if (kind == '%') {
           lua_pushvalue(L, -2);

@@ -16,6 +16,8 @@ void output_byte(lua_State *L, int byte);
 void output_push(lua_State *L);
 /* Call it for each value of a long piece of work, so that the time limit applies. */
 void count_work(void);
+/* The same before all keys of a table are read. Its empty slots take time, too. */
+void count_table(lua_State *L, int table);
 
 /* Writes a number as `%.*g` does, and returns its length. `text` needs `number_bytes`. */
 enum { number_bytes = 40 };

@@ -1,11 +1,17 @@
 /* `cjson.encode` of Redis (RFC 8259). The prelude has the other functions of the library. */
+#include <limits.h>
 #include <math.h>
 #include <stdio.h>
 #include <string.h>
 #include "host.h"
 
 /* A script can change them. They are restored with the rest of the memory. */
-static int most_depth = 1000, digits = 14, takes_invalid = 0;
+static int most_depth = 1000, digits = 14;
+/* An array is too sparse if its highest key is above `sparse_safe`, and above `sparse_ratio` times the number of its items. */
+static int converts_sparse = 0, sparse_ratio = 2, sparse_safe = 10;
+/* What happens to NaN and the infinities. */
+enum { invalid_refused, invalid_written, invalid_null };
+static int invalid = invalid_refused;
 
 static void refuse(lua_State *L, int index, const char *why) {
   luaL_error(L, "Cannot serialise %s: %s", luaL_typename(L, index), why);
@@ -34,7 +40,8 @@ static void put_string(lua_State *L, int index) {
 
 static void put_number(lua_State *L, int index) {
   double number = lua_tonumber(L, index);
-  if (!takes_invalid && !isfinite(number)) refuse(L, index, "must not be NaN or Infinity");
+  if (!isfinite(number) && invalid == invalid_refused) refuse(L, index, "must not be NaN or Infinity");
+  if (!isfinite(number) && invalid == invalid_null) return put_text(L, "null");
   char text[number_bytes];
   output(L, text, (size_t)format_number(text, number, digits));
 }
@@ -42,6 +49,7 @@ static void put_number(lua_State *L, int index) {
 /* The highest key of a table whose keys are all positive integers. Otherwise 0. */
 static int length_of(lua_State *L, int table) {
   double last = 0, items = 0;
+  count_table(L, table);
   for (lua_pushnil(L); lua_next(L, table); lua_pop(L, 1), items++) {
     double key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
     if (key < 1 || key != floor(key)) {
@@ -50,8 +58,9 @@ static int length_of(lua_State *L, int table) {
     }
     if (key > last) last = key;
   }
-  if (last > 10 && last > 2 * items) refuse(L, table, "excessively sparse array");
-  return (int)last;
+  if (last <= INT_MAX && (!sparse_ratio || last <= sparse_safe || last <= sparse_ratio * items)) return (int)last;
+  if (!converts_sparse) refuse(L, table, "excessively sparse array");
+  return 0;
 }
 
 static void put_value(lua_State *L, int depth);
@@ -104,28 +113,42 @@ static int encode(lua_State *L) {
   return 1;
 }
 
-/* Changes a setting if there is an argument, and returns it. */
-static int set_number(lua_State *L, int *setting, int most) {
-  if (!lua_isnoneornil(L, 1)) {
-    double number = luaL_checknumber(L, 1);
-    if (!(number >= 1 && number <= most)) luaL_argerror(L, 1, lua_pushfstring(L, "expected integer between 1 and %d", most));
+/* Changes a setting if its argument is given, and pushes it. */
+static int set_number(lua_State *L, int index, int *setting, int least, int most) {
+  if (!lua_isnoneornil(L, index)) {
+    double number = luaL_checknumber(L, index);
+    if (!(number >= least && number <= most))
+      luaL_argerror(L, index, lua_pushfstring(L, "expected integer between %d and %d", least, most));
     *setting = (int)number;
   }
   lua_pushinteger(L, *setting);
   return 1;
 }
 
-static int set_depth(lua_State *L) { return set_number(L, &most_depth, 0x7fffffff); }
-static int set_digits(lua_State *L) { return set_number(L, &digits, 17); }
-
-static int set_invalid(lua_State *L) {
-  if (!lua_isnoneornil(L, 1)) takes_invalid = lua_toboolean(L, 1);
-  lua_pushboolean(L, takes_invalid);
+/* The same for the first argument, which is a boolean or one of `names`. They begin with those of false and true. */
+static int set_choice(lua_State *L, int *setting, const char *const *names) {
+  if (lua_isboolean(L, 1)) *setting = lua_toboolean(L, 1);
+  else if (!lua_isnoneornil(L, 1)) *setting = luaL_checkoption(L, 1, 0, names);
+  if (*setting > 1) lua_pushstring(L, names[*setting]);
+  else lua_pushboolean(L, *setting);
   return 1;
+}
+
+static int set_depth(lua_State *L) { return set_number(L, 1, &most_depth, 1, INT_MAX); }
+static int set_digits(lua_State *L) { return set_number(L, 1, &digits, 1, 17); }
+static int set_invalid(lua_State *L) { return set_choice(L, &invalid, (const char *const[]){"off", "on", "null", 0}); }
+
+static int set_sparse(lua_State *L) {
+  lua_settop(L, 3);
+  set_choice(L, &converts_sparse, (const char *const[]){"off", "on", 0});
+  set_number(L, 2, &sparse_ratio, 0, INT_MAX);
+  set_number(L, 3, &sparse_safe, 0, INT_MAX);
+  return 3;
 }
 
 void open_json(lua_State *L) {
   static const luaL_Reg functions[] = {{"encode", encode}, {"encode_max_depth", set_depth},
-    {"encode_number_precision", set_digits}, {"encode_invalid_numbers", set_invalid}, {0, 0}};
+    {"encode_number_precision", set_digits}, {"encode_invalid_numbers", set_invalid}, {"encode_sparse_array", set_sparse},
+    {0, 0}};
   luaL_register(L, "cjson", functions);
 }

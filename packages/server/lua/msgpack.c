@@ -51,6 +51,7 @@ static void pack_table(lua_State *L, int table, int depth) {
   size_t count = 0;
   double last = 0;
   luaL_checkstack(L, 4, "a table is nested too deep");
+  count_table(L, table);
   for (lua_pushnil(L); lua_next(L, table); lua_pop(L, 1), count++) {
     double key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
     last = key < 1 || key != floor(key) ? INFINITY : key > last ? key : last;

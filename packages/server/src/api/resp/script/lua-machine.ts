@@ -55,6 +55,8 @@ const headerBytes = 64;
 const shared = { room: 1, roomBytes: 2, given: 3, top: 4 } as const;
 /** `LUA_ERRRUN`: the prelude has explained the error, as a place, a line break and a text. */
 const explained = 2;
+/** `LUA_ERRMEM`. */
+const outOfMemory = 4;
 
 /** The host while a library is loaded to call one of its functions. The code of the library then has no effect. */
 const silentHost: LuaHost = {
@@ -66,6 +68,11 @@ const silentHost: LuaHost = {
 
 /** Thrown through the interpreter for errors of Lua. */
 const luaError = Symbol('an error of Lua');
+
+/** It is thrown and not returned, so that the writes of the script are not applied. */
+function tooMuchMemory(): DcacheError {
+  return new DcacheError('too-large', 'the script takes too much memory; nothing was done');
+}
 
 let compiled: WebAssembly.Module | undefined;
 
@@ -146,7 +153,7 @@ export class LuaMachine {
 
   /**
    * Runs a script. Errors of the script are returned as replies. `look` is called regularly, and may throw to end the
-   * script; errors of `look` and `host` are thrown. Throws a `RespError` if the source does not compile, or if the library
+   * script; errors of `look` and `host` and a lack of memory are thrown. Throws a `RespError` if the source does not compile, or if the library
    * cannot be loaded.
    */
   run(script: LuaSource, { keys, args }: LuaInput, host: LuaHost, look: () => void): RespReply {
@@ -162,8 +169,9 @@ export class LuaMachine {
       status = this.#lua.run();
     } catch (error) {
       if (this.#hasFailed || !(error instanceof WebAssembly.RuntimeError || error instanceof RangeError)) throw error;
-      return new RespError(`ERR not enough memory script: ${name}, on @user_script:1.`);
+      throw tooMuchMemory();
     }
+    if (status === outOfMemory) throw tooMuchMemory();
     if (status === 0) return readResult(this.#given());
     const { text, place = '@user_script:1' } = this.#explained(status);
     return new RespError(`${text} script: ${name}, on ${place}.`);
@@ -244,8 +252,7 @@ export class LuaMachine {
   #pass(bytes: Uint8Array, length: number = bytes.length): number {
     this.#view();
     if (length > this.#words[this.#shared + shared.roomBytes]!) {
-      if (!this.#lua.grow(2 * length))
-        throw new DcacheError('too-large', 'the script takes too much memory; nothing was done');
+      if (!this.#lua.grow(2 * length)) throw tooMuchMemory();
       this.#view();
     }
     copyBytes(bytes, 0, this.#bytes, this.#words[this.#shared + shared.room]!, length);

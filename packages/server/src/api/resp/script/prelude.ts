@@ -122,7 +122,7 @@ local function depthOf(value)
   return depth + 1
 end
 -- These change the use of memory, or what is refused, but not what valid texts and tables become.
-for _, name in pairs { 'encode_keep_buffer', 'encode_sparse_array', 'decode_invalid_numbers' } do
+for _, name in pairs { 'encode_keep_buffer', 'decode_invalid_numbers' } do
   cjson[name] = function(...) return ... end
 end
 function cjson.decode(text)
