@@ -1,6 +1,8 @@
 /** Scripts that a client sends together share entries of the log. Each must behave as if it ran alone. */
 import assert from 'node:assert/strict';
+import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
+import { eventually } from '@dcache/testing';
 import { Cluster, ofCluster } from './harness.js';
 import { RespWire } from './resp-wire.js';
 
@@ -86,6 +88,30 @@ describe('pipelined scripts', ofCluster, () => {
       assert.deepEqual(await listOf(what), left);
     });
 
+  test('run although their client disconnects without reading the replies', async () => {
+    const socket = connect(cluster.nodes[1]!.rpcPort, '127.0.0.1').on('error', () => {});
+    const commands = Array.from({ length: 300 }, (_, at) => `EVAL "redis.call('INCR', 'gone')" 1 ${at}\r\n`);
+    socket.write('*1\r\n$4\r\nPING\r\n');
+    socket.once('data', () => socket.write(commands.join(''), () => socket.destroy()));
+    await eventually('all scripts', async () => (await wire.send('GET', 'gone')) === '$3\r\n300\r\n' || undefined);
+  });
+
+  test('do not fail because the script of another client writes too much', async () => {
+    const other = new RespWire(cluster.nodes[1]!.rpcPort);
+    const tooMuch = script(
+      "for i = 1, 4 do redis.call('SET', KEYS[1] .. i, ARGV[1]:rep(1e3)) end",
+      'much',
+      'x'.repeat(1_000),
+    );
+    // Both wait for the end of the pause, so they start in one turn.
+    for (let round = 1; round <= 3; round++) {
+      await other.send('CLIENT', 'PAUSE', '100', 'WRITE');
+      const replies = await Promise.all([wire.send(...push('little', 'a')), other.send(...tooMuch)]);
+      assert.match(replies.join(''), new RegExp(`^:${round}\r\n-ERR`));
+    }
+    other.close();
+  });
+
   test('of all nodes on one key are applied once and in the order of each client', async () => {
     const rounds = 30;
     const sent = wires.map((): string[] => []);
@@ -110,4 +136,58 @@ describe('pipelined scripts', ofCluster, () => {
         values,
       );
   });
+});
+
+describe('pipelined scripts in a small cache', ofCluster, () => {
+  const fill = (key: string, bytes: number): string[] =>
+    script(
+      "return redis.call('SET', KEYS[1], ('x'):rep(1000):rep(ARGV[1] / 1000) .. ('x'):rep(ARGV[1] % 1000))",
+      key,
+      `${bytes}`,
+    );
+
+  async function withNode(
+    eviction: readonly string[],
+    use: (wires: readonly RespWire[]) => Promise<void>,
+  ): Promise<void> {
+    const cluster = await Cluster.start(1, ['--resp', '--max-bytes', '1048576', ...eviction]);
+    const wires = [0, 1].map(() => new RespWire(cluster.nodes[0]!.rpcPort));
+    try {
+      // A connection runs few commands at once until it knows that their replies are small.
+      await wires[0]!.pipeline(Array.from({ length: 100 }, () => ['PING']));
+      await use(wires);
+    } finally {
+      for (const one of wires) one.close();
+      await cluster.destroy();
+    }
+  }
+
+  for (const eviction of [[], ['--eviction', 'none']])
+    test(`succeed beside one whose value exceeds the cache, with the flags [${eviction.join(' ')}]`, () =>
+      withNode(eviction, async ([wire]) => {
+        // The first run of a script is slow, and would end the part.
+        await wire!.pipeline([push('warm', 'a'), fill('warm', 1), fill('warm', 1)]);
+        const replies = await wire!.pipeline([push('list', 'a'), fill('large', 1_048_570), push('list', 'b')]);
+        assert.match(replies.join(''), /^:1\r\n-ERR string exceeds.*\r\n:2\r\n$/);
+      }));
+
+  test('add nothing to a full cache behind one that deletes', () =>
+    withNode(['--eviction', 'none'], async ([wire, other]) => {
+      const pop = script("return redis.call('LPOP', KEYS[1])", 'list');
+      await wire!.send('RPUSH', 'list', 'a', 'b', 'c');
+      await wire!.pipeline([['MULTI'], fill('one', 600_000), fill('two', 600_000), ['EXEC']]);
+      assert.match((await wire!.pipeline([pop, fill('more', 10)])).join(''), /^\$1\r\na\r\n-OOM/);
+      // Both wait for the end of the pause, so they start in one turn.
+      await other!.send('CLIENT', 'PAUSE', '100', 'WRITE');
+      assert.match((await Promise.all([wire!.send(...pop), other!.send(...fill('more', 10))])).join(''), /-OOM/);
+    }));
+
+  test('have a keyspace notification each', () =>
+    withNode(['--notify-keyspace-events', 'KA'], async ([wire, listener]) => {
+      await listener!.send('SUBSCRIBE', '__keyspace@0__:told');
+      await wire!.pipeline([...Array.from({ length: 50 }, () => fill('told', 10_000)), ['DEL', 'told']]);
+      let count = 0;
+      while ((await listener!.next()).endsWith('set\r\n')) count++;
+      assert.equal(count, 50);
+    }));
 });

@@ -14,7 +14,7 @@ import { RespConnection } from './connection.js';
 import { respServerOf } from './resp.js';
 
 /** A client of a connection to a fake cache. The test decides when reads end. */
-function visit({ valueBytes = 1, resources = new ClientResources() } = {}) {
+function visit({ valueBytes = 1, resources = new ClientResources(), clock = systemClock } = {}) {
   const waiting: (() => void)[] = [];
   const found: Found = { value: new Uint8Array(valueBytes), revision: 1, expiresAtMs: 0, flags: 0 };
   const written: string[] = [];
@@ -48,7 +48,7 @@ function visit({ valueBytes = 1, resources = new ClientResources() } = {}) {
       cache,
       limits: defaultLimits,
       metrics,
-      clock: systemClock,
+      clock,
       logger,
       version: '0',
       status: () => ({ isReady: true }),
@@ -277,12 +277,14 @@ test('commands that wait for a slow reader do not count as incomplete', async ()
   assert.ok(!one.socket.writableEnded);
 });
 
-test('writes of a client that has disconnected are applied in order, up to the first script', async () => {
-  const one = visit();
+test('writes of a client that has disconnected are applied in order, up to the first script after a second', async () => {
+  const clock = new HandClock();
+  const one = visit({ clock });
   const set = (value: string): string => `SET a ${value}\r\n`;
   await one.tell(`${set('1')}GET a\r\n${set('2')}SUBSCRIBE c\r\nPING\r\n${set('3')}EVAL x 0\r\n${set('4')}`);
   one.socket.destroy();
   await turn(10);
+  clock.pass(1_001);
   for (let i = 0; i < 10; i++) await one.answer();
   assert.deepEqual(one.written, ['1', '2', '3']);
   assert.equal(one.connection.client.isSubscribed, false);

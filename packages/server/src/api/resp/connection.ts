@@ -24,7 +24,7 @@ import { type EndCommand, mostAheadBytes, Pipeline } from './pipeline.js';
 import { isPlain, QuickCommands, type QuickConnection } from './quick-commands.js';
 import type { ReplyQueue, Slot } from './reply-queue.js';
 import { runCommand } from './run.js';
-import { isPaused, nextReplies, outlives } from './run-rules.js';
+import { isPaused, isTooLate, nextReplies, outlives } from './run-rules.js';
 import { requestReader, tooLarge } from './sizes.js';
 import { fullName } from './subcommands.js';
 import { commands } from './table.js';
@@ -67,6 +67,7 @@ export class RespConnection implements QuickConnection {
   #isEnding = false;
   /** The client has disconnected. The writes that have arrived are still applied, as in Redis. */
   #isGone = false;
+  #goneMs = 0;
 
   constructor(socket: Socket, id: number, server: RespServer) {
     this.#socket = socket;
@@ -119,6 +120,7 @@ export class RespConnection implements QuickConnection {
     socket.once('close', () => {
       this.#memory.close();
       this.#isGone = true;
+      this.#goneMs = server.clock.monotonicMs();
       this.client.waiting?.leave();
       this.#pump();
     });
@@ -275,8 +277,7 @@ export class RespConnection implements QuickConnection {
     const command = commands.named(args[0]!);
     const claim = client.transaction ? undefined : claimOf(command, args);
     if (this.#isGone && command) {
-      // A pipeline of scripts could keep the node busy for minutes. Later commands may depend on them.
-      if (command.group === 'scripting') this.#isEnding = true;
+      if (isTooLate(command, this.#goneMs, client)) this.#isEnding = true;
       if (this.#isEnding || !outlives(command, client)) return true;
     }
     client.isPaused = command !== undefined && isPaused(command, args, client);

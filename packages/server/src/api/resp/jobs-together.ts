@@ -1,6 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { commandBytes, toDcacheError } from '@dcache/protocol/commands';
 import { limited } from '../../group/read-limit.js';
+import type { RespCache } from './cache.js';
 import type { Entries } from './definition.js';
 import type { Overlay } from './overlay.js';
 
@@ -24,6 +25,16 @@ export class UndoneError extends Error {
     super('a job failed after a write');
     this.place = place;
   }
+}
+
+/**
+ * Whether a cache without eviction exceeds its limit. It refuses a transaction only at its first write. So each job then needs a
+ * transaction of its own: behind a job that deletes something, others could add data without end.
+ */
+export function isOverfull({ eviction, store }: Pick<RespCache, 'eviction' | 'store'>): boolean {
+  if (eviction !== 'none') return false;
+  const { liveBytes, maxBytes } = store.stats();
+  return liveBytes > maxBytes;
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import type { Check, Reply } from '@dcache/protocol/commands';
+import { type Check, type Reply, toDcacheError } from '@dcache/protocol/commands';
 import { NotAppendedError } from '../../log/replicated-log.js';
 import type { JobOutcome, RemoteJob } from '../../peers/job-codec.js';
 import type { JobLink } from '../../peers/job-link.js';
@@ -8,7 +8,7 @@ import { checkRefused, textOf } from './arguments.js';
 import type { Entries, RespServer } from './definition.js';
 import { Declined, GuestJobs, isUnknownScript, receiptsFor } from './guest-jobs.js';
 import type { JobPlace } from './job-place.js';
-import { type Outcome, runTogether, UndoneError } from './jobs-together.js';
+import { isOverfull, type Outcome, runTogether, UndoneError } from './jobs-together.js';
 import { SentJobs } from './sent-jobs.js';
 import { transact } from './transact.js';
 import { writeTo } from './write.js';
@@ -95,7 +95,8 @@ export class Joint {
         this.#jobs.splice(0, sent);
         continue;
       }
-      const jobs = this.#jobs.splice(0, this.#sizes.shift() ?? mostTogether);
+      const most = this.#sizes.shift() ?? mostTogether;
+      const jobs = this.#jobs.splice(0, this.#jobs.length > 1 && isOverfull(cache) ? 1 : most);
       const hasGuests = jobs.some(({ guest }) => guest);
       let outcomes: readonly Outcome[] = [];
       try {
@@ -131,6 +132,11 @@ export class Joint {
   #failed(jobs: readonly Job[], error: unknown, hasGuests: boolean): void {
     if (error instanceof UndoneError) {
       this.#again(jobs, error.place === 0 ? [1] : [error.place, 1]);
+      return;
+    }
+    if (jobs.length > 1 && toDcacheError(error).code === 'too-large') {
+      // Their writes together exceed an entry of the log.
+      this.#again(jobs, new Array(jobs.length).fill(1));
       return;
     }
     const isOver = hasGuests && error instanceof NotAppendedError;

@@ -1,13 +1,20 @@
-import { type RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
+import { commandBytes, DcacheError, type RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
 import { smallBytes } from '../answer-room.js';
 import type { Entries } from './definition.js';
 import { failureOf } from './errors.js';
+import { isOverfull } from './jobs-together.js';
 import { bytesOf } from './reply-bytes.js';
 
 /** Time after which no further command begins, in milliseconds. */
 const mostMs = 10;
 /** The same for the size of the replies, so that they rarely need a reservation of memory. In bytes. */
 const mostBytes = smallBytes * 0.75;
+/** The same for the size of the writes. */
+const mostWritten = 131_072;
+/** The same with keyspace notifications. It is below the limit of `PendingWrites`, so that each write has its notification. */
+const mostTold = 32_768;
+/** Larger writes can exceed the smallest cache. Its refusal must concern one command, and not all that share the transaction. */
+const mostShared = 524_288;
 
 /**
  * Runs pipelined commands one after the other, each on the result of the earlier ones. Returns the replies of those that ran,
@@ -19,15 +26,19 @@ export function runQuickPart<One, Reply extends RespReply>(
   entries: Entries,
   run: (one: One, entries: Entries) => Reply,
 ): readonly (Reply | RespError)[] {
-  const { clock } = entries.server;
+  const { cache, clock, notifications } = entries.server;
   const endMs = clock.monotonicMs() + mostMs;
   const replies: (Reply | RespError)[] = [];
+  const lastWritten = notifications.isOn ? mostTold : mostWritten;
+  const isAlone = all.length === 1 || isOverfull(cache);
   let bytes = 0;
+  let written = 0;
   let hasEffect = false;
   const own: Entries = {
     ...entries,
     apply: (command) => {
       hasEffect = true;
+      if (all.length > 1) written += commandBytes(command);
       return entries.apply(command);
     },
     later: (effect) => {
@@ -45,8 +56,9 @@ export function runQuickPart<One, Reply extends RespReply>(
       if (replies.length > 0 && !hasEffect && toDcacheError(error).code === 'too-large') break;
       replies.push(failureOf(error));
     }
+    if (written > mostShared) throw new DcacheError('too-large', 'the command needs a transaction of its own');
     bytes += bytesOf(replies.at(-1));
-    if (bytes > mostBytes || clock.monotonicMs() >= endMs) break;
+    if (isAlone || bytes > mostBytes || written > lastWritten || clock.monotonicMs() >= endMs) break;
   }
   return replies;
 }

@@ -12,6 +12,17 @@ export function outlives(command: RespCommand, { transaction }: RespClient): boo
   return transaction !== undefined || (command.kind !== 'read' && !command.canWait);
 }
 
+/** Time for which the scripts of a client still start after it has disconnected, in milliseconds. */
+const lateScriptsMs = 1_000;
+
+/**
+ * Whether the remaining commands of a client that has disconnected at `goneMs` are dropped, from this one on. A pipeline of scripts
+ * could keep the node busy for minutes, and later commands may depend on them.
+ */
+export function isTooLate(command: RespCommand, goneMs: number, { server }: RespClient): boolean {
+  return command.group === 'scripting' && server.clock.monotonicMs() - goneMs > lateScriptsMs;
+}
+
 /** Whether CLIENT PAUSE delays a command. */
 export function isPaused(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
   const { pause } = server;
