@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
 
-const bin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
+const ownBin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
 
 /** Everything that a benchmark has started or created. `end` removes it. */
 export class Bench {
@@ -23,11 +23,11 @@ export class Bench {
 
   /**
    * Starts `count` dcache nodes. The first one in the result is the leader. With `ca`, the path of a certificate,
-   * requests to them use TLS.
+   * requests to them use TLS. `bin` is the program of another version.
    */
-  async cluster(flags = () => [], nodeFlags = [], { ca, count = 3 } = {}) {
+  async cluster(flags = () => [], nodeFlags = [], { ca, count = 3, bin } = {}) {
     const nodes = [];
-    for (let i = 1; i <= count; i++) nodes.push(await this.node(`node${i}`, nodes[0], flags, nodeFlags));
+    for (let i = 1; i <= count; i++) nodes.push(await this.node(`node${i}`, nodes[0], flags, nodeFlags, bin));
     const isFormed = async () => {
       const views = await Promise.all(nodes.map(({ rpc }) => (ca ? statusByTls(rpc, ca) : statusOf(rpc))));
       const isWhole = views.every((view) => view.isReady && view.servers.length === count);
@@ -41,7 +41,7 @@ export class Bench {
    * Creates a node that joins `other`; without `other` it founds a cluster. `run` starts its process, and can start it
    * again.
    */
-  async node(name, other, flags = () => [], nodeFlags = []) {
+  async node(name, other, flags = () => [], nodeFlags = [], bin = ownBin) {
     const node = { name, rpc: await freePort(), serf: await freePort() };
     const args = ['--id', name, '--addr', `127.0.0.1:${node.serf}`, '--rpc-port', String(node.rpc)];
     args.push('--http', '--grpc', '--log-level', 'error', ...flags(node));
