@@ -8,6 +8,7 @@
 //   --mutation M    add a known bug
 //   --driver        simulate whole nodes (server, log, connections, promises) instead of the core alone
 //   --size N        number of nodes, with --driver (default: each seed chooses 3 to 7)
+//   --losses KIND   with --driver: clusters in memory lose their majority, by `restarts` or by an `exodus`
 //   --html FILE     write a page that plays the run of a single seed
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,6 +19,7 @@ const {
   applicationEvents,
   countedEvents,
   driverMutations,
+  lossFaults,
   mutations,
   Recording,
   renderPlayer,
@@ -30,8 +32,10 @@ const {
 });
 
 const usage =
-  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N]] [--mutation NAME] [--html FILE]\n' +
+  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus]] [--mutation NAME] [--html FILE]\n' +
   `mutations: ${mutations.join(', ')}; with --driver: ${driverMutations.join(', ')}`;
+
+const lossKinds = { restarts: lossFaults, exodus: ['exodus'] };
 
 function readOptions() {
   const { values } = parseArgs({
@@ -43,6 +47,7 @@ function readOptions() {
       mutation: { type: 'string' },
       driver: { type: 'boolean', default: false },
       size: { type: 'string' },
+      losses: { type: 'string' },
       html: { type: 'string' },
     },
   });
@@ -57,6 +62,8 @@ function readOptions() {
   const size = values.size === undefined ? undefined : Number(values.size);
   if (size !== undefined && (!values.driver || !Number.isSafeInteger(size) || size < 1))
     throw new TypeError(`--size takes an integer from 1, and needs --driver; got ${values.size}`);
+  if (values.losses !== undefined && (!values.driver || !Object.hasOwn(lossKinds, values.losses)))
+    throw new TypeError(`--losses takes restarts or exodus, and needs --driver; got ${values.losses}`);
   const known = values.driver ? driverMutations : mutations;
   if (values.mutation !== undefined && !known.includes(values.mutation))
     throw new TypeError(`--mutation takes one of ${known.join(', ')}, got ${values.mutation}`);
@@ -71,8 +78,9 @@ try {
   process.exit(2);
 }
 
-const { seeds, from, mutation, driver, size } = options;
-const run = driver ? simulateDriver : simulate;
+const { seeds, from, mutation, driver, size, losses } = options;
+const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
+const run = driver ? (given) => simulateDriver({ ...given, ...ofLosses }) : simulate;
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };
 /** How often each fault and each event happened. */
 const counts = new Map();
@@ -105,14 +113,14 @@ for (let seed = from; seed < from + seeds; seed++) {
   writeFileSync(file, `${again.trace.join('\n')}\n`);
   console.error(`seed ${seed} breaks ${check} at ${atMs.toFixed(3)} ms: ${message}`);
   console.error(
-    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${size ? ` --size ${size}` : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
+    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
   );
 }
 const seconds = (performance.now() - started) / 1000;
 const what = Object.entries(totals).flatMap(([name, count]) => (count > 0 ? [`${count} ${name}`] : []));
 const list = [...counts].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, count]) => `${name} ${count}`);
 console.log(`happened: ${list.join(', ')}`);
-const missing = driver ? [...countedEvents, ...applicationEvents].filter((name) => !counts.has(name)) : [];
+const missing = driver && !losses ? [...countedEvents, ...applicationEvents].filter((name) => !counts.has(name)) : [];
 if (missing.length > 0) console.log(`never happened: ${missing.join(', ')}`);
 if (simulatedSeconds > 0) {
   const { user, system } = process.cpuUsage(startedCpu);

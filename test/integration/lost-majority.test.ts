@@ -34,7 +34,7 @@ test('after two of three nodes have restarted, the cluster serves again, empty, 
       changes.some(({ kind }) => kind === 'compacted'),
       'the watch reports that it does not know all changes',
     );
-    assert.match(survivor.output, /a majority of the voters, restarted without data; acknowledged writes are lost/);
+    assert.match(survivor.output, /a majority of the voters, restarted without data; acknowledged writes may be lost/);
     await cluster.converged();
   } finally {
     watching.abort();
@@ -55,6 +55,28 @@ test('after one of two nodes has restarted, every acknowledged write is still th
     for (let i = 0; i < 100; i++) assert.equal((await one.get(`key-${i}`)).text, String(i));
     await client.set('next', '1');
     await cluster.converged();
+  } finally {
+    await cluster.destroy();
+  }
+});
+
+test('if the other voters stop while the last one is paused, it continues with all data', async () => {
+  const cluster = await Cluster.start(3);
+  try {
+    const leader = await cluster.leader();
+    const [survivor, follower] = (await cluster.followers()) as [Node, Node];
+    await leader.set('key', 'kept');
+    await cluster.converged();
+    survivor.signal('SIGSTOP');
+    // No majority can remove the second node, so it stops as a voter.
+    for (const node of [follower, leader]) {
+      node.signal('SIGTERM');
+      await eventually(`${node.name} stops`, () => /left the cluster|stops without leaving/.test(node.output));
+    }
+    survivor.signal('SIGCONT');
+    await eventually('a write', async () => (await survivor.set('next', '1')).status === 200);
+    assert.equal((await survivor.get('key')).text, 'kept');
+    assert.match(survivor.output, /stopped for good; the remaining members have every acknowledged write/);
   } finally {
     await cluster.destroy();
   }

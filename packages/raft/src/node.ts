@@ -220,6 +220,20 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     this.#driver.core.forsake(new Set(ids), opening);
   }
 
+  /** The members after each change that is in the log and was not applied. */
+  pendingMembers(): readonly ConfState[] {
+    this.#assertRunning();
+    return this.#driver.core.pendingMembers();
+  }
+
+  /**
+   * Ends the part of this node in the protocol for good: it sends no message and takes none. So it has acknowledged nothing after
+   * the present end of its log. The transport stays open until `stop`.
+   */
+  retire(): void {
+    if (this.#driver.hasBegun) this.#driver.loop.stop();
+  }
+
   /**
    * The committed entries that follow the log of the learner `to`, which ends at `position`. Waits some time for the next
    * ones if there are none. Pass the result to `learn` on that node. (`core/source.ts`)

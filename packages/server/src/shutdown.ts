@@ -30,10 +30,10 @@ export async function depart(
     await group.departure.handOver();
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
   } else {
-    group.withdraw();
-    const result = await group.departure.leave();
+    const result = await group.leave();
     logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
-    await attempt('leave', () => serf.leave(), logger);
+    const isNeeded = result === 'unheard' && !log?.isDurable;
+    await Promise.all([attempt('leave', () => serf.leave(), logger), isNeeded && group.farewells.deliver()]);
   }
 }
 

@@ -17,6 +17,7 @@ export { voterCount } from './members/voters.js';
 export { RequestMetrics } from './observe/metrics-requests.js';
 export { SlowLog } from './observe/slow-log.js';
 export { featureLevel, type PeerTime } from './peers/handshake.js';
+export { renewedBy } from './state/cache-content.js';
 export type { Change } from './state/changes.js';
 export { writeIdentity } from './state/directory.js';
 export { receiptIn } from './state/receipts.js';

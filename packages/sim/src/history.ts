@@ -32,6 +32,10 @@ export interface Operation<Action> {
  */
 export class HistoryRecorder<Action> {
   readonly #operations: { process: string; key: string; action: Action; invokedAt: number; returnedAt?: number }[] = [];
+  /** The actions without their results. */
+  readonly #asked: Action[] = [];
+  /** The positions at which all data was removed. */
+  readonly #beginnings: number[] = [];
   readonly #dropped = new Set<number>();
   readonly #nowMs: () => number;
   /** The time of each position. */
@@ -59,6 +63,7 @@ export class HistoryRecorder<Action> {
 
   /** Records a request. Returns the number of the operation for the other methods. */
   invoke(process: string, key: string, action: Action): number {
+    this.#asked.push(action);
     return this.#operations.push({ process, key, action, invokedAt: this.#next() }) - 1;
   }
 
@@ -80,6 +85,27 @@ export class HistoryRecorder<Action> {
     return this.#operations
       .filter((_, index) => !this.#dropped.has(index))
       .map((entry) => ({ ...entry, returnedAt: entry.returnedAt }));
+  }
+
+  /** Records that all data was removed. */
+  beginAgain(): void {
+    this.#beginnings.push(this.#next());
+  }
+
+  /**
+   * One history for the time from each beginning to the next. An operation that spans a beginning has an unknown outcome on both
+   * sides. It may even take effect on both, because the memory of repeated requests is removed, too.
+   */
+  periods(): Operation<Action>[][] {
+    return [-1, ...this.#beginnings].map((from, at) => {
+      const to = this.#beginnings[at] ?? Number.POSITIVE_INFINITY;
+      return this.#operations.flatMap((entry, index) => {
+        const { invokedAt, returnedAt } = entry;
+        if (this.#dropped.has(index) || invokedAt > to || (returnedAt ?? to) < from) return [];
+        const isWithin = invokedAt > from && returnedAt !== undefined && returnedAt < to;
+        return isWithin ? { ...entry, returnedAt } : { ...entry, action: this.#asked[index]!, returnedAt: undefined };
+      });
+    });
   }
 
   #next(): number {

@@ -39,7 +39,7 @@ export { SearchLimitError, type SearchOptions } from './checker/search.js';
 export { type Effect, findStaleRead, type StaleRead } from './checker/stale.js';
 export { HistoryRecorder, type Operation } from './history.js';
 export { applicationEvents } from './nodes/applications.js';
-export { countedEvents, type DriverFault } from './nodes/faults.js';
+export { countedEvents, type DriverFault, lossFaults } from './nodes/faults.js';
 export { type DriverMutation, driverMutations } from './nodes/mutation.js';
 export type { DriverRunOptions, DriverRunResult } from './nodes/options.js';
 export { simulateDriver } from './nodes/run.js';

@@ -173,7 +173,8 @@ function becomeLeader(state: RaftState): void {
   own.recentActive = true;
   // Entries of earlier leaders may include a change. Waiting for all of them is simpler than a search.
   state.pendingConfIndex = state.log.lastIndex;
-  appendOwn(state, [{ index: 0, term: 0, type: EntryType.normal, data: state.opening ?? noBytes }]);
+  const data = state.opening?.afterTerm === state.log.lastTerm ? state.opening.data : noBytes;
+  appendOwn(state, [{ index: 0, term: 0, type: EntryType.normal, data }]);
   state.opening = undefined;
   state.trace?.({ kind: 'role-changed', role: Role.leader, term: state.term });
   broadcastAppend(state);

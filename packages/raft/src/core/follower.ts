@@ -52,8 +52,6 @@ export function stepCandidate(state: RaftState, message: Message): void {
 /** Handles a message from the leader. */
 function obey(state: RaftState, message: Message): void {
   state.leaderlessTicks = 0;
-  // Another survivor has won the election, and has appended its own opening.
-  state.opening = undefined;
   if (message.type === MessageType.append) handleAppend(state, message);
   else if (message.type === MessageType.snapshot) handleSnapshot(state, message);
   else {

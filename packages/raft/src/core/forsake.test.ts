@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
 import { Network } from '../testing/network.js';
 import { ConfChangeType } from './conf-change.js';
-import { Role } from './message.js';
+import { MessageType, makeMessage, Role } from './message.js';
 
 const opening = utf8('opening');
 
@@ -57,6 +57,19 @@ test('no read is answered before the opening is applied, and only the first lead
   assert.equal(network.node(other).role, Role.leader);
   const openings = network.entries(other).filter((entry) => entry.endsWith(':opening'));
   assert.equal(openings.length, 1, fromUtf8(opening));
+});
+
+test('a heartbeat of another leader does not make the opening void, because it has no entry', () => {
+  const network = new Network([1, 2, 3]);
+  network.elect(2);
+  lose(network, 2, 3);
+  network.tick(25, [1]);
+  const node = network.node(1);
+  node.forsake(new Set([2, 3]), opening);
+  node.step(makeMessage(MessageType.heartbeat, 1, { from: 2, term: node.term }));
+  network.tick(25, [1]);
+  assert.equal(node.role, Role.leader);
+  assert.ok(network.entries(1).at(-1)!.endsWith(':opening'));
 });
 
 test('a survivor with an older log cannot win against one with a newer log', () => {

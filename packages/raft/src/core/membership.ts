@@ -1,5 +1,5 @@
 import { assert } from '@dcache/base';
-import { asConfChangeV2, type ConfChange, entersJoint, leavesJoint } from './conf-change.js';
+import { asConfChangeV2, type ConfChange, decodeConfChange, entersJoint, leavesJoint } from './conf-change.js';
 import {
   type ChangedConfiguration,
   ConfChangeError,
@@ -9,7 +9,7 @@ import {
   leaveJoint,
   membersOf,
 } from './configuration.js';
-import { type ConfState, type NodeId, noNode, Role, type Snapshot } from './message.js';
+import { type ConfState, EntryType, type NodeId, noNode, Role, type Snapshot } from './message.js';
 import { answerConfirmed } from './read.js';
 import type { ConfChangeRefusal } from './ready.js';
 import { broadcastAppend, sendAppend, tryCommit } from './replication.js';
@@ -132,7 +132,21 @@ export function traceReceived(
 export function forsake(state: RaftState, ids: ReadonlySet<NodeId>, opening: Uint8Array | undefined): void {
   if (state.leader !== noNode) return;
   state.tracker.forsake(ids, state.id);
-  state.opening = state.tracker.forsaken.size > 0 ? opening : undefined;
+  const hasOpening = opening !== undefined && state.tracker.forsaken.size > 0;
+  state.opening = hasOpening ? { data: opening, afterTerm: state.log.lastTerm } : undefined;
+}
+
+/** The members after each change that is in the log and was not applied. */
+export function pendingMembers(state: RaftState): readonly ConfState[] {
+  const { log } = state;
+  const all: ConfState[] = [];
+  for (const { type, data, index } of log.slice(log.applied + 1, log.lastIndex + 1, Number.POSITIVE_INFINITY) ?? []) {
+    if (type === EntryType.normal) continue;
+    const change = decodeConfChange(type, data);
+    assertReadable(change, index);
+    all.push(changed(all.at(-1) ?? state.appliedMembers, change).configuration);
+  }
+  return all;
 }
 
 /** Fails if a committed change cannot be decoded. The leader checked that before it appended the entry. */

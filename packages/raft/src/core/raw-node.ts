@@ -2,7 +2,7 @@ import { assert } from '@dcache/base';
 import { type ConfChange, confChangeEntryType, decodeConfChange, encodeConfChange } from './conf-change.js';
 import { entriesSize } from './entry-size.js';
 import { answerHeartbeat } from './follower.js';
-import { applyConfChange, assertReadable, forsake, refusalOf } from './membership.js';
+import { applyConfChange, assertReadable, forsake, pendingMembers, refusalOf } from './membership.js';
 import {
   type ConfState,
   type Entry,
@@ -148,6 +148,11 @@ export class RawNode {
   /** Excludes voters that have lost their log for good from majorities: see `forsake` in `membership.ts`. */
   forsake(ids: ReadonlySet<NodeId>, opening?: Uint8Array): void {
     forsake(this.#state, ids, opening);
+  }
+
+  /** The members after each change that is in the log and was not applied. */
+  pendingMembers(): readonly ConfState[] {
+    return pendingMembers(this.#state);
   }
 
   /** Starts an election. */

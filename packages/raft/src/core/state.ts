@@ -66,8 +66,11 @@ export class RaftState {
   appliedMembers: ConfState = emptyConfiguration;
   /** Payload bytes of the leader's entries that are not yet applied. */
   uncommittedBytes = 0;
-  /** Data of the first entry of the next term that this node leads: see `forsake`. Undefined for an empty entry. */
-  opening: Uint8Array | undefined;
+  /**
+   * Data of the first entry of the next term that this node leads: see `forsake`. It is void when the log has an entry of a term
+   * after `afterTerm`: another survivor has then appended its own opening.
+   */
+  opening: { readonly data: Uint8Array; readonly afterTerm: number } | undefined;
   reads: ReadIndexQueue = new ReadIndexQueue();
   /** Reads that arrived before the leader's first commit in this term. */
   waitingReads: PendingRead[] = [];

@@ -11,7 +11,8 @@ import { LongWrites } from '../log/long-writes.js';
 import { RaftReplicatedLog } from '../log/replicated-log.js';
 import { TouchFeed } from '../log/touch-feed.js';
 import { VoterClocks } from '../log/voter-clocks.js';
-import { Departure } from '../members/departure.js';
+import { Departure, type DepartureResult } from '../members/departure.js';
+import { Farewells } from '../members/farewells.js';
 import type { LocalNode } from '../members/local-node.js';
 import { Membership } from '../members/membership.js';
 import type { GossipMember } from '../members/membership-view.js';
@@ -101,6 +102,7 @@ export class Group {
   readonly forwarder: Forwarder;
   readonly membership: Membership;
   readonly departure: Departure;
+  readonly farewells: Farewells;
   readonly recovery: Recovery;
   readonly quorum: QuorumWatch;
   readonly nearbyLog: NearbyLog;
@@ -172,16 +174,21 @@ export class Group {
       cluster: () => localNode.openLog.cluster,
       ensureConnected: (id, name, rpcAddr) => links.ensureConnected(id, name, rpcAddr),
       canRead: (id) => !isTooOld(links.featureOf(id) ?? 0, stateMachine.level),
+      hasStopped: (id) => farewells.known.has(id),
     });
     this.membership = membership;
-    this.departure = new Departure(log, links, clock);
+    this.departure = new Departure(log, links, clock, membership);
+    const members = (): GossipMember[] =>
+      membership.gossip().filter(({ cluster }) => cluster === localNode.openLog.cluster);
+    const farewells = new Farewells({ log, links, members, clock });
+    this.farewells = farewells;
     this.nearbyLog = new NearbyLog({ log, links, membership, zone: settings.zone, clock });
     const recovery = new Recovery({
       log,
-      membership,
+      members,
+      farewells: farewells.known,
       links,
       directory: () => stateMachine.directory,
-      cluster: () => localNode.openLog.cluster,
       time,
       isInMemory: settings.inMemory,
       mayRenew: settings.lostMajority === 'renew',
@@ -191,9 +198,10 @@ export class Group {
     this.recovery = recovery;
     this.quorum = new QuorumWatch({
       look: () => {
-        const { confState } = log.status();
+        farewells.spread();
         return lostVoters({
-          confState,
+          confState: log.status().confState,
+          hasStopped: (id) => farewells.known.has(id),
           identityOf: (id) => stateMachine.directory.get(id),
           gossip: membership.gossip(),
         });
@@ -329,10 +337,15 @@ export class Group {
     for (const stop of this.#stops.splice(0)) stop();
   }
 
-  /** As `rest`, but as the leader, this node still replaces the voters that leave. Call it before it leaves itself. */
-  withdraw(): void {
+  /** Leaves the cluster for good. As the leader, this node first replaces the voters that leave. Never rejects. */
+  async leave(): Promise<DepartureResult> {
     this.membership.withdraw();
     for (const stop of this.#stops.splice(0)) stop();
+    const result = await this.departure.leave();
+    this.membership.stop();
+    // A node with a log on disk can be started again.
+    if (this.#options.settings.inMemory) this.farewells.say(this.recovery.hasRecovered);
+    return result;
   }
 
   /** Stops the Raft node, and closes its log and connections. Undefined if the group has not started. */
@@ -391,6 +404,7 @@ export class Group {
       this.time.hear(told.logMs);
     }
     this.relay.linkUp(id);
+    this.farewells.linkUp(id);
     this.membership.look();
   }
 

@@ -7,7 +7,7 @@ import type { Group } from './group.js';
 
 /** Gives a frame that does not belong to Raft to the part that it is for. Throws a `BytesError` for an unknown one. */
 export function handlePeerFrame(
-  { groupCommit, membership, departure, forwarder, relay, recovery, contention, nearbyLog }: Group,
+  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, contention, nearbyLog }: Group,
   from: number,
   kind: number,
   payload: Uint8Array,
@@ -41,6 +41,9 @@ export function handlePeerFrame(
       return;
     case ForwardFrame.dataResponse:
       recovery.receive(from, payload);
+      return;
+    case ForwardFrame.farewell:
+      farewells.receive(from, payload);
       return;
     case ForwardFrame.turnRequest:
       answerTurnRequest(contention.turns, from, payload, reply);

@@ -174,6 +174,16 @@ export class RaftReplicatedLog implements ReplicatedLog {
     this.node.forsakeVoters(ids, opening);
   }
 
+  /** As `RaftNode.pendingMembers`. */
+  pendingMembers(): readonly ConfState[] {
+    return this.node.pendingMembers();
+  }
+
+  /** As `RaftNode.retire`. */
+  retire(): void {
+    this.node.retire();
+  }
+
   async changeMember(change: MembershipChange): Promise<ConfState> {
     try {
       return await this.node.changeMembership(change).catch(rethrow);

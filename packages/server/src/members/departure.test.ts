@@ -14,6 +14,7 @@ function make(voters: number[], leader: number, learners: number[] = []) {
     learners,
     failed: [] as number[],
     leader,
+    hasLeavingVoters: false,
     transfers: 0,
     transferArguments: [] as unknown[],
     transfer: async (): Promise<void> => {},
@@ -49,7 +50,7 @@ function make(voters: number[], leader: number, learners: number[] = []) {
       return 'sent' as const;
     },
   };
-  const departure = new Departure(log, sender, clock);
+  const departure = new Departure(log, sender, clock, state);
   return { clock, asked, state, departure };
 }
 

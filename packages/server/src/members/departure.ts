@@ -1,22 +1,25 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '@dcache/base';
 import type { ReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
+import type { Membership } from './membership.js';
 
 /** How long a node that stops waits for its removal, or for another change of the members or the leader. In milliseconds. */
 const leaveTimeoutMs = 3_000;
 /**
  * Maximum time for the whole departure. The leader removes one node after the other, which can take seconds if many leave on a
- * busy machine. Voters that stop before would cost the others their majority.
+ * busy machine. If voters stop before, the others can only continue with their farewells (`farewells.ts`).
  */
 const mostLeaveMs = 9_000;
 /** Interval between requests, because the leader may change. */
 const askEveryMs = 250;
 
 /**
- * A leader that leaves waits this long, in milliseconds, and removes other leaving nodes first, so that none of them
- * becomes its successor.
+ * A leader that leaves waits this long for the requests of other leaving voters, in milliseconds. It removes them first, so that
+ * none of them becomes its successor.
  */
 const othersFirstMs = 300;
+/** Interval of its check whether they are removed, in milliseconds. */
+const lookMs = 20;
 
 /**
  * The result: the node has `left` the configuration, stayed as the `last` voter, or stopped `unheard`, without a
@@ -36,12 +39,14 @@ export class Departure {
   readonly #log: ReplicatedLog;
   readonly #sender: FrameSender;
   readonly #clock: Clock;
+  readonly #membership: Pick<Membership, 'hasLeavingVoters'>;
   #onResponse: ((isRemoved: boolean) => void) | undefined;
 
-  constructor(log: ReplicatedLog, sender: FrameSender, clock: Clock) {
+  constructor(log: ReplicatedLog, sender: FrameSender, clock: Clock, membership: Pick<Membership, 'hasLeavingVoters'>) {
     this.#log = log;
     this.#sender = sender;
     this.#clock = clock;
+    this.#membership = membership;
   }
 
   /** Processes a response frame. */
@@ -70,6 +75,7 @@ export class Departure {
       if (this.#isLastVoter() && heir === undefined) return 'last';
       if (this.#log.leader() === this.#log.id) {
         if (!hasWaited) await pause(this.#clock, othersFirstMs);
+        else if (this.#membership.hasLeavingVoters) await pause(this.#clock, lookMs);
         else if (heir !== undefined) await this.#promote(heir);
         else await this.#transfer(deadlineMs - this.#clock.monotonicMs());
         hasWaited = true;

@@ -27,6 +27,8 @@ export interface MembershipView {
   readonly confState: ConfState;
   /** The voters that were excluded from majorities, because they have lost their log. */
   readonly forsaken: ReadonlySet<number>;
+  /** Whether the node has said farewell, so that it never answers again. */
+  readonly hasStopped: (id: number) => boolean;
   readonly identityOf: (id: number) => Identity | undefined;
   readonly gossip: readonly GossipMember[];
   /** The members in `gossip` that have proved their identity to the leader, in the handshake of a connection. */
@@ -43,8 +45,11 @@ export interface MembershipView {
   readonly unfit: ReadonlySet<number>;
   /** For how long the members and their status in gossip have not changed while this node leads. */
   readonly unchangedMs: number;
-  /** Whether this node is about to leave the cluster. It then only replaces the voters that leave, itself included. */
-  readonly isLeaving: boolean;
+  /**
+   * The nodes that are about to leave the cluster, in the order of their requests. If this node is among them, it only replaces
+   * the voters that leave, itself included.
+   */
+  readonly leaving: ReadonlySet<number>;
   /** The maximum number of voters. */
   readonly voterLimit: number;
   readonly nowMs: number;

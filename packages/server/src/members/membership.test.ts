@@ -106,6 +106,7 @@ function make(members: Member[], logger: Logger = silentLogger) {
       return id !== 1 && !unproved.has(id) && name === `n${id}` && !rpcAddr?.startsWith('evil');
     },
     canRead: (id) => !tooOld.has(id),
+    hasStopped: () => false,
     clock,
     logger,
     removeFailedAfterMs: 30_000,
@@ -467,6 +468,26 @@ test('several nodes that leave at the same time are removed one after the other,
   while (log.under.length > 0) await log.apply();
   await Promise.all(removed);
   assert.deepEqual(said(log), ['remove 2', 'promote 6', 'remove 3', 'promote 7', 'remove 4']);
+});
+
+test('voters that leave are replaced before learners are removed, and never by a learner that leaves', async () => {
+  const { log, membership } = make([1, 2, 3, 4, 5, 6, 7, 8, 9].map((id) => member(`n${id}`, id)));
+  log.voters = [1, 2, 3, 4, 5];
+  log.learners = [6, 7, 8, 9];
+  const removed = [6, 7, 8, 2, 3].map((id) => membership.remove(id));
+  assert.equal(membership.hasLeavingVoters, true);
+  while (log.under.length > 0) await log.apply();
+  await Promise.all(removed);
+  assert.deepEqual(said(log), ['remove 6', 'remove 2', 'promote 9', 'remove 3', 'remove 7', 'remove 8']);
+});
+
+test('a node that no longer leads refuses the removals that wait', async () => {
+  const { log, membership } = make([1, 2, 3].map((id) => member(`n${id}`, id)));
+  log.voters = [1, 2, 3];
+  const [first, second] = [membership.remove(2), membership.remove(3)];
+  log.leaderId = 2;
+  membership.look();
+  for (const removal of [first, second]) await assert.rejects(removal, /does not lead/);
 });
 
 test('a node that left under the previous leader is not added again, and a failed one is when it returns', async () => {

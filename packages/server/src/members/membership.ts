@@ -5,6 +5,7 @@ import type { Member, Serf } from '@dcache/serf';
 import type { ReplicatedLog } from '../log/replicated-log.js';
 import { type Directory, writeIdentity } from '../state/directory.js';
 import { ChangeBackoff } from './change-backoff.js';
+import { LeaveRequests } from './leave-requests.js';
 import { intervalMs, MemberHealth } from './member-health.js';
 import type { GossipMember, MembershipChange } from './membership-view.js';
 import { nextChange } from './reconcile.js';
@@ -45,6 +46,8 @@ export interface MembershipOptions {
    * Whether the node with this Raft id can read all commands in the log. Only such a node is added or becomes a voter.
    */
   readonly canRead: (id: number) => boolean;
+  /** Whether the node with this Raft id has said farewell. */
+  readonly hasStopped: (id: number) => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly removeFailedAfterMs: number;
@@ -63,6 +66,8 @@ const quietIntervals = 5;
 /** A learner that lacks at most this many entries counts as caught up. */
 const caughtUpEntries = 256;
 
+const notLeader = (): Error => new DcacheError('no-leader', 'this node does not lead');
+
 /**
  * Adapts the Raft configuration to the members in gossip. Runs only on the leader, and compares the two again after
  * each change.
@@ -73,10 +78,7 @@ export class Membership {
   readonly #since = new Map<number, { status: string; sinceMs: number }>();
   /** For each Raft id that was removed while gossip reported it alive, the time of the removal. */
   readonly #removedAtMs = new Map<number, number>();
-  /** The removals that members have requested and that are not complete. */
-  readonly #removals = new Map<number, Promise<void>>();
-  /** The removals that wait for another change. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #leaveRequests = new LeaveRequests();
   readonly #health = new MemberHealth();
   /** The other values of `--voters` that were logged. */
   #saidLimits = '';
@@ -159,8 +161,8 @@ export class Membership {
   /** Compares now and makes the next change, if this node is the leader. */
   look(): void {
     const { log, logger } = this.#options;
-    if (this.#isChanging || this.#stopTimer === undefined || log.leader() !== log.id) return;
-    if (this.#pause.lasts(log.status())) return;
+    if (this.#stopTimer === undefined || log.leader() !== log.id) return this.#leaveRequests.refuseAll(notLeader);
+    if (this.#isChanging || this.#pause.lasts(log.status())) return;
     const change = this.#next();
     this.#isWanting = change !== undefined;
     if (!change) return;
@@ -170,52 +172,36 @@ export class Membership {
     logger.info({ change: change.type, name, id: change.id, ...why }, 'the members change');
     this.#make(change).then(
       () => {
-        if (this.#passOn()) return;
+        this.#isChanging = false;
+        if (change.type === 'remove') this.#removed(change.id);
         // New addresses wait for the next interval, because contradictory claims must not fill the log.
         if (change.type !== 'update') this.look();
       },
       (error) => {
         // The next comparison follows at the next interval or after the pause, on this node or the next leader.
-        this.#passOn();
+        this.#isChanging = false;
+        if (change.type === 'remove') this.#leaveRequests.failed(change.id, error);
         if (error instanceof DcacheError && stuck.has(error.code)) this.#pause.begin(log.status());
         logger.warn({ err: error, change: change.type, id: change.id }, 'a membership change failed');
       },
     );
   }
 
-  /** Removes `id` from the configuration at its own request. Rejects if this node is not the leader. */
+  /** Removes `id` from the configuration at its own request, when it is its turn. Rejects if this node is not the leader. */
   remove(id: number): Promise<void> {
-    const known = this.#removals.get(id);
-    if (known) return known;
-    const removal = this.#remove(id).finally(() => this.#removals.delete(id));
-    this.#removals.set(id, removal);
+    const removal = this.#leaveRequests.add(id);
+    this.look();
     return removal;
   }
 
-  /** Waits for its turn: many nodes may leave at the same time, and only one change can be in progress. */
-  async #remove(id: number): Promise<void> {
-    this.#removedAtMs.set(id, this.#options.clock.monotonicMs());
-    if (this.#isChanging) await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    this.#isChanging = true;
-    try {
-      await this.#options.log.changeMember({ type: 'remove', id });
-    } catch (error) {
-      this.#removedAtMs.delete(id);
-      throw error;
-    } finally {
-      this.#isChanging = false;
-      // Other changes alternate with the removals, so that other members can replace the voters that leave.
-      this.look();
-      if (!this.#isChanging) this.#passOn();
-    }
+  /** Whether other voters wait for their removal by this node. */
+  get hasLeavingVoters(): boolean {
+    return this.#options.log.status().confState.voters.some((id) => this.#leaveRequests.ids.has(id));
   }
 
-  /** Ends a change, and continues with the next removal. Returns false if none waits. */
-  #passOn(): boolean {
-    const next = this.#waiting.shift();
-    this.#isChanging = next !== undefined;
-    next?.();
-    return this.#isChanging;
+  #removed(id: number): void {
+    if (this.#leaveRequests.ids.has(id)) this.#removedAtMs.set(id, this.#options.clock.monotonicMs());
+    this.#leaveRequests.removed(id);
   }
 
   /** Call it for each change that this node has applied, also for those of earlier leaders. */
@@ -297,7 +283,7 @@ export class Membership {
   }
 
   #next(): MembershipChange | undefined {
-    const { log, directory, cluster, canRead, clock, removeFailedAfterMs, voters } = this.#options;
+    const { log, directory, cluster, canRead, hasStopped, clock, removeFailedAfterMs, voters } = this.#options;
     const clusterId = cluster();
     if (clusterId === undefined) return undefined;
     const status = log.status();
@@ -307,6 +293,7 @@ export class Membership {
     const unfit = new Set<number>();
     const caughtUp = new Set<number>();
     for (const { id, isActive, matchIndex } of status.progress) {
+      if (hasStopped(id)) continue;
       if (isActive) active.add(id);
       else if (this.#health.isSilent(id)) silent.add(id);
       if (this.#health.isUnfit(id)) unfit.add(id);
@@ -320,6 +307,7 @@ export class Membership {
       cluster: clusterId,
       confState: status.confState,
       forsaken: status.forsaken,
+      hasStopped,
       identityOf: (id) => directory().get(id),
       gossip,
       proved,
@@ -329,7 +317,7 @@ export class Membership {
       silent,
       unfit,
       unchangedMs: this.#health.unchangedMs,
-      isLeaving: this.#isLeaving,
+      leaving: new Set([...this.#leaveRequests.ids, ...(this.#isLeaving ? [log.id] : [])]),
       voterLimit: voters,
       nowMs: clock.monotonicMs(),
       missedSinceMs: (id) => this.#sinceMs(id, 'missed'),

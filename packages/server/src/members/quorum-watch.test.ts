@@ -9,6 +9,7 @@ import { type LostVoters, lostVoters, QuorumWatch, sayAgainMs, settleMs } from '
 function judge(voters: number[], gossip: string[], votersOutgoing: number[] = []): LostVoters {
   return lostVoters({
     confState: { voters, votersOutgoing },
+    hasStopped: (id) => id > 100,
     identityOf: (id) => ({ name: `n${id}`, rpcAddr: 'a:1' }),
     gossip: gossip.map((text) => {
       const [name, raftId, status = 'alive'] = text.split(/[= ]/) as [string, string, GossipMember['status']?];
@@ -32,6 +33,12 @@ test('a failed voter, or one that is missing in gossip, may return with its data
   assert.deepEqual(lost([1, 2, 3], ['n3=3']), []);
   assert.deepEqual(lost([1, 2, 3], ['n1=21 failed', 'n2=22', 'n3=3']), [], 'that other may have been a mistake');
   assert.deepEqual(lost([1, 2, 3], ['n1=21', 'n9=1', 'n2=22', 'n3=3']), [], 'its id lives on');
+});
+
+test('voters that have said farewell are lost, whatever gossip knows', () => {
+  assert.deepEqual(lost([101, 102, 3], ['n101=101', 'n3=3']), ['n101', 'n102']);
+  assert.deepEqual(lost([101, 2, 3], ['n2=22', 'n3=3']), ['n101', 'n2']);
+  assert.deepEqual(lost([1, 2, 3], ['n1=1 left', 'n2=2 left', 'n3=3']), [], 'any member can declare that');
 });
 
 test('during a configuration change, losing either majority counts', () => {

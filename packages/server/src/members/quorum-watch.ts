@@ -8,9 +8,11 @@ export interface QuorumView {
   readonly confState: Pick<ConfState, 'voters' | 'votersOutgoing'>;
   readonly identityOf: (id: number) => Identity | undefined;
   readonly gossip: readonly Pick<GossipMember, 'name' | 'status' | 'raftId'>[];
+  /** Whether the node has said farewell. */
+  readonly hasStopped: (id: number) => boolean;
 }
 
-/** The names of the voters that restarted without their data, and the number of all voters. */
+/** The names of the voters that restarted without their data or have stopped for good, and the number of all voters. */
 export interface LostVoters {
   readonly lost: readonly string[];
   readonly voters: number;
@@ -19,13 +21,14 @@ export interface LostVoters {
 const noneLost: LostVoters = { lost: [], voters: 0 };
 
 /**
- * Returns the voters that restarted without their data, if the remaining ones are no majority. Such a node is a new
- * member: it has lost its vote, so it cannot return under its old id. Failed voters do not count, because they may
+ * Returns the voters that restarted without their data or have stopped for good, if the remaining ones are no majority. A restarted
+ * node is a new member: it has lost its vote, so it cannot return under its old id. Failed voters do not count, because they may
  * return. (The Raft thesis, §3.8: votes must survive.)
  */
-export function lostVoters({ confState, identityOf, gossip }: QuorumView): LostVoters {
+export function lostVoters({ confState, identityOf, gossip, hasStopped }: QuorumView): LostVoters {
   const nameOfLost = (id: number): string | undefined => {
     const name = identityOf(id)?.name;
+    if (hasStopped(id)) return name;
     const isAnother = gossip.some((seen) => seen.name === name && seen.status === 'alive' && seen.raftId !== id);
     return isAnother && !gossip.some((seen) => seen.raftId === id) ? name : undefined;
   };
@@ -103,8 +106,8 @@ export class QuorumWatch {
     this.#sinceMs ??= nowMs;
     if (nowMs - this.#sinceMs < settleMs) return;
     if (this.#fault === undefined) tell(true);
-    const [were, their, them] = lost.length === 1 ? ['was', 'its', 'it'] : ['were', 'their', 'them'];
-    this.#fault = `cluster ${cluster()} cannot elect a leader as it is: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ${were} started again without ${their} data (gossip knows ${them} under other Raft ids). Where that is still there, start them with its --data-dir. Where it is gone: save what this node holds before you stop it: "Lost quorum" in docs/operations.md. The cluster does not continue by itself: ${obstacle}`;
+    const [were, their] = lost.length === 1 ? ['was', 'its'] : ['were', 'their'];
+    this.#fault = `cluster ${cluster()} cannot elect a leader as it is: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ${were} started again without ${their} data, or stopped for good. Where that is still there, start them with its --data-dir. Where it is gone: save what this node holds before you stop it: "Lost quorum" in docs/operations.md. The cluster does not continue by itself: ${obstacle}`;
     if (this.#saidMs !== undefined && nowMs - this.#saidMs < sayAgainMs) return;
     this.#saidMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);

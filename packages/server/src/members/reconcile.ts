@@ -1,5 +1,5 @@
 import type { GossipMember, MembershipChange, MembershipView } from './membership-view.js';
-import { betterVoters, keepsQuorum, neededVoter } from './voters.js';
+import { betterVoters, keepsQuorum, leavingVoter, neededVoter } from './voters.js';
 
 /**
  * The next change to adapt the Raft configuration to gossip, or undefined. Gossip only proposes, and the leader
@@ -13,8 +13,16 @@ export function nextChange(heard: MembershipView): MembershipChange | undefined 
   // This learner leads in place of voters that have lost their log.
   if (confState.learners.includes(selfId)) return { type: 'promote', id: selfId };
   const view = { ...heard, gossip: heard.gossip.filter((member) => isItself(heard, member)) };
-  const urgent = departed(view) ?? neededVoter(view);
-  return urgent || view.isLeaving ? urgent : (newcomer(view) ?? moved(view) ?? betterVoters(view));
+  // Voters come first: a learner that stops before its removal does no harm.
+  const urgent = departed(view, confState.voters) ?? leavingVoter(view) ?? neededVoter(view);
+  const removal = urgent ?? leavingOther(view) ?? departed(view, confState.learners);
+  return removal || view.leaving.has(selfId) ? removal : (newcomer(view) ?? moved(view) ?? betterVoters(view));
+}
+
+/** Removes a node that leaves and does not vote. It may not be a member yet. */
+function leavingOther({ leaving, selfId }: MembershipView): MembershipChange | undefined {
+  const id = [...leaving].find((one) => one !== selfId);
+  return id === undefined ? undefined : { type: 'remove', id, why: 'it leaves' };
 }
 
 /**
@@ -31,8 +39,8 @@ function isItself({ identityOf }: MembershipView, { raftId, name }: GossipMember
  * grace time. Gossip about others is not authenticated, so it only counts for a silent member. A member that leaves in
  * order asks the leader itself.
  */
-function departed(view: MembershipView): MembershipChange | undefined {
-  for (const id of [...view.confState.learners, ...view.confState.voters]) {
+function departed(view: MembershipView, ids: readonly number[]): MembershipChange | undefined {
+  for (const id of ids) {
     if (id === view.selfId) continue;
     const why = reasonToRemove(view, id);
     if (why !== undefined && keepsQuorum(view, id)) return { type: 'remove', id, why };
@@ -42,6 +50,7 @@ function departed(view: MembershipView): MembershipChange | undefined {
 
 function reasonToRemove(view: MembershipView, id: number): string | undefined {
   if (view.forsaken.has(id)) return 'it has lost its log';
+  if (view.hasStopped(id)) return 'it left';
   const seen = view.gossip.find((member) => member.raftId === id);
   const isSilent = view.silent.has(id);
   if (seen?.status === 'left') return isSilent ? 'it left' : undefined;
@@ -70,6 +79,7 @@ function newcomer(view: MembershipView): MembershipChange | undefined {
       candidate.status === 'alive' &&
       candidate.cluster === view.cluster &&
       !known.has(candidate.raftId) &&
+      !view.hasStopped(candidate.raftId) &&
       view.proved.has(candidate),
   );
   if (!member) return undefined;

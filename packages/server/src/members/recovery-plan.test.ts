@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { GossipMember } from './membership-view.js';
-import { type DataReport, planRecovery, type RecoveryPlan } from './recovery-plan.js';
+import { type DataReport, planRecovery, type RecoveryPlan, type RecoveryView } from './recovery-plan.js';
 
-const empty: DataReport = { isInMemory: true, hasLeader: false, lastTerm: 0, lastIndex: 0 };
-const own = { lastTerm: 4, lastIndex: 100 };
+const empty: DataReport = { isInMemory: true, hasLeader: false, lastTerm: 0, lastIndex: 0, commitIndex: 0 };
+const own = { lastTerm: 4, lastIndex: 100, commitIndex: 99 };
 const equal: DataReport = { ...empty, ...own };
 
 /**
@@ -16,6 +16,7 @@ function plan(
   members: Readonly<Record<string, Partial<DataReport> | undefined>>,
   votersOutgoing: readonly number[] = [],
   selfId = 1,
+  more: Partial<RecoveryView> = {},
 ): RecoveryPlan {
   const reports = new Map<number, DataReport>();
   const gossip = Object.entries(members).map(([text, report]) => {
@@ -26,10 +27,17 @@ function plan(
   return planRecovery({
     selfId,
     own,
-    confState: { voters, votersOutgoing },
+    confState: {
+      voters,
+      votersOutgoing,
+      learners: [5, 6, 7].filter((id) => !voters.includes(id) && (id === selfId || reports.has(id))),
+    },
+    pending: [],
+    farewells: new Map(),
     identityOf: (id) => ({ name: `n${id}`, rpcAddr: 'a:1' }),
     gossip: [{ name: `n${selfId}`, raftId: selfId, status: 'alive' }, ...gossip],
     reports,
+    ...more,
   });
 }
 
@@ -110,5 +118,51 @@ test('if exactly half of the voters restarted, learners neither lead nor prevent
   assert.deepEqual(plan([1, 2], { 'n2=22': {}, 'n6=6': newer }), { lost: [2], keepsData: true });
   assert.deepEqual(plan([1, 2], { 'n1=1': equal, 'n2=22': {} }, [], 6), {
     obstacle: 'the remaining voters elect a leader',
+  });
+});
+
+/** Farewells of the nodes with these ids, whose logs end at these indexes in the term of the own log. */
+const farewellsAt = (indexes: Readonly<Record<number, number>>, hasRecovered = false): Partial<RecoveryView> => ({
+  farewells: new Map(
+    Object.entries(indexes).map(([id, lastIndex]) => [Number(id), { lastTerm: 4, lastIndex, hasRecovered }]),
+  ),
+});
+
+test('voters that have said farewell are lost, and all data stays if the own log is as new as half of the voters', () => {
+  const members = { 'n2=2': undefined, 'n3=3 failed': undefined };
+  const after = (more: Partial<RecoveryView>): RecoveryPlan => plan([1, 2, 3], members, [], 1, more);
+  assert.deepEqual(after(farewellsAt({ 2: 100, 3: 101 })), { lost: [2, 3], keepsData: true });
+  assert.deepEqual(after(farewellsAt({ 2: 101, 3: 101 })), { lost: [2, 3], keepsData: false });
+  assert.deepEqual(after(farewellsAt({ 2: 100 })), { obstacle: 'n3 does not answer, and may have newer data' });
+});
+
+test('a voter that has only left in gossip may still run', () => {
+  const made = plan([1, 2, 3], { 'n2=2 left': undefined, 'n3=3 left': undefined });
+  assert.deepEqual(made, { obstacle: 'n2 does not answer, and may have newer data' });
+});
+
+test('farewells do not keep the data if a lost member may have led without a majority', () => {
+  const restarted = plan([1, 2, 3], { 'n3=33': {} }, [], 1, farewellsAt({ 2: 100 }));
+  assert.deepEqual(restarted, { lost: [2, 3], keepsData: false });
+  assert.deepEqual(plan([1, 2, 3], {}, [], 1, farewellsAt({ 2: 100, 3: 101 }, true)), restarted);
+});
+
+test('half of the voters do not keep the data if a change in the log has made the lost ones a majority', () => {
+  const pending = [{ voters: [1, 2, 3], votersOutgoing: [] }];
+  const made = plan([1, 2, 3, 4], { 'n2=22': {}, 'n3=33': {}, 'n4=4': equal }, [], 1, { pending });
+  assert.deepEqual(made, { lost: [2, 3], keepsData: false });
+});
+
+test('a learner whose promotion is in the log may have acknowledged writes that the remaining voters lack', () => {
+  const pending = [{ voters: [1, 2, 6], votersOutgoing: [] }];
+  assert.deepEqual(plan([1, 2], { 'n2=22': {}, 'n6=6': { ...equal, lastIndex: 101 } }, [], 1, { pending }), {
+    obstacle: 'n6 has a newer log, and decides itself',
+  });
+});
+
+test('of two nodes with the same log, the one decides that knows more of it to be committed', () => {
+  const none = { 'n1=11': {}, 'n2=22': {}, 'n3=33': {} };
+  assert.deepEqual(planOfLearner({ ...none, 'n7=7': { ...equal, commitIndex: 100 } }), {
+    obstacle: 'n7 has a newer log, and decides itself',
   });
 });

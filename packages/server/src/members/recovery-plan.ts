@@ -3,88 +3,129 @@ import type { Identity } from '../state/directory.js';
 import type { GossipMember } from './membership-view.js';
 
 /*
- * A voter in memory that restarts has lost its log and its vote, and returns under another Raft id. If this happens to
- * half of the voters or more at once, no leader can be elected any more. Waiting does not help, so the others go on
- * without these voters. This must never happen while a leader may exist, or while a node that does not answer may have
- * more of the log. So every node that can know better must answer.
+ * A voter in memory that restarts has lost its log and its vote, and returns under another Raft id. One that stops with a
+ * farewell does not return at all. If this happens to half of the voters or more at once, no leader can be elected any more.
+ * Waiting does not help, so the others go on without these voters. This must never happen while a leader may exist, or while a
+ * node that does not answer may have more of the log. So every node that can know better must answer.
  *
  * Learners have the log, too, and one of them can have the newest part of it. It then leads with the votes of the remaining
  * voters, or alone if there are none, and becomes a voter.
  *
  * Example: the voters are A1, B1 and C1. B and C restart as B2 and C2. A1 sees B and C under other ids. Both confirm that
  * they are empty and know no leader. So A1 excludes B1 and C1 from majorities, is elected, and adds B2 and C2 as new
- * members. The acknowledged writes were on two of three voters, perhaps not on A1, so the new term begins empty.
+ * members. The acknowledged writes were on two of three voters, perhaps not on A1, so the new term begins empty. If B1 and C1
+ * stop with farewells instead, A1 knows where their logs end. If its own log is as new, all data stays.
  */
 
-/** What a node says about its own data. */
-export interface DataReport {
-  readonly isInMemory: boolean;
-  readonly hasLeader: boolean;
-  /** Term and index of the last entry of its log. Both are 0 if it is empty. */
+/** Term and index of the last entry of a log. Both are 0 if it is empty. */
+export interface LogEnd {
   readonly lastTerm: number;
   readonly lastIndex: number;
 }
 
+/** What a node says about its own data. */
+export interface DataReport extends LogEnd {
+  readonly isInMemory: boolean;
+  readonly hasLeader: boolean;
+  readonly commitIndex: number;
+}
+
+/** What a node has said when it stopped for good. */
+export interface Farewell extends LogEnd {
+  /** Whether it has ever excluded voters. It may then have acknowledged writes that no majority has. */
+  readonly hasRecovered: boolean;
+}
+
+type Voters = Pick<ConfState, 'voters' | 'votersOutgoing'>;
+
 export interface RecoveryView {
   readonly selfId: NodeId;
-  readonly own: Pick<DataReport, 'lastTerm' | 'lastIndex'>;
-  readonly confState: Pick<ConfState, 'voters' | 'votersOutgoing'>;
+  readonly own: LogEnd & Pick<DataReport, 'commitIndex'>;
+  /** As of `own.commitIndex`. */
+  readonly confState: Voters & Pick<ConfState, 'learners'>;
+  /** The voters after each later change in the own log. A leader may have committed it, and may have used these voters. */
+  readonly pending: readonly Voters[];
   readonly identityOf: (id: NodeId) => Identity | undefined;
   /** The members of this cluster. */
   readonly gossip: readonly Pick<GossipMember, 'name' | 'status' | 'raftId'>[];
   /** The current reports of the nodes that have proved their names. */
   readonly reports: ReadonlyMap<NodeId, DataReport>;
+  readonly farewells: ReadonlyMap<NodeId, Farewell>;
 }
 
 export type RecoveryPlan =
   | {
       /** The voters that have lost their log. */
       readonly lost: readonly NodeId[];
-      /** Whether the remaining voters have every acknowledged write. */
+      /** Whether this node has every acknowledged write. */
       readonly keepsData: boolean;
     }
   /** Why there is no recovery now. Empty if none is needed. */
   | { readonly obstacle: string };
 
 /** Decides whether to elect a leader without the voters that have lost their log. */
-export function planRecovery({ selfId, own, confState, identityOf, gossip, reports }: RecoveryView): RecoveryPlan {
-  const { voters, votersOutgoing } = confState;
-  if (votersOutgoing.length > 0) return { obstacle: 'a membership change is incomplete' };
-  const lost: NodeId[] = [];
-  for (const id of voters) {
-    if (id === selfId || gossip.some((seen) => seen.raftId === id && seen.status === 'alive')) continue;
-    const name = identityOf(id)?.name;
-    const isReplaced = gossip.some((seen) => seen.name === name && seen.status === 'alive');
-    if (!isReplaced || gossip.some((seen) => seen.raftId === id))
-      return { obstacle: `${name ?? id} does not answer, and may have newer data` };
-    lost.push(id);
-  }
+export function planRecovery(view: RecoveryView): RecoveryPlan {
+  const { selfId, confState, pending, identityOf, gossip, farewells } = view;
+  const { voters, learners } = confState;
+  const configurations = [confState, ...pending];
+  if (configurations.some(({ votersOutgoing }) => votersOutgoing.length > 0))
+    return { obstacle: 'a membership change is incomplete' };
+  const runs = (id: NodeId): boolean =>
+    id === selfId || (!farewells.has(id) && gossip.some((seen) => seen.raftId === id && seen.status === 'alive'));
+  const lost = voters.filter((id) => !runs(id));
+  const unknown = lost.find((id) => !farewells.has(id) && !isRestarted(view, id));
+  if (unknown !== undefined) return { obstacle: silent(identityOf(unknown)?.name ?? unknown) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
-  // An acknowledged write is on a majority. If exactly half of the voters are lost, another one has it, and the newest
-  // log of the others contains it. Then learners do not matter.
-  const keepsData = 2 * lost.length === voters.length;
-  const isVoter = voters.includes(selfId);
-  if (keepsData && !isVoter) return { obstacle: 'the remaining voters elect a leader' };
-  for (const { name, status, raftId } of gossip) {
-    if (raftId === selfId || status === 'left') continue;
-    const report = reports.get(raftId);
-    if (!report) return { obstacle: `${name} does not answer, and may have newer data` };
-    if (report.hasLeader) return { obstacle: `${name} knows a leader` };
-    if (!report.isInMemory) return { obstacle: `${name} keeps its log on disk` };
-    if (keepsData && !voters.includes(raftId)) continue;
-    if (isNewer(report, own)) return { obstacle: `${name} has a newer log, and decides itself` };
-    // Only one learner may lead, because it may need no vote.
-    const isBefore = voters.includes(raftId) || raftId < selfId;
-    if (!isVoter && isBefore && !isNewer(own, report))
-      return { obstacle: `${name} has the same log, and decides itself` };
-  }
-  return { lost, keepsData };
+
+  // An acknowledged write is on a majority. So among half of the voters, the newest log contains all of them.
+  const isHalf = (counts: (id: NodeId) => boolean): boolean =>
+    configurations.every((one) => 2 * one.voters.filter(counts).length >= one.voters.length);
+  const isHalfRunning = isHalf(runs);
+  const competes = (id: NodeId): boolean => !isHalfRunning || configurations.some((one) => one.voters.includes(id));
+  if (!competes(selfId)) return { obstacle: 'the remaining voters elect a leader' };
+  const obstacle = findObstacle(view, competes);
+  if (obstacle !== undefined) return { obstacle };
+
+  // A farewell counts like a vote for each log that is as new. This needs that no lost member has led without a majority.
+  const isCovered = (id: NodeId): boolean => runs(id) || compare(farewells.get(id) ?? endless, view.own) <= 0;
+  const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (farewells.get(id)?.hasRecovered ?? true);
+  return { lost, keepsData: isHalfRunning || (isHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
 }
 
-/** As in an election. (Raft §5.4.1) A node with a newer log may also know a newer configuration. */
-function isNewer(
-  log: Pick<DataReport, 'lastTerm' | 'lastIndex'>,
-  than: Pick<DataReport, 'lastTerm' | 'lastIndex'>,
-): boolean {
-  return log.lastTerm > than.lastTerm || (log.lastTerm === than.lastTerm && log.lastIndex > than.lastIndex);
+/** Whether another process runs under the name of this member. */
+function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean {
+  const name = identityOf(id)?.name;
+  const isReplaced = gossip.some((seen) => seen.name === name && seen.status === 'alive');
+  return isReplaced && !gossip.some((seen) => seen.raftId === id);
+}
+
+/** Why another node may know better, or has precedence. */
+function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): string | undefined {
+  const { selfId, own, confState, gossip, reports, farewells } = view;
+  const { voters, learners } = confState;
+  for (const { name, status, raftId } of gossip) {
+    if (raftId === selfId || status === 'left' || farewells.has(raftId)) continue;
+    const report = reports.get(raftId);
+    if (!report) return silent(name);
+    if (report.hasLeader) return `${name} knows a leader`;
+    if (!report.isInMemory) return `${name} keeps its log on disk`;
+    if (!competes(raftId)) continue;
+    // With the same log, a node that knows more of it to be committed can have other voters.
+    const order = compare(report, own) || report.commitIndex - own.commitIndex;
+    if (order > 0) return `${name} has a newer log, and decides itself`;
+    // Only one learner may lead, because it may need no vote.
+    const isBefore = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
+    if (order === 0 && isBefore && !voters.includes(selfId)) return `${name} has the same log, and decides itself`;
+  }
+  return undefined;
+}
+
+const silent = (name: string | NodeId): string => `${name} does not answer, and may have newer data`;
+
+/** The log of a node that has not told its end. */
+const endless: LogEnd = { lastTerm: Number.POSITIVE_INFINITY, lastIndex: 0 };
+
+/** Positive if `log` is newer, as in an election. (Raft §5.4.1) */
+function compare(log: LogEnd, than: LogEnd): number {
+  return log.lastTerm - than.lastTerm || log.lastIndex - than.lastIndex;
 }

@@ -4,8 +4,8 @@ import type { LogTime } from '../log/log-time.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
 import type { Directory } from '../state/directory.js';
-import type { Membership } from './membership.js';
-import { type DataReport, planRecovery, type RecoveryPlan } from './recovery-plan.js';
+import type { GossipMember } from './membership-view.js';
+import { type DataReport, type Farewell, planRecovery, type RecoveryPlan } from './recovery-plan.js';
 
 /** The connections to the other members. */
 export interface MemberLinks extends FrameSender {
@@ -15,11 +15,12 @@ export interface MemberLinks extends FrameSender {
 }
 
 export interface RecoveryOptions {
-  readonly log: Pick<RaftReplicatedLog, 'id' | 'leader' | 'status' | 'forsakeVoters'>;
-  readonly membership: Pick<Membership, 'gossip'>;
+  readonly log: Pick<RaftReplicatedLog, 'id' | 'leader' | 'status' | 'forsakeVoters' | 'pendingMembers'>;
+  /** The members of this cluster in gossip. */
+  readonly members: () => readonly GossipMember[];
+  readonly farewells: ReadonlyMap<number, Farewell>;
   readonly links: MemberLinks;
   readonly directory: () => Directory;
-  readonly cluster: () => string | undefined;
   readonly time: Pick<LogTime, 'stamp'>;
   readonly isInMemory: boolean;
   /** Whether the cluster may begin empty. Otherwise only recoveries that keep all data are made. */
@@ -38,9 +39,15 @@ const reportMs = 3_000;
 export class Recovery {
   readonly #options: RecoveryOptions;
   readonly #reports = new Map<number, { readonly report: DataReport; readonly atMs: number }>();
+  #hasRecovered = false;
 
   constructor(options: RecoveryOptions) {
     this.#options = options;
+  }
+
+  /** Whether this node has ever excluded voters. */
+  get hasRecovered(): boolean {
+    return this.#hasRecovered;
   }
 
   /**
@@ -49,26 +56,28 @@ export class Recovery {
    * excluded.
    */
   attempt(): string | undefined {
-    const { log, links, mayRenew, isInMemory, time, logger, directory } = this.#options;
+    const { log, links, mayRenew, isInMemory, time, logger, directory, members, farewells } = this.#options;
     if (!isInMemory) return 'this node keeps its log on disk';
-    const gossip = this.#members();
+    const gossip = members();
     const old = gossip.find(({ raftId }) => (links.featureOf(raftId) ?? renewalLevel) < renewalLevel);
     if (old) return `${old.name} runs an earlier version`;
     const plan = this.#plan(gossip);
     if ('obstacle' in plan) return plan.obstacle;
     const lost = plan.lost.map((id) => directory().get(id)?.name ?? String(id)).sort();
+    if (!plan.keepsData && !mayRenew) return '--lost-majority=wait keeps the old data until an operator decides';
+    this.#hasRecovered = true;
+    const ended = plan.lost.some((id) => farewells.has(id)) ? 'stopped for good' : 'restarted without data';
     if (plan.keepsData) {
       logger.warn(
         { lost },
-        `${lost.join(' and ')} restarted without data; the remaining voters have every acknowledged write, and elect a leader without the lost ones`,
+        `${lost.join(' and ')} ${ended}; the remaining members have every acknowledged write, and elect a leader without the lost ones`,
       );
       log.forsakeVoters(plan.lost);
       return undefined;
     }
-    if (!mayRenew) return '--lost-majority=wait keeps the old data until an operator decides';
     logger.warn(
       { lost },
-      `${lost.join(', ')}, a majority of the voters, restarted without data; acknowledged writes are lost, so the cluster begins again, empty`,
+      `${lost.join(', ')}, a majority of the voters, ${ended}; acknowledged writes may be lost, so the cluster begins again, empty`,
     );
     log.forsakeVoters(plan.lost, encodeLogEntry({ stampMs: time.stamp(), commands: [{ type: CommandType.renew }] }));
     return undefined;
@@ -77,11 +86,12 @@ export class Recovery {
   /** The answer to the question of another node about the data of this one. */
   answer(): Uint8Array {
     const { log, isInMemory } = this.#options;
-    const { lastTerm, lastIndex } = log.status();
-    return new ByteWriter(17)
+    const { lastTerm, lastIndex, commitIndex } = log.status();
+    return new ByteWriter(25)
       .u8(Number(isInMemory) | (Number(log.leader() !== 0) << 1))
       .u64(lastTerm)
       .u64(lastIndex)
+      .u64(commitIndex)
       .copy();
   }
 
@@ -91,18 +101,13 @@ export class Recovery {
     const flags = reader.u8();
     const report = { isInMemory: (flags & 1) !== 0, hasLeader: (flags & 2) !== 0 };
     this.#reports.set(from, {
-      report: { ...report, lastTerm: reader.u64(), lastIndex: reader.u64() },
+      report: { ...report, lastTerm: reader.u64(), lastIndex: reader.u64(), commitIndex: reader.u64() },
       atMs: this.#options.clock.monotonicMs(),
     });
   }
 
-  #members(): ReturnType<Membership['gossip']> {
-    const { membership, cluster } = this.#options;
-    return membership.gossip().filter((member) => member.cluster === cluster());
-  }
-
-  #plan(gossip: ReturnType<Membership['gossip']>): RecoveryPlan {
-    const { log, links, directory, clock } = this.#options;
+  #plan(gossip: readonly GossipMember[]): RecoveryPlan {
+    const { log, links, directory, farewells, clock } = this.#options;
     const reports = new Map<number, DataReport>();
     const nowMs = clock.monotonicMs();
     for (const [id, { report, atMs }] of this.#reports) {
@@ -110,19 +115,22 @@ export class Recovery {
       else reports.set(id, report);
     }
     for (const { raftId, name, status } of gossip) {
-      if (raftId === log.id || status !== 'alive') continue;
+      if (raftId === log.id || status !== 'alive' || farewells.has(raftId)) continue;
       // Only a node that has proved its name counts.
       if (links.ensureConnected(raftId, name)) links.sendFrame(raftId, ForwardFrame.dataRequest, new Uint8Array());
       else reports.delete(raftId);
     }
     const status = log.status();
+    if (status.appliedIndex < status.commitIndex) return { obstacle: 'this node still applies its log' };
     return planRecovery({
       selfId: log.id,
       own: status,
       confState: status.confState,
+      pending: log.pendingMembers(),
       identityOf: (id) => directory().get(id),
       gossip,
       reports,
+      farewells,
     });
   }
 }

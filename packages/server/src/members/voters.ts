@@ -27,6 +27,19 @@ export function voterCount(limit: number): number {
   return limit > 2 && limit % 2 === 0 ? limit - 1 : limit;
 }
 
+/**
+ * The next change that replaces the other voters that leave. They wait only for a limited time, and the members that stay must be
+ * a majority by then. Each change brings this one step nearer. Promotions and removals alternate, so that the cluster tolerates
+ * failures meanwhile.
+ */
+export function leavingVoter(view: MembershipView): MembershipChange | undefined {
+  const { selfId, confState, leaving, voterLimit } = view;
+  const id = [...leaving].find((one) => one !== selfId && confState.voters.includes(one));
+  if (id === undefined) return undefined;
+  const ready = confState.voters.length < voterCount(voterLimit) ? readyLearners(view) : [];
+  return ready.length > 0 ? { type: 'promote', id: choose(view, ready) } : { type: 'remove', id, why: 'it leaves' };
+}
+
 /** The next change that gives the cluster the voters that it needs to tolerate failures. */
 export function neededVoter(view: MembershipView): MembershipChange | undefined {
   const { selfId, confState, caughtUp } = view;
@@ -113,8 +126,8 @@ function zoneOf({ gossip }: MembershipView, id: number): string {
   return gossip.find((seen) => seen.raftId === id)?.zone ?? '';
 }
 
-/** False for a node with `--voter=false`, and for this node if it leaves. */
-function mayVote({ gossip, isLeaving, selfId }: MembershipView, id: number): boolean {
-  if (isLeaving && id === selfId) return false;
+/** False for a node with `--voter=false`, and for one that leaves. */
+function mayVote({ gossip, leaving }: MembershipView, id: number): boolean {
+  if (leaving.has(id)) return false;
   return gossip.find((seen) => seen.raftId === id)?.mayVote ?? true;
 }

@@ -32,6 +32,8 @@ export const ForwardFrame = {
   /** A learner asks a voter for entries: see `NearbyLog`. */
   logRequest: 76,
   logResponse: 77,
+  /** Nodes have stopped for good: see `Farewells`. */
+  farewell: 78,
 } as const;
 
 /** The methods of the peer connections that the forwarder needs. */

@@ -39,6 +39,8 @@ export const voterLimit = 5;
 
 export interface CacheNodeOptions {
   readonly id: NodeId;
+  readonly name: string;
+  readonly isInMemory: boolean;
   readonly process: VirtualProcess;
   readonly storage: LogStorage;
   readonly connections: Connections;
@@ -71,8 +73,6 @@ export interface NodeCalls {
 /** The nodes are in three zones. */
 export const zoneOf = (id: NodeId): string => 'abc'[id % 3]!;
 
-export const nameOf = (id: NodeId): string => `node${id}`;
-
 /**
  * A node: the `Group` of the server and the Redis commands with pub/sub, connected like in `Server`. Only sockets and
  * gossip are simulated.
@@ -92,10 +92,10 @@ export class CacheNode {
     this.id = id;
     this.clock = clock;
     const identity = new ByteWriter();
-    writeIdentity(identity, { name: nameOf(id), rpcAddr: addressOf(id) });
+    writeIdentity(identity, { name: parts.name, rpcAddr: addressOf(id) });
     const group = new Group({
       settings: {
-        id: nameOf(id),
+        id: parts.name,
         maxValueBytes: defaultLimits.maxValueBytes,
         watchBytes: parts.watchBytes,
         trailingEntries: 15,
@@ -105,7 +105,7 @@ export class CacheNode {
         defaultTtlMs: 0,
         readConsistency: ReadLevel.linearizable,
         requestTimeoutMs: 5_000,
-        inMemory: true,
+        inMemory: parts.isInMemory,
         lostMajority: 'renew',
       },
       localNode: {

@@ -19,6 +19,9 @@ export class ChangeLog {
   readonly #all: KnownChange[] = [];
   readonly #byIndex = new Map<number, KnownChange[]>();
   readonly #byKey = new Map<string, KnownChange[]>();
+  readonly #renewals: Pick<KnownChange, 'kind' | 'revision' | 'appliedMs'>[] = [];
+  /** Between these indexes, the survivors of a lost majority can have other entries than the lost nodes had. */
+  readonly #forks: { readonly from: number; readonly to: number }[] = [];
   readonly #nowMs: () => number;
 
   constructor(nowMs: () => number) {
@@ -36,10 +39,12 @@ export class ChangeLog {
     if (kind === 'replaced') return;
     const name = Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
     const known = this.#byIndex.get(index)?.[place];
+    const last = this.#all.at(-1);
+    const isKnownPlace = last !== undefined && !isBefore(last.at, { index, count: place + 1 });
+    if (isKnownPlace && this.#forks.some(({ from, to }) => from < index && index < to)) return;
     if (known === undefined) {
       const change = { at: { index, count: place + 1 }, kind, key: name, revision, appliedMs: this.#nowMs() };
-      const last = this.#all.at(-1);
-      if (last && !isBefore(last.at, change.at))
+      if (isKnownPlace)
         throw new Violation('watch', `node ${node} makes a change at ${index}-${place + 1} where others made none`);
       this.#all.push(change);
       pushTo(this.#byIndex, index, change);
@@ -49,6 +54,16 @@ export class ChangeLog {
         'watch',
         `node ${node} tells ${kind} ${name} ${revision} at ${index}-${place + 1}, others ${show(known)}`,
       );
+  }
+
+  /** Records that a node which has applied the log up to `index` leads without a majority. */
+  fork(index: number): void {
+    this.#forks.push({ from: index, to: (this.#all.at(-1)?.at.index ?? 0) + 1 });
+  }
+
+  /** Records that the cluster has begun again at this revision, which removes all keys. */
+  renewed(revision: number): void {
+    this.#renewals.push({ kind: 'replaced', revision, appliedMs: this.#nowMs() });
   }
 
   /** The changes after `from`, up to `to`, in order. */
@@ -64,11 +79,13 @@ export class ChangeLog {
   }
 
   /** The first change of a key after this revision. Undefined if there is none. */
-  after(key: string, revision: number): KnownChange | undefined {
+  after(key: string, revision: number): Pick<KnownChange, 'kind' | 'revision' | 'appliedMs'> | undefined {
     const all = this.#byKey.get(key) ?? [];
     let at = all.length;
     while (at > 0 && isLater(all[at - 1]!, revision)) at--;
-    return all[at];
+    const renewal = this.#renewals.find((one) => one.revision > revision);
+    // A change before a new beginning may have been lost with the nodes that knew it.
+    return renewal ?? all[at];
   }
 }
 

@@ -1,4 +1,5 @@
 import type { NodeId, RaftErrorCode, RaftStatus } from '@dcache/raft';
+import type { Change } from 'dcache/simulation';
 import type { NodeView } from '../recording.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
@@ -10,6 +11,7 @@ import { Gossip } from './gossip.js';
 import { Member } from './member.js';
 import { MembersCheck } from './members-check.js';
 import type { DriverMutation } from './mutation.js';
+import { Renewals } from './renewals.js';
 
 export interface DriverSettings {
   /** Desired number of nodes. */
@@ -26,6 +28,10 @@ export interface DriverSettings {
   readonly maxPending?: number;
   /** Whether transfers between accounts are Lua scripts. */
   readonly usesScripts?: boolean;
+  /** Whether a node in memory that has ended is started again under its name. */
+  readonly reusesNames?: boolean;
+  /** The longest pauses of processes on an overloaded machine. Each overload selects one. */
+  readonly overloadPausesMs?: readonly number[] | undefined;
 }
 
 /** All members of a run, and the checks that concern them together. */
@@ -38,6 +44,7 @@ export class DriverCluster {
   /** Nodes that cannot return: stopped nodes without a disk, and those with a damaged log. */
   readonly dead: Set<NodeId> = new Set();
   readonly log: ChangeLog;
+  readonly renewals: Renewals;
   /** Number of events by name. */
   readonly counts: Map<string, number> = new Map();
   /** Number of refused proposals by error code. */
@@ -51,6 +58,8 @@ export class DriverCluster {
   onStarted: (node: CacheNode) => void = () => {};
   /** Called when a node becomes leader. */
   onElected: () => void = () => {};
+  /** Called when the first node has removed all entries, because the cluster begins again. */
+  onRenewed: () => void = () => {};
   readonly #trace: TraceLog;
   /** Hash of the state at each index. */
   readonly #states = new Map<number, string>();
@@ -66,6 +75,8 @@ export class DriverCluster {
     this.connections = new Connections(scheduler, (text) => this.note(text));
     this.gossip = new Gossip(scheduler, this.members);
     this.#membersCheck = new MembersCheck(this.members, this.connections);
+    const hasStopped = ({ id, node }: Member): boolean => node?.group.farewells.known.has(id) ?? true;
+    this.renewals = new Renewals(this.members, hasStopped);
   }
 
   /** The first violation. */
@@ -106,7 +117,7 @@ export class DriverCluster {
   /** Creates a node with a new id and an empty disk, without starting it. */
   add(): Member {
     const { scheduler, connections, settings } = this;
-    const member = new Member(++this.#lastId, {
+    const member = new Member(++this.#lastId, this.freeName() ?? `node${this.#lastId}`, {
       scheduler,
       connections,
       isDurable: settings.isDurable,
@@ -119,7 +130,7 @@ export class DriverCluster {
           ? {}
           : { maxPendingProposals: settings.maxPending, maxPendingReads: settings.maxPending },
       watchBytes: settings.watchBytes,
-      cacheChanged: (id, change) => this.#check(() => this.log.take(id, change)),
+      cacheChanged: (id, change) => this.#check(() => this.#changed(id, change)),
       gossip: () => this.gossip.members(),
       clocksOf: (id) => this.members.get(id)?.node?.clocks(),
       note: (text) => this.note(text),
@@ -153,6 +164,22 @@ export class DriverCluster {
     });
     this.members.set(member.id, member);
     return member;
+  }
+
+  /** The name of a node that has ended, and was not started again. */
+  freeName(): string | undefined {
+    if (!this.settings.reusesNames) return undefined;
+    const last = new Map([...this.members.values()].map((member) => [member.name, member]));
+    return [...last.values()].find(({ id, isUp }) => this.dead.has(id) && !isUp)?.name;
+  }
+
+  #changed(id: NodeId, change: Change): void {
+    this.log.take(id, change);
+    if (change.kind !== 'replaced' || !this.renewals.replaced(id, change.revision)) return;
+    this.count('renewal');
+    this.note(`node ${id} begins again, empty`);
+    this.log.renewed(change.revision);
+    this.onRenewed();
   }
 
   /** Marks a node that cannot return. */
@@ -239,7 +266,7 @@ export class DriverCluster {
 
   /** Describes the state of all nodes for an error message. */
   describe(): string {
-    const nodes = [...this.members.values()].map(({ id, node }) => {
+    const nodes = this.staying().map(({ id, node }) => {
       const status = node?.group.log.status();
       if (status === undefined) return `${id} down`;
       const { term, role, leader, commitIndex, appliedIndex, lastIndex, confState } = status;
@@ -250,7 +277,8 @@ export class DriverCluster {
   }
 
   #elected(leader: NodeId): void {
-    const term = this.members.get(leader)?.node?.group.log.status().term ?? 0;
+    const { term, forsaken, appliedIndex } = this.members.get(leader)!.node!.group.log.status();
+    if (forsaken.size > 0) this.#recovered(leader, forsaken, appliedIndex);
     if (term > this.#lastTerm) this.count('election');
     this.#lastTerm = Math.max(this.#lastTerm, term);
     if (this.settings.mutation === 'lease-with-wild-clocks')
@@ -258,6 +286,15 @@ export class DriverCluster {
         process?.setRate(id === leader || node?.group.log.status().role === 'leader' ? 0.1 : 3);
     if (this.settings.usesLease) this.#checkLeases(leader);
     this.onElected();
+  }
+
+  /** A leader was elected without a majority. The log after `appliedIndex` may be written anew. */
+  #recovered(leader: NodeId, forsaken: ReadonlySet<NodeId>, appliedIndex: number): void {
+    this.count('recovery');
+    this.#check(() => this.renewals.elected(leader, forsaken));
+    for (const index of this.#states.keys()) if (index > appliedIndex) this.#states.delete(index);
+    this.#membersCheck.rewind(appliedIndex);
+    this.log.fork(this.members.get(leader)!.node!.group.stateMachine.appliedIndex);
   }
 
   /** While a leader can serve lease reads, there must be no other leader with a later term. */

@@ -22,6 +22,8 @@ const attempts = 400;
 export interface ExpiryWorld {
   readonly scheduler: Scheduler;
   members(): readonly Member[];
+  /** How often the cluster has begun again, empty. */
+  renewals(): number;
   watch(promise: Promise<unknown>): void;
   fail(violation: Violation): void;
 }
@@ -53,7 +55,8 @@ export class Expiry {
   }
 
   #writeSteady(): void {
-    const { scheduler, fail } = this.#world;
+    const { scheduler, renewals, fail } = this.#world;
+    const before = renewals();
     const key = `steady${++this.#count}`;
     const sinceMs = scheduler.nowMs;
     this.#ask('set', key, 'x', 'px', String(steadyTtlMs))?.then((written) => {
@@ -61,7 +64,7 @@ export class Expiry {
       scheduler.after(scheduler.between(0, soonMs), () => {
         this.#ask('get', key)?.then((reply) => {
           const agoMs = scheduler.nowMs - sinceMs;
-          if (reply === undefined && agoMs < 1.5 * soonMs)
+          if (reply === undefined && agoMs < 1.5 * soonMs && renewals() === before)
             fail(new Violation('expiry', `${key} is gone ${agoMs.toFixed(0)} ms after it was written for a minute`));
         });
       });

@@ -3,6 +3,7 @@ import { goodNetwork } from '../network.js';
 import type { Scheduler } from '../scheduler.js';
 import type { DriverCluster } from './cluster.js';
 import { goodVotes } from './connections.js';
+import { Losses, type LossFault } from './losses.js';
 import type { Member } from './member.js';
 import type { DriverOperator } from './operator.js';
 import { type StagedFault, StagedFaults } from './staged-faults.js';
@@ -31,6 +32,7 @@ export type DriverFault =
   | 'sleep'
   | 'hung disk'
   | 'damage'
+  | LossFault
   | StagedFault;
 
 /** The general faults. The number of repetitions is the weight. */
@@ -74,6 +76,12 @@ export const machineFaults: readonly DriverFault[] = [
   ...(['sleep', 'sleep', 'hung disk', 'hung disk', 'damage', 'isolate', 'heal', 'kill'] as const),
 ];
 
+/** Restarts of single nodes and of majorities, among faults that only look like them. */
+export const lossFaults: readonly DriverFault[] = [
+  ...(['lost majority', 'lost majority', 'lost majority', 'crash', 'paused majority'] as const),
+  ...(['split', 'isolate', 'one-way', 'heal', 'heal', 'heal', 'pause', 'slander', 'transfer'] as const),
+];
+
 /** Faults without effect on nodes in memory. */
 const onlyOnDisk: readonly DriverFault[] = ['flicker', 'kill'];
 
@@ -106,6 +114,7 @@ export class DriverFaults {
   readonly #everyMs: number;
   #isOver = false;
   readonly #staged: StagedFaults;
+  readonly #losses: Losses;
   /** The node whose disk `full-one` has filled, and the time of the last change. */
   #full: Member | undefined;
   #fullSinceMs = Number.NEGATIVE_INFINITY;
@@ -116,6 +125,7 @@ export class DriverFaults {
     this.#operator = operator;
     this.#kinds = kinds;
     this.#staged = new StagedFaults(cluster, () => this.#isOver);
+    this.#losses = new Losses(cluster, operator);
   }
 
   start(): void {
@@ -239,6 +249,12 @@ export class DriverFaults {
       case 'busy':
         this.#occupy(member, 20);
         return true;
+      case 'lost majority':
+        return this.#losses.killMajority();
+      case 'paused majority':
+        return this.#losses.pauseMajority();
+      case 'exodus':
+        return this.#losses.exodus();
       default:
         return this.#staged.make(fault);
     }

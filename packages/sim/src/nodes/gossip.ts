@@ -1,7 +1,7 @@
 import type { NodeId } from '@dcache/raft';
 import { type GossipMember, memberTags } from 'dcache/simulation';
 import type { Scheduler } from '../scheduler.js';
-import { addressOf, clusterId, nameOf, voterLimit, zoneOf } from './cache-node.js';
+import { addressOf, clusterId, voterLimit, zoneOf } from './cache-node.js';
 import type { Member } from './member.js';
 
 /** How long gossip needs to detect a failed node. */
@@ -42,8 +42,10 @@ export class Gossip {
   }
 
   members(): readonly GossipMember[] {
-    const all = [...this.#members.values()].map((member) => describe(member.id, this.#statusOf(member), clusterId));
-    if (this.#scheduler.nowMs < this.#strangerUntilMs) all.push(describe(strangerId, 'alive', 'another'));
+    // Gossip knows the last node of each name.
+    const named = new Map([...this.#members.values()].map((member) => [member.name, member]));
+    const all = [...named.values()].map((member) => describe(member, this.#statusOf(member), clusterId));
+    if (this.#scheduler.nowMs < this.#strangerUntilMs) all.push(describe(stranger, 'alive', 'another'));
     return all;
   }
 
@@ -56,9 +58,13 @@ export class Gossip {
 }
 
 /** No node of this cluster has this id. */
-const strangerId = 1_000;
+const stranger = { id: 1_000, name: 'stranger' };
 
-function describe(id: NodeId, status: GossipMember['status'], cluster: string): GossipMember {
+function describe(
+  { id, name }: Pick<Member, 'id' | 'name'>,
+  status: GossipMember['status'],
+  cluster: string,
+): GossipMember {
   const tags = new Map([
     [memberTags.raftId, String(id)],
     [memberTags.cluster, cluster],
@@ -66,5 +72,5 @@ function describe(id: NodeId, status: GossipMember['status'], cluster: string): 
     [memberTags.voters, String(voterLimit)],
     [memberTags.zone, zoneOf(id)],
   ]);
-  return { name: nameOf(id), address: '10.0.0.1', port: 7946, tags, status, ...versions };
+  return { name, address: '10.0.0.1', port: 7946, tags, status, ...versions };
 }

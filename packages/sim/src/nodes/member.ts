@@ -73,6 +73,8 @@ export interface MemberWorld {
 /** A node of the cluster: its disk, and the process that may run on it. */
 export class Member {
   readonly id: NodeId;
+  /** A node in memory that restarts has a new id and the same name. */
+  readonly name: string;
   readonly #world: MemberWorld;
   readonly #disk: SimulatedDisk;
   readonly #promises: Promises;
@@ -91,8 +93,9 @@ export class Member {
   /** How far the wall clock of its machine is ahead. */
   readonly #wallAheadMs: number;
 
-  constructor(id: NodeId, world: MemberWorld) {
+  constructor(id: NodeId, name: string, world: MemberWorld) {
     this.id = id;
+    this.name = name;
     this.#world = world;
     this.#wallAheadMs = world.wallAheadMs(id);
     this.#promises = new Promises(id, electionTicks * tickMs);
@@ -228,6 +231,8 @@ export class Member {
     if (isDurable) this.#promises.started(storage);
     const node = await CacheNode.start({
       id: this.id,
+      name: this.name,
+      isInMemory: !isDurable,
       process,
       storage,
       connections,

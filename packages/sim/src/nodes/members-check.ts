@@ -45,6 +45,13 @@ export class MembersCheck {
       if (this.#isWell(id, at)) throw new Violation('members', `node ${id} was taken out while it answered node ${at}`);
   }
 
+  /** The changes after this index were lost with a majority. */
+  rewind(index: number): void {
+    if (index >= this.#lastIndex) return;
+    this.#lastIndex = index;
+    this.#known = [];
+  }
+
   /** Whether this node has had no reason to be silent for some time, and node `at` could receive its messages. */
   #isWell(id: NodeId, at: NodeId): boolean {
     const [member, leader] = [this.#members.get(id), this.#members.get(at)];

@@ -31,7 +31,7 @@ export class DriverOperator {
   async #look(): Promise<void> {
     const { scheduler, settings } = this.#cluster;
     const staying = this.#cluster.staying();
-    if (staying.length < settings.size) {
+    if (staying.length < settings.size || this.#cluster.freeName() !== undefined) {
       this.#cluster.add().start(false);
       return;
     }
@@ -44,8 +44,13 @@ export class DriverOperator {
       return;
     }
     if (!this.#cluster.isWhole()) return;
+    await this.dismissAll([scheduler.pick(staying)]);
+  }
+
+  /** Stops these nodes at once. */
+  async dismissAll(leaving: readonly Member[]): Promise<void> {
     this.#isReplacing = true;
-    await this.#dismiss(scheduler.pick(staying));
+    await Promise.all(leaving.map((member) => this.#dismiss(member)));
     this.#isReplacing = false;
   }
 
@@ -59,29 +64,42 @@ export class DriverOperator {
     const { scheduler } = this.#cluster;
     const first = scheduler.below(staying.length);
     const count = 1 + scheduler.below(Math.ceil(staying.length / 2));
-    this.#isReplacing = true;
-    const leaving = [...staying, ...staying].slice(first, first + count);
-    await Promise.all(leaving.map((member) => this.#dismiss(member)));
-    this.#isReplacing = false;
+    await this.dismissAll([...staying, ...staying].slice(first, first + count));
   }
 
   /** Stops the node like SIGTERM does. It never returns. */
   async #dismiss(member: Member): Promise<void> {
     const { process, node } = member;
-    const { scheduler } = this.#cluster;
+    const { scheduler, settings } = this.#cluster;
     if (process === undefined || node === undefined) return;
     this.#cluster.count('departure');
     this.#cluster.note(`node ${member.id} is asked to leave`);
     member.isLeaving = true;
     node.sendAway();
-    const ended = new Promise<string>((resolve) => process.onEnd(() => resolve('ended')));
-    const how = await Promise.race([node.group.departure.leave(), ended]);
-    this.#cluster.note(`node ${member.id} has left: ${how}`);
-    // Its process may take some time to end.
-    await new Promise<void>((resolve) => {
-      scheduler.after(scheduler.between(0, 2_000), resolve);
+    // Of many nodes on disk, those that no leader has removed stay, because no majority may be left otherwise.
+    const mayStay = settings.isDurable && this.#isLarge;
+    const how = await new Promise<string>((resolve) => {
+      process.onEnd(() => resolve('ended'));
+      process.post(() => void (mayStay ? node.group.departure : node.group).leave().then(resolve));
     });
-    // In a large cluster, many nodes leave together. Those that no leader has removed stay, because no majority may be left otherwise.
-    if (this.#isLarge ? how === 'left' : how !== 'last') member.leave();
+    this.#cluster.note(`node ${member.id} has left: ${how}`);
+    if (how === 'unheard') this.#cluster.count('departure unheard');
+    // Its process takes some time to end.
+    do await this.#sleep(scheduler.between(100, 2_000));
+    while (this.#isFarewellCutOff(member));
+    if (!mayStay || how === 'left') member.leave();
+  }
+
+  /** If many voters end behind a partition, nobody can tell this from the partition itself. So they outlast it. */
+  #isFarewellCutOff({ id, isUp }: Member): boolean {
+    const { settings, connections } = this.#cluster;
+    if (settings.isDurable || !this.#isLarge || !isUp || [...connections.cuts].length === 0) return false;
+    return !this.#cluster.staying().some(({ isLeaving, node }) => !isLeaving && node?.group.farewells.known.has(id));
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#cluster.scheduler.after(ms, resolve);
+    });
   }
 }

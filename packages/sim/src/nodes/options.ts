@@ -20,6 +20,8 @@ export interface DriverRunOptions {
   readonly isRestless?: boolean;
   /** The possible faults. One that is listed several times is more frequent. Default: random. */
   readonly faults?: readonly DriverFault[];
+  /** The longest pauses of processes during an `exodus`. Each one selects a value. Default: up to two seconds. */
+  readonly overloadPausesMs?: readonly number[];
   /** Maximum time between two faults. Default: random. */
   readonly faultEveryMs?: number;
   /** Default: none. */

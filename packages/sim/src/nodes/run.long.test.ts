@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { turn } from '@dcache/testing';
 import { applicationEvents } from './applications.js';
-import { countedEvents } from './faults.js';
+import { countedEvents, lossFaults } from './faults.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
 import { simulateDriver } from './run.js';
 import { runsApart } from './runs.test.helper.js';
@@ -31,6 +31,9 @@ async function hold(
 const sum = (summaries: readonly DriverRunResult['summary'][], name: 'operations' | 'crashes' | 'changes'): number =>
   summaries.reduce((total, summary) => total + summary[name], 0);
 
+const counted = (summaries: readonly DriverRunResult['summary'][], event: string): number =>
+  summaries.reduce((total, { counts }) => total + (counts.get(event) ?? 0), 0);
+
 test('complete nodes keep all guarantees to their clients under all faults, and every promise settles', async () => {
   const summaries = await hold(500);
   assert.ok(sum(summaries, 'operations') > 60 * summaries.length);
@@ -47,7 +50,26 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {
   const summaries = await hold(25, { size: 25 });
-  assert.ok(summaries.reduce((sum, { counts }) => sum + (counts.get('departure') ?? 0), 0) > 2 * summaries.length);
+  assert.ok(counted(summaries, 'departure') > 2 * summaries.length);
+});
+
+test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
+  const summaries = await hold(40, { isDurable: false, faults: lossFaults });
+  for (const event of ['renewal', 'paused majority', 'split']) assert.ok(counted(summaries, event) >= 10, event);
+  assert.ok(counted(summaries, 'recovery') > counted(summaries, 'renewal'), 'half of the voters keep the data');
+});
+
+/** Thirteen of 25 nodes stop at once, among them a majority of the voters. */
+const exodus = { size: 25, isDurable: false, faults: ['exodus'], durationMs: 2_000, faultEveryMs: 300 } as const;
+
+test('if half of the nodes leave a slow machine at once, the leader replaces the voters among them in time', async () => {
+  const summaries = await hold(4, { ...exodus, isRestless: false, overloadPausesMs: [400] });
+  assert.deepEqual([counted(summaries, 'exodus'), counted(summaries, 'recovery')], [4, 0]);
+});
+
+test('if a majority of the voters stops before it is replaced, the other nodes continue', async () => {
+  const summaries = await hold(3, { ...exodus, isRestless: false, overloadPausesMs: [3_000] });
+  assert.ok(counted(summaries, 'recovery') > 0);
 });
 
 test('a run takes at least a minute, with 500 operations and 10 faults', async () => {

@@ -105,6 +105,8 @@ class DriverRun {
       wrongClock: scheduler.chance(0.3) ? 1 + Number(isDurable) + scheduler.below(3 - Number(isDurable)) : 0,
       watchBytes: scheduler.pick([1_024, 4_096, 65_536]),
       ...(isOfMachines ? { maxPending: 2, usesScripts: true } : {}),
+      ...(options.faults?.includes('lost majority') ? { reusesNames: true } : {}),
+      overloadPausesMs: options.overloadPausesMs,
     };
     this.#cluster = new DriverCluster(scheduler, this.#settings, this.trace);
     this.#recording = options.recording;
@@ -113,6 +115,7 @@ class DriverRun {
     this.#expiry = new Expiry({
       scheduler,
       members: () => this.#cluster.staying(),
+      renewals: () => this.#cluster.renewals.count,
       watch: (promise) => this.#cluster.watch(promise),
       fail: (violation) => this.#cluster.fail(violation),
     });
@@ -136,6 +139,7 @@ class DriverRun {
       nextValue: () => this.#requestWorld.nextValue(),
     });
     this.#cluster.onStarted = (node) => this.#cluster.watch(this.#messages.join(node));
+    this.#cluster.onRenewed = () => this.#history.beginAgain();
     this.#operator = new DriverOperator(this.#cluster);
     this.#operator.isRestless = options.isRestless ?? true;
     this.#faults = new DriverFaults(
@@ -332,7 +336,7 @@ class DriverRun {
     const isCounter = (key: string): boolean => !(registers as readonly string[]).includes(key);
     let fault: CacheFault | undefined;
     try {
-      fault = judgeCache(this.#history.operations(), isCounter);
+      for (const operations of this.#history.periods()) fault ??= judgeCache(operations, isCounter);
     } catch (error) {
       if (!(error instanceof SearchLimitError)) throw error;
       this.#cluster.count('not judged');
