@@ -2,9 +2,13 @@
  * An in-memory founder is killed and started again. It must join its old cluster instead of founding a new, empty one.
  */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { eventually } from '@dcache/testing';
-import { http, Node } from './harness.js';
+import { Cluster, http, Node } from './harness.js';
 
 /** Starts three voters and writes a value. The other nodes have no `--join` address of the founder. */
 async function formed(): Promise<{ founder: Node; others: [Node, Node] }> {
@@ -38,5 +42,43 @@ test('a founder that restarts without --join joins its old cluster again, althou
     assert.equal((await founder.status()).cluster, cluster);
   } finally {
     await Promise.all([founder, ...others].map((node) => node.kill()));
+  }
+});
+
+test('with --first-start-file, the first start does not look for a cluster, and a restart with the same flags finds its own', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));
+  const file = join(folder, 'first');
+  const founder = await Node.create('n0', ['--bootstrap', '--first-start-file', file, '--log-level', 'debug']);
+  const cluster = new Cluster([founder, await Node.create('n1'), await Node.create('n2')]);
+  try {
+    await writeFile(file, '');
+    founder.start();
+    for (const node of cluster.nodes.slice(1)) node.start('--join', founder.serfAddress);
+    await cluster.formed(3);
+    assert.match(founder.output, /does not look for an earlier cluster: --first-start-file/);
+    assert.equal(existsSync(file), false);
+    await founder.set('k', 'kept');
+    await founder.kill();
+    founder.start();
+    await eventually('it is ready', async () => (await founder.status()).isReady);
+    assert.equal((await founder.get('k')).text, 'kept');
+  } finally {
+    await cluster.destroy();
+    await rm(folder, { recursive: true });
+  }
+});
+
+test('a node with --standalone does not look for a cluster, and adds no node that joins it', async () => {
+  const alone = await Node.create('n0', ['--standalone', '--log-level', 'debug']);
+  const other = await Node.create('n1', ['--join', alone.serfAddress]);
+  try {
+    alone.start();
+    other.start();
+    await eventually('the refusal', () => /n1 is not added: this node runs with --standalone/.test(alone.output));
+    assert.match(alone.output, /does not look for an earlier cluster: it runs with --standalone/);
+    assert.equal((await alone.set('k', 'v')).status, 200);
+    assert.equal((await alone.status()).servers.length, 1);
+  } finally {
+    await Promise.all([alone.kill(), other.kill()]);
   }
 });

@@ -55,6 +55,7 @@ export interface GroupOptions {
     | 'trailingEntries'
     | 'removeFailedAfterMs'
     | 'voters'
+    | 'standalone'
     | 'zone'
     | 'defaultTtlMs'
     | 'readConsistency'
@@ -170,6 +171,7 @@ export class Group {
       logger,
       removeFailedAfterMs,
       voters: settings.voters,
+      standalone: settings.standalone,
       directory: () => stateMachine.directory,
       cluster: () => localNode.openLog.cluster,
       ensureConnected: (id, name, rpcAddr) => links.ensureConnected(id, name, rpcAddr),

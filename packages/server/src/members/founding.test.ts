@@ -12,6 +12,7 @@ class Pool {
   readonly founded: string[] = [];
   isCluster = false;
   isStopping = false;
+  isDeserted = false;
 
   /** Starts to look for a cluster. `answers` tells whether its addresses lead to another node. */
   start(name: string, answers: () => boolean, ask?: FoundingNode['ask']): Promise<boolean> {
@@ -24,6 +25,7 @@ class Pool {
         ask ??
         ((withinMs) =>
           new Promise((resolve) => void this.clock.after(withinMs, () => resolve(answers() && this.tags.size > 1)))),
+      isDeserted: () => this.isDeserted,
       hasCluster: async () => this.isCluster,
       tell: (founder) => void this.tags.set(name, founder),
       isStopping: () => this.isStopping,
@@ -62,6 +64,16 @@ test('if several nodes look for a cluster at the same time, only the first by na
       names.map((name) => name === 'a'),
     );
   }
+});
+
+test('the search ends as soon as no node can run at the addresses', async () => {
+  const pool = new Pool();
+  void pool.start('a', () => false);
+  await pool.pass(500);
+  assert.deepEqual(pool.founded, []);
+  pool.isDeserted = true;
+  await pool.pass(100);
+  assert.deepEqual(pool.founded, ['a']);
 });
 
 test('without a response, the addresses are tried for a limited time before a cluster is founded', async () => {

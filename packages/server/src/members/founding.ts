@@ -9,6 +9,8 @@ export interface FoundingNode {
   readonly name: string;
   /** Whether a node answers at the `join` addresses within this time. */
   readonly ask: (withinMs: number) => Promise<boolean>;
+  /** Whether all `join` addresses have failed, and no node can run there. A founder that starts later sees this one. */
+  readonly isDeserted: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
   readonly hasCluster: () => Promise<boolean>;
   /** Announces the intention of this node to the pool, by the tag `founder`. */
@@ -82,9 +84,9 @@ async function findsOthers(node: FoundingNode): Promise<boolean> {
   const deadlineMs = node.clock.monotonicMs() + askForMs;
   for (;;) {
     const leftMs = deadlineMs - node.clock.monotonicMs();
-    if (node.isStopping() || leftMs <= 0) return false;
+    if (node.isStopping() || node.isDeserted() || leftMs <= 0) return false;
     // In short steps, because another node may join this one meanwhile.
-    if ((await node.ask(Math.min(askAgainMs, leftMs))) || others(node).length > 0) return true;
+    if ((await node.ask(Math.min(meetAgainMs, leftMs))) || others(node).length > 0) return true;
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { assert, ByteWriter } from '@dcache/base';
+import { assert, ByteWriter, isLoopback } from '@dcache/base';
 import type { ConflictReport, Serf } from '@dcache/serf';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
@@ -7,6 +7,7 @@ import type { NodeBasis } from '../node-basis.js';
 import { defaultDataDir } from '../settings/options.js';
 import { writeIdentity } from '../state/directory.js';
 import { ClusterWatch } from './cluster-watch.js';
+import { takeFirstStart, whyUnsought } from './first-start.js';
 import { isMet, isToFound } from './founding.js';
 import { makeGossip } from './gossip.js';
 import { Joiner } from './joiner.js';
@@ -124,7 +125,9 @@ export class LocalNode {
   /** Decides whether this node founds the cluster. If it does, the node belongs to a new cluster afterwards. */
   async settle(): Promise<boolean> {
     const log = this.openLog;
-    const founds = this.#options.settings.bootstrap && !log.hasHistory && (await this.#isToFound());
+    const { bootstrap, firstStartFile } = this.#options.settings;
+    const isFirstStart = await takeFirstStart(firstStartFile);
+    const founds = bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
     if (!founds || this.#isStopped) return false;
     this.#watch?.founded();
     await this.#belongTo(log.cluster ?? newClusterId());
@@ -176,16 +179,24 @@ export class LocalNode {
   }
 
   /** A node with `join` addresses founds a cluster only if the nodes there have none. */
-  async #isToFound(): Promise<boolean> {
+  async #isToFound(isFirstStart: boolean): Promise<boolean> {
     const { settings, clock, logger } = this.#options;
     const isStopping = (): boolean => this.#isStopped;
     const hasCluster = async (): Promise<boolean> => (await this.#watch?.seesCluster()) ?? false;
-    if (this.joiner.addresses.length === 0) {
-      const { host } = settings.serfAddress;
-      if (!(await mayHaveNeighbours(host, this.serf.localMember().port))) return true;
-      return !(await isMet({ hasCluster, isStopping, clock }));
+    const { serfAddress, join, inMemory } = settings;
+    const { port } = this.serf.localMember();
+    const unsought = join.length === 0 ? await whyUnsought(settings, port) : undefined;
+    const why = isFirstStart ? '--first-start-file has existed' : unsought;
+    if (why !== undefined) {
+      logger.debug({ id: settings.id }, `does not look for an earlier cluster: ${why}`);
+      return settings.standalone || !(await hasCluster());
     }
+    if (join.length === 0) return !(await isMet({ hasCluster, isStopping, clock }));
+    // Nodes with a log on disk may be about to start with an earlier cluster.
+    const isLocal = inMemory && join.every(({ host }) => isLoopback(host));
+    const isAlone = isLocal && !(await mayHaveNeighbours(serfAddress.host, port));
     return isToFound({
+      isDeserted: () => isAlone && this.joiner.fault !== undefined,
       serf: this.serf,
       name: settings.id,
       isStopping,

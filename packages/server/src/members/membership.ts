@@ -53,6 +53,8 @@ export interface MembershipOptions {
   readonly removeFailedAfterMs: number;
   /** The maximum number of voters while this node leads. */
   readonly voters: number;
+  /** Whether this node adds no members. */
+  readonly standalone?: boolean;
 }
 
 /** How long gossip may need to report the leave of a removed node, in milliseconds. */
@@ -82,6 +84,8 @@ export class Membership {
   readonly #health = new MemberHealth();
   /** The other values of `--voters` that were logged. */
   #saidLimits = '';
+  /** The last node whose refusal was logged. */
+  #refusedId = 0;
   #stopTimer: (() => void) | undefined;
   #isChanging = false;
   /** Whether the last comparison has found a change to make. */
@@ -163,7 +167,7 @@ export class Membership {
     const { log, logger } = this.#options;
     if (this.#stopTimer === undefined || log.leader() !== log.id) return this.#leaveRequests.refuseAll(notLeader);
     if (this.#isChanging || this.#pause.lasts(log.status())) return;
-    const change = this.#next();
+    const change = this.#allowed(this.#next());
     this.#isWanting = change !== undefined;
     if (!change) return;
     this.#isChanging = true;
@@ -197,6 +201,16 @@ export class Membership {
   /** Whether other voters wait for their removal by this node. */
   get hasLeavingVoters(): boolean {
     return this.#options.log.status().confState.voters.some((id) => this.#leaveRequests.ids.has(id));
+  }
+
+  /** A standalone node founds a cluster without a search, so it must never have had other members. */
+  #allowed(change: MembershipChange | undefined): MembershipChange | undefined {
+    const { standalone, logger } = this.#options;
+    if (!standalone || change?.type !== 'add-learner') return change;
+    const { name } = change.identity;
+    if (change.id !== this.#refusedId) logger.warn({ name }, `${name} is not added: this node runs with --standalone`);
+    this.#refusedId = change.id;
+    return undefined;
   }
 
   #removed(id: number): void {

@@ -44,6 +44,8 @@ test('an option out of its range is an error that names it, its value and what i
     [{ maxValueBytes: 33 * 1_048_576 }, /--max-value-bytes/],
     [{ maxBytes: 1_000 }, /--max-bytes/],
     [{ maxBytes: Number.NaN }, /--max-bytes/],
+    [{ standalone: true, join: ['a:1'] }, /--standalone cannot be used with --join/],
+    [{ firstStartFile: 'first' }, /--first-start-file needs --bootstrap/],
     [{ lostMajority: 'stop' as 'wait' }, /--lost-majority is stop; it takes renew, wait/],
     [{ eviction: 'lru' as 'sieve' }, /--eviction is lru; it takes sieve, s3fifo, fifo, none/],
     [{ readConsistency: 'strong' as 'local' }, /--read-consistency is strong; it takes local, lease, linearizable/],

@@ -26,6 +26,10 @@ export interface ServerOptions {
   readonly resp?: boolean;
   /** Found a cluster, unless the `join` addresses lead to one. */
   readonly bootstrap?: boolean;
+  /** With `bootstrap`: if this file exists, delete it and found a cluster at once, without looking for an earlier one. */
+  readonly firstStartFile?: string;
+  /** Found a cluster at once, and never add another node to it. Default false. */
+  readonly standalone?: boolean;
   /** Folder for the Raft log and snapshots. Default `<tmp>/dcache`. */
   readonly dataDir?: string;
   /** Name of this node in the cluster. Default: the host name. */
@@ -138,6 +142,7 @@ export const defaultDataDir: string = join(tmpdir(), 'dcache');
 /** Options that stay undefined without a value, and are kept as they are. */
 const optional = [
   'encrypt',
+  'firstStartFile',
   'keyringFile',
   'authTokenFile',
   'serverTlsCertFile',
@@ -178,12 +183,17 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   checkPorts(serfAddress, rpcPort, serfRpc);
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
+  if (options.standalone && options.join?.length)
+    throw new TypeError('--standalone cannot be used with --join: such a node stays alone');
+  if (options.firstStartFile && !options.bootstrap)
+    throw new TypeError('--first-start-file needs --bootstrap: only a founder uses it');
   return {
     serfAddress,
     grpc: options.grpc ?? false,
     http: options.http ?? false,
     resp: options.resp ?? false,
-    bootstrap: options.bootstrap ?? false,
+    bootstrap: Boolean(options.bootstrap || options.standalone),
+    standalone: options.standalone ?? false,
     dataDir: options.dataDir ?? defaultDataDir,
     id: name(options.id ?? hostname()),
     inMemory,
@@ -295,6 +305,7 @@ function checkEngine(options: ServerOptions): void {
   const excluded: readonly [flag: string, isGiven: unknown, why: string][] = [
     ['--join', options.join?.length, nodesAreAlone],
     ['--bootstrap', options.bootstrap, nodesAreAlone],
+    ['--standalone', options.standalone, nodesAreAlone],
     ['--in-memory=false', options.inMemory === false, nodesAreAlone],
     ['--io-threads', options.ioThreads, 'the threads read the data of this node, and it has none'],
     ['--notify-keyspace-events', options.notifyKeyspaceEvents, 'the engine has a setting of that name'],

@@ -65,6 +65,18 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       description: 'found a cluster, unless --join leads to one',
     },
     {
+      name: 'first-start-file',
+      placeholder: 'file',
+      description:
+        'with --bootstrap: if this file exists, delete it and found a cluster at once, without looking for an earlier one',
+    },
+    {
+      name: 'standalone',
+      kind: 'boolean',
+      byDefault: 'false',
+      description: 'found a cluster at once, and never add another node to it',
+    },
+    {
       name: 'id',
       placeholder: 'name',
       byDefault: hostname(),

@@ -101,6 +101,7 @@ export class CacheNode {
         trailingEntries: 15,
         removeFailedAfterMs,
         voters: voterLimit,
+        standalone: false,
         zone: zoneOf(id),
         defaultTtlMs: 0,
         readConsistency: ReadLevel.linearizable,

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { takeFirstStart, whyUnsought } from './first-start.js';
+
+test('the file of a first start counts once, and one that cannot be deleted is an error', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));
+  try {
+    const path = join(folder, 'first');
+    await writeFile(path, '');
+    assert.deepEqual([await takeFirstStart(path), await takeFirstStart(path)], [true, false]);
+    await assert.rejects(takeFirstStart(folder), /--first-start-file .* cannot be deleted/);
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+});
+
+test('a founder that other machines can reach waits, unless it is standalone or both of its ports are new', async () => {
+  const why = (port: number, rpcPort: number, standalone = false): Promise<string | undefined> =>
+    whyUnsought({ standalone, serfAddress: { host: '10.0.0.1', port }, rpcPort }, 9_000);
+  assert.deepEqual(
+    [await why(9_000, 9_200), await why(0, 9_200), await why(9_000, 0)],
+    [undefined, undefined, undefined],
+  );
+  assert.equal(await why(0, 0), 'no other node knows its ports');
+  assert.equal(await why(9_000, 9_200, true), 'it runs with --standalone');
+});

@@ -1,0 +1,36 @@
+import { open, unlink } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { ResolvedOptions } from '../settings/options.js';
+import { mayHaveNeighbours } from './local-gossip.js';
+
+/**
+ * Deletes the file of `--first-start-file`, and returns whether it existed. The file states that there is no cluster yet. This is
+ * true for one start only, so a restart must not find it, also after a power failure.
+ */
+export async function takeFirstStart(path: string | undefined): Promise<boolean> {
+  if (path === undefined) return false;
+  try {
+    await unlink(path);
+    // Windows cannot open a folder.
+    if (process.platform === 'win32') return true;
+    const folder = await open(dirname(path), 'r');
+    await folder.sync().finally(() => folder.close());
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    throw new Error(`--first-start-file ${path} cannot be deleted: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/**
+ * Why no member of an earlier cluster will contact this node, so that it need not wait for one. Undefined if one may. `gossipPort`
+ * is the port that it has bound. (ADR 19)
+ */
+export async function whyUnsought(
+  { standalone, serfAddress, rpcPort }: Pick<ResolvedOptions, 'standalone' | 'serfAddress' | 'rpcPort'>,
+  gossipPort: number,
+): Promise<string | undefined> {
+  if (standalone) return 'it runs with --standalone';
+  if (serfAddress.port === 0 && rpcPort === 0) return 'no other node knows its ports';
+  return (await mayHaveNeighbours(serfAddress.host, gossipPort)) ? undefined : 'no other node runs on this machine';
+}
