@@ -11,8 +11,18 @@ export interface Clock {
   after(delayMs: number, run: () => void): () => void;
   /** Calls `run` every `intervalMs`. Returns a function that stops this. Does not keep the process alive. */
   every(intervalMs: number, run: () => void): () => void;
-  /** Shortens the delay of a periodic timer, so that it fires together with others. Without it, each delay is exact. */
-  readonly align?: ((delayMs: number) => number) | undefined;
+  /** Without it, each timer fires by itself. */
+  readonly beat?: Beat | undefined;
+}
+
+/** Regular times at which timers fire together, so that an idle process wakes up rarely. */
+export interface Beat {
+  /** Time between two beats, in milliseconds. */
+  readonly intervalMs: number;
+  /** Shortens a multiple of `intervalMs`, so that it ends at a beat. */
+  align(delayMs: number): number;
+  /** As `Clock.after`, at the beat that is nearest to the end of `delayMs`. */
+  near(delayMs: number, run: () => void): () => void;
 }
 
 /** The delay of a timer that `callAt` accepts, in milliseconds. */

@@ -1,11 +1,11 @@
 import type { Clock } from './clock.js';
 
 export interface PulseOptions {
-  readonly clock: Pick<Clock, 'after' | 'align'>;
+  readonly clock: Pick<Clock, 'after' | 'beat'>;
   /** Time between two calls, in milliseconds. */
   readonly intervalMs: number;
-  /** The same while nothing happens. */
-  readonly quietMs: () => number;
+  /** The same while nothing happens. Receives the number of calls without activity. */
+  readonly quietMs: (quietCalls: number) => number;
   /** The number of calls without activity after which `quietMs` applies. */
   readonly quietAfter: number;
   /** Receives the time since the last call, as planned. Returns whether there was activity. */
@@ -45,12 +45,15 @@ export class Pulse {
     const { clock, intervalMs, quietMs, quietAfter, run } = this.#options;
     this.stop();
     this.#isSlow = this.#quietCalls >= quietAfter;
-    const delayMs = this.#isSlow ? (clock.align?.(quietMs()) ?? quietMs()) : intervalMs;
-    this.#cancel = clock.after(delayMs, () => {
+    const askedMs = this.#isSlow ? quietMs(this.#quietCalls) : intervalMs;
+    const beat = this.#isSlow && clock.beat && askedMs % clock.beat.intervalMs === 0 ? clock.beat : undefined;
+    const delayMs = beat?.align(askedMs) ?? askedMs;
+    const call = (): void => {
       this.#quietCalls++;
       // Before the call, so that its duration does not add to the interval.
       this.#wait();
       if (run(delayMs)) this.hurry();
-    });
+    };
+    this.#cancel = beat ? beat.near(delayMs, call) : clock.after(delayMs, call);
   }
 }

@@ -18,6 +18,7 @@ import { Histogram } from './histogram.js';
 import { VotePromise } from './lease.js';
 import type { ResolvedOptions } from './options.js';
 import { Outbox } from './outbox.js';
+import { countedTicks, overduePart } from './pace.js';
 import { successionTurn } from './succession.js';
 
 /** Callbacks of the loop. */
@@ -49,7 +50,7 @@ export interface CoreLoopCounts {
   maxTickDelaySeconds: number;
 }
 
-/** Followers wait for this many election timeouts while the connection to the leader is open: see `#waitsForLeader`. */
+/** Followers wait for this many election timeouts while the connection to the leader is open: see `countedTicks`. */
 const busyLeaderTimeouts = 2;
 
 /**
@@ -82,6 +83,7 @@ export class CoreLoop {
   #isStopped = false;
   #commitIndex: number;
   #lastTickMs: number;
+  #receivedAtTick = 0;
   /** Number of writes to the log in progress, and the earliest time at which the oldest can have started. */
   #writes = 0;
   #writingSinceMs = Number.POSITIVE_INFINITY;
@@ -114,7 +116,12 @@ export class CoreLoop {
   get hasLeader(): boolean {
     const { role, leader } = this.core;
     if (role === Role.leader) return true;
-    return leader !== noNode && this.#lostLeader === noNode && 2 * this.#promise.silentMs < this.#electionTimeoutMs;
+    const isOverdue = this.#promise.silentMs >= overduePart * this.#electionTimeoutMs;
+    return leader !== noNode && this.#lostLeader === noNode && !isOverdue;
+  }
+
+  get receivedSinceTick(): number {
+    return this.counts.messagesReceived - this.#receivedAtTick;
   }
 
   /** How long the oldest write to the log has been in progress, in milliseconds; 0 without one. */
@@ -233,26 +240,17 @@ export class CoreLoop {
     this.#lastTickMs = nowMs;
     this.counts.maxTickDelaySeconds = Math.max(this.counts.maxTickDelaySeconds, (passedMs - ticks * tickMs) / 1000);
     this.#outbox.tick();
-    if (this.#waitsForLeader()) return;
-    if (this.#isSucceeding()) return;
-    core.tick(ticks);
+    this.#receivedAtTick = this.counts.messagesReceived;
+    // If the process of the leader has ended, its connection is closed too.
+    const isConnected = core.role === Role.follower && core.leader !== noNode && this.#lostLeader === noNode;
+    const counted = isConnected ? countedTicks(ticks, this.#promise.silentMs / tickMs, electionTicks) : ticks;
+    if (counted === 0 || this.#isSucceeding()) return;
+    core.tick(counted);
     // A leader that was paused for longer than its followers wait has been replaced, or will be. Its own tick count
     // does not show this. Let it check its quorum twice without responses in between, so that it steps down. Followers
     // do not catch up on missed ticks: they would disturb a leader whose messages are waiting to be read.
     if (passedMs > busyLeaderTimeouts * this.#electionTimeoutMs)
       for (let i = 0; i < 2 * electionTicks && core.role === Role.leader; i++) core.tick();
-  }
-
-  /**
-   * Whether to ignore this tick. If the process of the leader has ended, its connection is closed too. A silent leader
-   * with an open connection is most likely busy, for example on an overloaded machine, and gets one more election
-   * timeout. Ticks stop in the middle of the first timeout, before any follower can campaign.
-   */
-  #waitsForLeader(): boolean {
-    const { role, leader } = this.core;
-    if (role !== Role.follower || leader === noNode || this.#lostLeader !== noNode) return false;
-    const silentTimeouts = this.#promise.silentMs / this.#electionTimeoutMs;
-    return silentTimeouts > 0.5 && silentTimeouts <= busyLeaderTimeouts - 0.5;
   }
 
   /**

@@ -11,6 +11,7 @@ import { Histogram } from './histogram.js';
 import { Lease } from './lease.js';
 import { bestSuccessor } from './membership.js';
 import type { ResolvedOptions } from './options.js';
+import { quietTicks } from './pace.js';
 import { Proposals } from './proposals.js';
 import { ReadBarriers } from './reads.js';
 import { Compactor, compactionFloor } from './snapshot/compactor.js';
@@ -38,8 +39,8 @@ export class Driver<Reply> {
   readonly lease: Lease;
   readonly handover: Handover;
   readonly fullDisk: FullDiskPolicy;
-  /** The leader may have failed. */
-  onLeaderLost: () => void = () => {};
+  /** The leader may have failed, or the members have changed. */
+  onUnrest: () => void = () => {};
   readonly #options: ResolvedOptions<Reply>;
   readonly #events: EventEmitter<RaftEvents>;
   readonly #onFailure: (cause: unknown) => void;
@@ -81,7 +82,10 @@ export class Driver<Reply> {
       sliceMs: options.applySliceMs,
       applyConfEntry: (entry) => this.core.applyConfEntry(entry),
       onApplied: (index, term, reply) => this.proposals.applied(index, term, reply),
-      onMembership: (change, confState, index) => events.emit('membership-change', { change, confState, index }),
+      onMembership: (change, confState, index) => {
+        this.onUnrest();
+        events.emit('membership-change', { change, confState, index });
+      },
     });
     this.reads = this.#makeReads();
     this.supplies = new Supplies(options, () => this.core);
@@ -108,6 +112,16 @@ export class Driver<Reply> {
   /** Whether `begin` was called. */
   get hasBegun(): boolean {
     return this.#loop !== undefined;
+  }
+
+  /** The number of ticks until the next call of `tick` on a node without activity. Call it right before `tick`. */
+  quietTicks(quietCalls: number): number {
+    const { voters, learners, votersOutgoing } = this.applier.state.confState;
+    const others = voters.length + learners.length + votersOutgoing.length - 1;
+    const isLeader = this.#soft.role === Role.leader;
+    const { electionTicks } = this.#options;
+    const missesAnswer = isLeader && this.loop.receivedSinceTick < others;
+    return quietTicks({ electionTicks, quietCalls, isAlone: isLeader && others === 0, missesAnswer });
   }
 
   /** Schedules a turn of the core. */
@@ -146,7 +160,7 @@ export class Driver<Reply> {
       onApply: (message) => this.applier.push(message),
       onSnapshotNeeded: (to) => this.exchange.send(to),
       isBacklogged: () => this.#isBacklogged(),
-      onLeaderLost: () => this.onLeaderLost(),
+      onLeaderLost: () => this.onUnrest(),
       onTurnDone: () => this.#apply(),
       onFailure: (error) => this.#onFailure(error),
     });

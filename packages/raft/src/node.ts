@@ -7,17 +7,14 @@ import { Driver } from './driver.js';
 import { RaftError } from './errors.js';
 import { bestSuccessor, isAlreadySo, type MembershipChange, refusal, toConfChange } from './membership.js';
 import { type RaftNodeOptions, type ResolvedOptions, resolveOptions } from './options.js';
+import { quietAfterTicks } from './pace.js';
 import { changeRefusal, notLeader, placeOf, successorRefusal } from './refusals.js';
 import { foundCluster } from './startup.js';
 import type { RaftEvents, RaftStats, RaftStatus } from './status.js';
 import type { Supply } from './supplies.js';
 
-/** Number of ticks without activity after which a node is quiet. */
-const quietAfterTicks = 20;
 /** A pulse can be shorter than its ticks by this part of a tick, because it follows a late one. */
 const almost = 0.1;
-/** A quiet node handles the ticks of this part of an election timeout at once. So its heartbeats still extend its lease in time. */
-const quietPart = 0.4;
 
 /**
  * One member of a cluster: the Raft core with a clock, a log, a network and a state machine.
@@ -66,16 +63,16 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     if (this.#stopped !== undefined) throw new RaftError('stopped', 'the node was stopped while it started');
     this.#state = 'running';
     this.#driver.begin(loop);
-    const { clock, tickMs, electionTicks } = this.#options;
+    const { clock, tickMs } = this.#options;
     const ticks = new Pulse({
       clock,
       intervalMs: tickMs,
-      quietMs: () => Math.max(1, Math.floor(quietPart * electionTicks)) * tickMs,
+      quietMs: (quietCalls) => this.#driver.quietTicks(quietCalls) * tickMs,
       quietAfter: quietAfterTicks,
       // A part of a tick does not count, so that no election begins too early.
       run: (passedMs) => this.#driver.tick(Math.floor(passedMs / tickMs + almost)),
     });
-    this.#driver.onLeaderLost = () => ticks.hurry();
+    this.#driver.onUnrest = () => ticks.hurry();
     ticks.start();
     // The timers of the clock do not keep the process alive, but a member of a cluster must run until it is stopped.
     const stayAlive = clock === systemClock || clock === alignedClock ? setInterval(() => {}, 2 ** 30) : undefined;

@@ -231,17 +231,23 @@ export class Driver {
 
   #arm(): void {
     const { core, clock } = this.#setup;
+    const { beat } = clock;
     const dueMs = core.planTick();
-    if (dueMs === this.#timerMs && this.#cancelTimer !== undefined) return;
+    const slackMs = beat && core.slackMs >= beat.intervalMs ? beat.intervalMs : 0;
+    if (dueMs + slackMs === this.#timerMs && this.#cancelTimer !== undefined) return;
     this.#cancelTimer?.();
-    this.#timerMs = dueMs;
+    this.#timerMs = dueMs + slackMs;
     // A timer can fire a fraction of a millisecond too early. A delay of less than one millisecond does not matter.
     const delayMs = Math.min(0x7fff_ffff, Math.max(1, Math.ceil(dueMs - clock.monotonicMs())));
-    this.#cancelTimer = clock.after(delayMs, () => {
+    const tick = (): void => {
       this.#cancelTimer = undefined;
-      if (this.nowMs - dueMs > lateMs) this.#drain(0);
+      if (this.nowMs - dueMs - slackMs > lateMs) this.#drain(0);
       else this.run((running, nowMs) => running.tick(nowMs));
-    });
+    };
+    // Waits for the last beat that is in time. An exact timer follows if needed, but most are cancelled before.
+    const latestMs = delayMs + slackMs;
+    this.#cancelTimer =
+      beat && latestMs > beat.intervalMs ? beat.near(latestMs - beat.intervalMs / 2, tick) : clock.after(delayMs, tick);
   }
 
   /**

@@ -12,8 +12,8 @@ import type { ResolvedOptions } from './options.js';
  *
  * Other lines are ignored, including those that start with "#" or "coordinate:".
  */
-const flushMs = 500;
-const clockCheckMs = 500;
+const flushMs = 1_000;
+const clockCheckMs = 1_000;
 const minCompactBytes = 128 * 1024;
 const compactBytesPerMember = 256;
 /** Maximum number of lines that wait for a slow disk. With more, the whole file is written again instead. */

@@ -55,7 +55,7 @@ export function startRaft(options: ResolvedOptions): RaftState {
   return state;
 }
 
-/** Advances the clock by some ticks, which must be fewer than an election timeout. */
+/** Advances the clock by some ticks, which must be fewer than an election timeout if there are other members. */
 export function tick(state: RaftState, ticks: number): void {
   state.electionElapsed += ticks;
   state.leaderlessTicks = state.role === Role.leader ? 0 : state.leaderlessTicks + ticks;

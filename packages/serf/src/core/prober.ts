@@ -55,6 +55,7 @@ export class Prober {
   readonly #errands = new Map<number, Errand>();
   readonly #questions = new Map<number, Question>();
   #seqNo = 0;
+  #roundMs = Number.POSITIVE_INFINITY;
   #probe: Probe | undefined;
   #tickWaits = false;
   #stopped = false;
@@ -68,7 +69,13 @@ export class Prober {
 
   start(): void {
     const { timers, random, timing, nowMs } = this.#context;
-    timers.at(nowMs + random.next() * timing.probeIntervalMs, () => this.#round());
+    this.#roundMs = nowMs + random.next() * timing.probeIntervalMs;
+    timers.at(this.#roundMs, () => this.#round());
+  }
+
+  /** When the next round begins. */
+  get roundMs(): number {
+    return this.#roundMs;
   }
 
   stop(): void {
@@ -146,7 +153,10 @@ export class Prober {
   #round(): void {
     if (this.#stopped) return;
     const { timers, timing, nowMs } = this.#context;
-    timers.at(nowMs + timing.probeIntervalMs, () => this.#round());
+    // A round that begins a little late does not delay the next one.
+    const isLate = nowMs - this.#roundMs > timing.probeTimeoutMs;
+    this.#roundMs = (isLate ? nowMs : this.#roundMs) + timing.probeIntervalMs;
+    timers.at(this.#roundMs, () => this.#round());
     // Only one probe runs at a time. If it takes longer than an interval, one more round starts after it, and further
     // ones are skipped.
     if (this.#probe !== undefined) this.#tickWaits = true;

@@ -147,6 +147,12 @@ export class SerfCore {
     return this.#timers.nextMs;
   }
 
+  /** How much later than planned the next `tick` may be. Only the beginning of a round of probes needs no exact time. */
+  get slackMs(): number {
+    const { nextMs, secondMs } = this.#timers;
+    return nextMs === this.#swim.roundMs ? Math.min(secondMs - nextMs, this.#timing.probeTimeoutMs / 2) : 0;
+  }
+
   /**
    * Runs all timers that are due. If a tick is much too late, the process did not run, and this time does not count
    * against other members. Process received messages before the tick.

@@ -129,6 +129,11 @@ export class Swim {
     this.#prober.plan();
   }
 
+  /** When the next round of probes begins. */
+  get roundMs(): number {
+    return this.#prober.roundMs;
+  }
+
   streamAck(seqNo: number): void {
     this.#prober.onStreamAck(seqNo);
   }

@@ -37,6 +37,11 @@ export class Timers {
     return this.#heap[0]?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
+  /** No other call than the next one is due before this time. */
+  get secondMs(): number {
+    return Math.min(this.#heap[1]?.atMs ?? Number.POSITIVE_INFINITY, this.#heap[2]?.atMs ?? Number.POSITIVE_INFINITY);
+  }
+
   /** Number of entries, including some cancelled ones. */
   get size(): number {
     return this.#heap.length;

@@ -259,7 +259,7 @@ test('a node that does not lead changes nothing, and catches up on pending chang
   clock.pass(10_000);
   assert.deepEqual(said(log), []);
   log.leaderId = 1;
-  clock.pass(200);
+  clock.pass(1_000);
   assert.deepEqual(said(log), ['add-learner 2']);
 });
 
@@ -354,6 +354,7 @@ test('a member that left is removed after two seconds without responses, and a f
   log.silent.add(2);
   clock.pass(60_000);
   log.leaderId = 1;
+  membership.look();
   clock.pass(1_800);
   assert.deepEqual(said(log), [], 'a new leader has to listen first');
   clock.pass(200);

@@ -1,4 +1,4 @@
-import { ByteWriter, type Clock, type Logger } from '@dcache/base';
+import { ByteWriter, type Clock, type Logger, Pulse } from '@dcache/base';
 import { DcacheError, type ErrorCode } from '@dcache/protocol/commands';
 import { ConfChangeType, type ConfChangeV2 } from '@dcache/raft';
 import type { Member, Serf } from '@dcache/serf';
@@ -63,8 +63,8 @@ const leavingMs = 10_000;
 const stuck: ReadonlySet<ErrorCode> = new Set(['busy', 'unknown-outcome']);
 /** If the members have not changed for this time, the node is quiet. In milliseconds. */
 const quietMs = 5_000;
-/** A quiet node compares the members once in so many intervals. */
-const quietIntervals = 5;
+/** A quiet node compares the members at this interval, in milliseconds. */
+const quietIntervalMs = 1_000;
 /** A learner that lacks at most this many entries counts as caught up. */
 const caughtUpEntries = 256;
 
@@ -86,14 +86,13 @@ export class Membership {
   #saidLimits = '';
   /** The last node whose refusal was logged. */
   #refusedId = 0;
-  #stopTimer: (() => void) | undefined;
+  /** Undefined unless the loop runs. */
+  #pulse: Pulse | undefined;
   #isChanging = false;
   /** Whether the last comparison has found a change to make. */
   #isWanting = false;
   /** Whether this node led in the last interval. */
   #led = false;
-  /** The number of intervals since the last comparison of a quiet node. */
-  #passed = 0;
   #isLeaving = false;
   readonly #pause = new ChangeBackoff();
 
@@ -103,14 +102,21 @@ export class Membership {
 
   /** Compares at each interval. Events trigger earlier comparisons. */
   start(): void {
-    this.#stopTimer = this.#options.clock.every(intervalMs, () => {
-      if (this.#isQuiet() && ++this.#passed < quietIntervals) return;
-      this.#pause.tick();
-      this.#listen(Math.max(1, this.#passed));
-      this.#passed = 0;
-      this.look();
-      this.#introduce();
+    const pulse = new Pulse({
+      clock: this.#options.clock,
+      intervalMs,
+      quietMs: () => quietIntervalMs,
+      quietAfter: 1,
+      run: (passedMs) => {
+        this.#pause.tick();
+        this.#listen(Math.max(1, Math.round(passedMs / intervalMs)));
+        this.look();
+        this.#introduce();
+        return !this.#isQuiet();
+      },
     });
+    this.#pulse = pulse;
+    pulse.start();
   }
 
   /**
@@ -122,8 +128,8 @@ export class Membership {
   }
 
   stop(): void {
-    this.#stopTimer?.();
-    this.#stopTimer = undefined;
+    this.#pulse?.stop();
+    this.#pulse = undefined;
   }
 
   /** Whether events tell about all changes, except for a silent member and a learner that catches up. */
@@ -165,11 +171,14 @@ export class Membership {
   /** Compares now and makes the next change, if this node is the leader. */
   look(): void {
     const { log, logger } = this.#options;
-    if (this.#stopTimer === undefined || log.leader() !== log.id) return this.#leaveRequests.refuseAll(notLeader);
+    if (this.#pulse === undefined || log.leader() !== log.id) return this.#leaveRequests.refuseAll(notLeader);
+    // After an election, or when a change is needed, the short intervals begin at once.
+    if (!this.#led) this.#pulse.hurry();
     if (this.#isChanging || this.#pause.lasts(log.status())) return;
     const change = this.#allowed(this.#next());
     this.#isWanting = change !== undefined;
     if (!change) return;
+    this.#pulse.hurry();
     this.#isChanging = true;
     const name = 'identity' in change ? change.identity.name : this.#options.directory().get(change.id)?.name;
     const why = 'why' in change ? { why: change.why } : {};

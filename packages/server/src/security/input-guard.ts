@@ -57,13 +57,18 @@ export class InputGuard {
 
   /** Returns a clock with guarded timers. A periodic timer continues after an exception. */
   clock(clock: Clock): Clock {
+    const { beat } = clock;
     const guarded = (run: () => void) => () => this.run('timer', run);
     return {
       monotonicMs: () => clock.monotonicMs(),
       wallMs: () => clock.wallMs(),
       after: (delayMs, run) => clock.after(delayMs, guarded(run)),
       every: (intervalMs, run) => clock.every(intervalMs, guarded(run)),
-      align: clock.align,
+      beat: beat && {
+        intervalMs: beat.intervalMs,
+        align: (delayMs) => beat.align(delayMs),
+        near: (delayMs, run) => beat.near(delayMs, guarded(run)),
+      },
     };
   }
 }

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { alignedClock } from '@dcache/base';
 import {
   FastPathConnection,
   type FastPathHost,
@@ -27,8 +28,8 @@ export class HttpFastPath implements FastPathHost {
   readonly staying: string;
   readonly idleChecks: number;
   readonly #connections = new Set<FastPathConnection>();
-  /** Empty without connections. */
-  #timers: readonly NodeJS.Timeout[] = [];
+  /** Stop the timers. Empty without connections. */
+  #timers: readonly (() => void)[] = [];
 
   constructor(options: HttpFastPathOptions) {
     this.options = options;
@@ -45,8 +46,8 @@ export class HttpFastPath implements FastPathHost {
     this.#connections.add(new FastPathConnection(socket, this));
     if (this.#timers.length > 0) return;
     this.#timers = [
-      setInterval(() => this.#handOverStalled(), waitMs / 2).unref(),
-      setInterval(() => this.checkIdle(), idleCheckMs).unref(),
+      alignedClock.every(waitMs, () => this.#handOverStalled()),
+      alignedClock.every(idleCheckMs, () => this.checkIdle()),
     ];
   }
 
@@ -74,7 +75,7 @@ export class HttpFastPath implements FastPathHost {
   }
 
   #stopTimers(): void {
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const stop of this.#timers) stop();
     this.#timers = [];
   }
 

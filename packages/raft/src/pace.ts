@@ -1,0 +1,51 @@
+/*
+ * How often an idle node wakes up. It then handles several ticks at once, and a leader sends one heartbeat for all of them. The
+ * times are parts of an election timeout. With the defaults:
+ *
+ *     activity ── 1 s: every 200 ms ── 5 s: every 400 ms; the only member of a cluster every second
+ *
+ * Followers measure their timeouts from the last heartbeat, so rarer heartbeats delay no election.
+ */
+
+/** Number of ticks without activity after which a node is quiet. */
+export const quietAfterTicks = 20;
+/** Number of further calls after which it rests. */
+const restingAfter = 20;
+const quietPart = 0.4;
+/** Less than a timeout, within which a leader must hear a quorum. Followers wait for two while their connection is open. */
+const restingPart = 0.8;
+const alonePart = 2;
+/** A follower that has not heard its leader for this time counts single ticks again. */
+export const overduePart = 0.9;
+/** While the connection to the leader is open, a follower does not count the silence between these two times. */
+const patientFrom = 0.5;
+const patientUntil = 1.5;
+
+export interface PaceView {
+  readonly electionTicks: number;
+  /** Number of calls without activity. */
+  readonly quietCalls: number;
+  /** Whether this node leads a cluster without other members. */
+  readonly isAlone: boolean;
+  /** Whether this node leads, and a member has not answered the last heartbeat. */
+  readonly missesAnswer: boolean;
+}
+
+/** The number of ticks until a quiet node wakes up again. */
+export function quietTicks({ electionTicks, quietCalls, isAlone, missesAnswer }: PaceView): number {
+  const rests = quietCalls >= quietAfterTicks + restingAfter && !missesAnswer;
+  return Math.max(1, Math.floor((isAlone ? alonePart : rests ? restingPart : quietPart) * electionTicks));
+}
+
+/**
+ * How many of the `ticks` that have passed count for the election timeout of a follower. Its connection to the leader is open, and
+ * the leader has been silent for `silentTicks`. Such a leader is most likely busy, for example on an overloaded machine, and gets
+ * one more timeout. The count stops in the middle of the first one, before any follower can campaign.
+ */
+export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
+  const [from, until] = [patientFrom * electionTicks, patientUntil * electionTicks];
+  if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
+  const countAt = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
+  // A process that was paused does not catch up: messages of the leader may be waiting.
+  return Math.floor(Math.min(from, countAt(silentTicks) - countAt(Math.max(0, silentTicks - ticks))));
+}
