@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Change, Client } from '@dcache/client';
 import { eventually } from '@dcache/testing';
-import { Cluster, Node } from './harness.js';
+import { Cluster, http, Node } from './harness.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 
@@ -35,6 +35,7 @@ test('after two of three nodes have restarted, the cluster serves again, empty, 
       'the watch reports that it does not know all changes',
     );
     assert.match(survivor.output, /a majority of the voters, restarted without data; acknowledged writes may be lost/);
+    assert.match((await http(survivor.rpcPort, 'GET', '/-/metrics')).text, /^dcache_renewals_total 1$/m);
     await cluster.converged();
   } finally {
     watching.abort();

@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, type TestContext, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { eventually } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
@@ -38,7 +39,9 @@ const clients: Readonly<Record<string, (nodes: readonly Node[]) => Promise<Visit
     return { increment: () => client.incr('node-redis-sentinel'), end: () => client.destroy() };
   },
   'node-redis with Cluster': async (nodes) => {
-    const client = createCluster({ rootNodes: hostsOf(nodes).map((socket) => ({ socket })) });
+    // Without this option, it tries the dead node for five seconds before it asks another one.
+    const rootNodes = hostsOf(nodes).map((socket) => ({ socket }));
+    const client = createCluster({ rootNodes, topologyRefreshOnReconnectionAttemptStrategy: 100 });
     client.on('error', () => {});
     await client.connect();
     return { increment: () => client.incr('node-redis-cluster'), end: () => client.destroy() };
@@ -60,18 +63,38 @@ describe('when the node of a client is killed, it goes on with another', () => {
 
   after(() => cluster.destroy());
 
+  /** Kills the leader while a client counts, and starts it again. Reports the pause of the client. */
+  async function failOver(context: TestContext, counts: readonly number[]): Promise<void> {
+    await eventually('it counts', () => counts.length > 3);
+    const leader = await cluster.leader();
+    const killedMs = performance.now();
+    await leader.kill();
+    // Some answers may be under way.
+    const before = counts.length + 4;
+    await eventually('it counts on', () => counts.length > before);
+    context.diagnostic(`it went on after ${Math.round(performance.now() - killedMs)} ms`);
+    assert.equal(new Set(counts).size, counts.length, 'no acknowledged increment was lost');
+    leader.start('--join', cluster.nodes.find((node) => node !== leader)!.serfAddress);
+  }
+
   for (const [name, connect] of Object.entries(clients))
-    test(name, async () => {
+    test(name, async (context) => {
       await cluster.formed(3);
       const client = await connect(cluster.nodes);
+      const counts: number[] = [];
+      let isOver = false;
+      const work = async (): Promise<void> => {
+        while (!isOver)
+          await client.increment().then(
+            (count) => counts.push(count),
+            () => setTimeout(10),
+          );
+      };
+      for (let at = 0; at < 4; at++) void work();
       try {
-        assert.equal(await client.increment(), 1);
-        const leader = await cluster.leader();
-        await leader.kill();
-        const count = await eventually('it writes again', () => client.increment());
-        assert.ok(count >= 2, 'the data is still there');
-        leader.start('--join', cluster.nodes.find((node) => node !== leader)!.serfAddress);
+        await failOver(context, counts);
       } finally {
+        isOver = true;
         client.end();
       }
     });
@@ -86,20 +109,14 @@ describe('when the node of a client is killed, it goes on with another', () => {
   ] as const)
     test(`${program} with ${how}`, {
       skip: !isInCi && spawnSync(command, probe).status !== 0 && `${command} or its Redis client is missing`,
-    }, async () => {
+    }, async (context) => {
       await cluster.formed(3);
       const ports = cluster.nodes.map(({ rpcPort }) => String(rpcPort));
       const child = spawn(command, [programs + program, how, ...ports], { stdio: ['ignore', 'pipe', 'inherit'] });
-      const lines: string[] = [];
-      createInterface(child.stdout).on('line', (line) => lines.push(line));
-      const counts = (): readonly string[] => lines.filter((line) => /^\d+$/.test(line));
+      const counts: number[] = [];
+      createInterface(child.stdout).on('line', (line) => /^\d+$/.test(line) && counts.push(Number(line)));
       try {
-        await eventually('it counts', () => counts().length > 3);
-        const leader = await cluster.leader();
-        await leader.kill();
-        const before = counts().length;
-        await eventually('it counts on', () => counts().length > before + 3);
-        leader.start('--join', cluster.nodes.find((node) => node !== leader)!.serfAddress);
+        await failOver(context, counts);
       } finally {
         child.kill('SIGKILL');
       }

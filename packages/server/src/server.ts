@@ -225,9 +225,8 @@ export class Server implements CommandHandler {
     this.#readiness.start();
     const founds = await localNode.settle();
     lifecycle.checkStarting();
-    await group.start(founds);
+    await group.start(founds, () => this.#configure());
     lifecycle.checkStarting();
-    if (founds) await this.#configure();
     // Also on a founder: an address that it could not reach may belong to a cluster, and the gossip pool must learn of
     // it.
     localNode.joiner.start();

@@ -287,8 +287,11 @@ export class Group {
     );
   }
 
-  /** Starts the Raft node with this node's log, and then the periodic tasks. The founder creates a new cluster. */
-  async start(isFounder: boolean): Promise<void> {
+  /**
+   * Starts the Raft node with this node's log, and then the periodic tasks. The founder creates a new cluster. It adds no member
+   * before `configure` has written the first entries, because one of an earlier version would prevent them.
+   */
+  async start(isFounder: boolean, configure?: () => Promise<void>): Promise<void> {
     const { settings, localNode, raft, clock, logger, onFatal } = this.#options;
     const { log, stateMachine, near, membership } = this;
     const node = new RaftNode<readonly Reply[]>({
@@ -313,7 +316,6 @@ export class Group {
     // A single voter becomes leader without an election timeout. Before its restart, it may have lent a part of its
     // lease.
     if (!isFounder && log.status().confState.voters.length === 1) near.rest(node.leaseMs);
-    membership.start();
     this.quorum.start();
     this.nearbyLog.start();
     const stopExpiry = expireInTime(log, this.groupCommit, stateMachine, this.time, this.#chores);
@@ -331,6 +333,8 @@ export class Group {
       stopTidying,
     );
     this.requests.open();
+    if (isFounder && configure) await configure();
+    membership.start();
   }
 
   /** Stops the periodic tasks. Requests are still answered. */

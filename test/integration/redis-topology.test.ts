@@ -1,0 +1,98 @@
+/** What nodes tell Redis clients about the cluster, as Sentinel and as Redis Cluster. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { eventually } from '@dcache/testing';
+import { Cluster as IoCluster, Redis } from 'ioredis';
+import { Cluster, http, type Node } from './harness.js';
+
+/** The name that the nodes announce, in place of the address on which they listen. */
+const host = 'localhost';
+let cluster: Cluster;
+const clients: (Redis | IoCluster)[] = [];
+
+before(async () => {
+  cluster = await Cluster.start(3, ['--resp', '--advertise', host]);
+});
+
+after(async () => {
+  for (const client of clients) client.disconnect();
+  await cluster.destroy();
+});
+
+function connect({ rpcPort }: Node): Redis {
+  const client = new Redis(rpcPort, '127.0.0.1').on('error', () => {});
+  clients.push(client);
+  return client;
+}
+
+const placesOf = (nodes: readonly Node[]): string[] => nodes.map(({ rpcPort }) => `${host}:${rpcPort}`).sort();
+const field = (flat: readonly unknown[], name: string): unknown => flat[flat.indexOf(name) + 1];
+const placesIn = (states: unknown): string[] =>
+  (states as unknown[][]).map((state) => `${field(state, 'ip')}:${field(state, 'port')}`).sort();
+
+test('every node names the leader as the master of any name, and the others as replicas and sentinels', async () => {
+  const leader = await cluster.leader();
+  const followers = await cluster.followers();
+  for (const node of cluster.nodes) {
+    const redis = connect(node);
+    const others = placesOf(cluster.nodes.filter((one) => one !== node));
+    assert.deepEqual(await redis.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), [host, String(leader.rpcPort)]);
+    assert.deepEqual(placesIn(await redis.call('SENTINEL', 'REPLICAS', 'any')), placesOf(followers));
+    assert.deepEqual(placesIn(await redis.call('SENTINEL', 'SENTINELS', 'any')), others);
+    const masters = (await redis.call('SENTINEL', 'MASTERS')) as unknown[][];
+    assert.deepEqual(masters.map((state) => field(state, 'name')).sort(), ['any', 'mymaster']);
+    assert.deepEqual(placesIn(masters), placesOf([leader, leader]));
+    // A client checks the role of the node that it was given, which may no longer lead.
+    const [role, , replicas] = (await redis.call('ROLE')) as [string, number, string[][]];
+    assert.deepEqual([role, replicas.map(([ip, port]) => `${ip}:${port}`).sort()], ['master', others]);
+    const info = await redis.info('replication');
+    assert.match(info, /^role:master\r$/m);
+    assert.deepEqual([...info.matchAll(/ip=(.+),port=(\d+)/g)].map(([, ip, port]) => `${ip}:${port}`).sort(), others);
+  }
+});
+
+test('every node tells of one shard with all slots, and takes every key without a redirection', async () => {
+  const leader = await cluster.leader();
+  for (const node of cluster.nodes) {
+    const redis = connect(node);
+    const [[first, last, ...owners], ...more] = (await redis.call('CLUSTER', 'SLOTS')) as [
+      [number, number, ...string[][]],
+    ];
+    assert.deepEqual([first, last, more, owners[0]![1]], [0, 16_383, [], leader.rpcPort]);
+    assert.deepEqual(owners.map(([ip, port]) => `${ip}:${port}`).sort(), placesOf(cluster.nodes));
+    const [shard] = (await redis.call('CLUSTER', 'SHARDS')) as [unknown[]];
+    assert.deepEqual([field(shard, 'slots'), placesIn(field(shard, 'nodes'))], [[0, 16_383], placesOf(cluster.nodes)]);
+    const own = `^${await redis.call('CLUSTER', 'MYID')} ${host}:${node.rpcPort}@\\d+ myself,${node === leader ? 'master' : 'slave'} `;
+    assert.match(String(await redis.call('CLUSTER', 'NODES')), new RegExp(own, 'm'));
+    assert.match(String(await redis.call('CLUSTER', 'INFO')), /cluster_state:ok.*cluster_known_nodes:3\r/s);
+    // The check value of the CRC in the specification of Redis Cluster.
+    assert.equal(await redis.call('CLUSTER', 'KEYSLOT', 'a{123456789}b'), 0x31c3);
+    for (const command of ['READONLY', 'ASKING', 'READWRITE']) assert.equal(await redis.call(command), 'OK');
+    assert.equal(await redis.mset('a', '1', 'b', '2'), 'OK');
+  }
+});
+
+test('reads that a client spreads are answered by all nodes', async () => {
+  const client = new IoCluster([{ host, port: cluster.nodes[0]!.rpcPort }], { scaleReads: 'all' });
+  clients.push(client.on('error', () => {}));
+  await client.set('spread', 'value');
+  const hasHits = async ({ rpcPort }: Node): Promise<boolean> =>
+    /^dcache_\w*hits\w* [1-9]/m.test((await http(rpcPort, 'GET', '/-/metrics')).text);
+  await eventually('each node has answered a read', async () => {
+    for (let count = 0; count < 10; count++) assert.equal(await client.get('spread'), 'value');
+    return (await Promise.all(cluster.nodes.map(hasHits))).every(Boolean);
+  });
+});
+
+test('when the leader is killed, the other nodes publish +switch-master', async () => {
+  const leader = await cluster.leader();
+  const [follower] = (await cluster.followers()) as [Node];
+  const redis = connect(follower);
+  await redis.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'cache');
+  const messages: string[] = [];
+  await redis.on('message', (_, message: string) => messages.push(message)).subscribe('+switch-master');
+  await leader.kill();
+  await eventually('the message', () =>
+    messages.some((one) => one.startsWith(`cache ${host} ${leader.rpcPort} ${host} `)),
+  );
+});
