@@ -38,6 +38,8 @@ export class Engine {
   expirations: number = 0;
   /** Logical bytes. Invariant: they grow only up to `settings.maxBytes`. If a lowered limit is exceeded, they do not grow. */
   liveBytes: number = 0;
+  /** The highest `liveBytes` so far. Local, not replicated. */
+  peakBytes: number = 0;
   readonly entries: Entries;
   readonly arena: Arena;
   readonly table: Table = new Table();
@@ -148,7 +150,7 @@ export class Engine {
     this.#contentTerm(id, length).add();
     if (collectionTypeOf(flags) !== undefined) this.collectionCount++;
     const size = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES;
-    this.liveBytes += size;
+    this.#grow(size);
     this.eviction.grew(id, size);
     this.compactor.owe(length);
     this.collections.owe(length);
@@ -289,7 +291,7 @@ export class Engine {
     this.collectionCount +=
       Number(collectionTypeOf(flags) !== undefined) - Number(collectionTypeOf(oldFlags) !== undefined);
     const growth = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES - oldSize;
-    this.liveBytes += growth;
+    this.#grow(growth);
     this.eviction.grew(id, growth);
   }
 
@@ -358,5 +360,10 @@ export class Engine {
   keyView(id: number): Uint8Array {
     const bytes = this.read(id);
     return bytes.subarray(this.record.keyAt, this.record.keyAt + this.record.keyBytes);
+  }
+
+  #grow(bytes: number): void {
+    this.liveBytes += bytes;
+    if (this.liveBytes > this.peakBytes) this.peakBytes = this.liveBytes;
   }
 }

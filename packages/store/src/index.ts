@@ -18,6 +18,7 @@
  */
 export { orderingScores } from './collection/score-order.js';
 export { StoreError, type StoreErrorCode } from './errors.js';
+export type { FrozenEntries, FrozenEntry } from './frozen-entries.js';
 export { hasExpired } from './has-expired.js';
 export type { KeyHash } from './hash.js';
 export {

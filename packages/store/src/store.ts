@@ -2,6 +2,7 @@ import { assert, Copies, collectionTypeOf, copyBytes } from '@dcache/base';
 import { CollectionStore } from './collection-store.js';
 import { Engine } from './engine.js';
 import { viewOf } from './engine-view.js';
+import { type FrozenEntries, frozenEntries } from './frozen-entries.js';
 import { advance, makeRoom, set, setMaxBytes } from './limits.js';
 import { integer, type Local, resolveOptions, type StoreOptions } from './options.js';
 import { copy, deleteGroup, exchange, move } from './rewrite.js';
@@ -75,6 +76,11 @@ export class Store extends CollectionStore {
   /** The current log time, as set by `advance`, in milliseconds. Initially 0. */
   get nowMs(): number {
     return this.engine.nowMs;
+  }
+
+  /** The highest `liveBytes` since this object was created. Local, not replicated. */
+  get peakBytes(): number {
+    return this.engine.peakBytes;
   }
 
   /** Writes an entry. Replaces one with the same key, which counts as an access, and evicts others until the entry fits. */
@@ -303,6 +309,11 @@ export class Store extends CollectionStore {
     return new SnapshotWriter(viewOf(this.engine));
   }
 
+  /** The same as `snapshot` for a reader that needs the entries themselves. */
+  freeze(): FrozenEntries {
+    return frozenEntries(viewOf(this.engine));
+  }
+
   /**
    * Starts to replace the whole state by a snapshot, including limits and policy. Until `finish()` the store serves the old
    * state, so both are in memory. Writes in between are lost with the old state.
@@ -347,6 +358,7 @@ export class Store extends CollectionStore {
   #replaceEngine(engine: Engine): void {
     this.#engines++;
     engine.onGone = this.#onGone;
+    engine.peakBytes = Math.max(engine.peakBytes, this.engine.peakBytes);
     this.#pastEvictions += this.engine.evictions;
     this.#pastExpirations += this.engine.expirations;
     this.engine = engine;

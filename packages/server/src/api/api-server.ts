@@ -119,6 +119,7 @@ export class ApiServer {
         relay: options.relay,
         status: () => diagnostics.status(),
         maxClients: clientLimit(maxConnections),
+        refusedClients: () => this.stats().refused,
         ...(options.isAlive ? { isAlive: options.isAlive } : {}),
         version,
         guard,

@@ -217,6 +217,9 @@ function noCache(handler: CommandHandler, stats: EngineStats, clock: Clock): Res
       newDraft: refuse,
       combining: refuse,
       parting: refuse,
+      freeze: refuse,
+      // The engine is not asked for it. INFO then has the present size.
+      peakBytes: 0,
     },
     nowMs: () => clock.wallMs(),
     listen: () => () => {},

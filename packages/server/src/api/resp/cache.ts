@@ -29,7 +29,7 @@ export interface RespCache {
   readonly jobs?: JobLink;
   readonly store: Pick<
     Store,
-    'countOf' | 'scanFrom' | 'stats' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get'
+    'countOf' | 'scanFrom' | 'stats' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'freeze' | 'peakBytes'
   >;
   readonly eviction: EvictionPolicy;
   /** The feature level of the log: see `levelOf`. */

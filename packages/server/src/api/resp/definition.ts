@@ -306,6 +306,8 @@ export class RespClient implements TrackedClient {
   waiting: Waiting | undefined;
   /** CLIENT PAUSE holds its next command. */
   isPaused = false;
+  /** The client has sent SCRIPT DEBUG. */
+  expectsDebugger = false;
   /** Writes a command for this client. The connection may join it with others. */
   write: (command: Command) => Promise<Reply>;
   /** Runs a change together with others of the same pipeline. Undefined if there are none: then the caller runs it. */
@@ -430,6 +432,8 @@ export interface RespServer extends Pick<NodeBasis, 'limits' | 'guard' | 'clock'
   readonly traffic: Traffic;
   /** How many clients can be connected. Undefined if this is not limited. */
   readonly maxClients?: number | undefined;
+  /** How many connections of all protocols were refused because of a limit. */
+  readonly refusedClients?: (() => number) | undefined;
   /** Settings for `OBJECT ENCODING`. */
   readonly encodingLimits: EncodingLimits;
   /** Connections and commands since the start. */

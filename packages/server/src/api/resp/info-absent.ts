@@ -30,6 +30,8 @@ export const absentFields: Readonly<Record<string, Readonly<Record<string, strin
     aof_last_bgrewrite_status: 'ok',
     aof_last_write_status: 'ok',
     aof_last_cow_size: 0,
+    module_fork_in_progress: 0,
+    module_fork_last_cow_size: 0,
   },
   Stats: {
     total_net_repl_input_bytes: 0,
@@ -38,6 +40,8 @@ export const absentFields: Readonly<Record<string, Readonly<Record<string, strin
     sync_partial_ok: 0,
     sync_partial_err: 0,
     expired_time_cap_reached_count: 0,
+    expired_stale_perc: '0.00',
+    unexpected_error_replies: 0,
     evicted_clients: 0,
     latest_fork_usec: 0,
     total_forks: 0,

@@ -57,16 +57,22 @@ function human(bytes: number): string {
   return `${power === 0 ? bytes : (bytes / 1_024 ** power).toFixed(2)}${units[power]}`;
 }
 
+/** 1 if there is nothing to compare with. */
+function ratio(bytes: number, of: number): string {
+  return (of === 0 ? 1 : bytes / of).toFixed(2);
+}
+
 function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> {
   const { accounting, cache, clock, metrics, scripts, subscriptions, tracking } = server;
   const status = server.status();
-  const { liveBytes, maxBytes, evictions, expirations } = cache.store.stats();
+  const { liveBytes, allocatedBytes, maxBytes, evictions, expirations } = cache.store.stats();
   const libraries = scripts.libraries(cache.store.get(librariesKey)?.value);
   const uptime = Math.floor((clock.monotonicMs() - server.startedMs) / 1_000);
   const cpu = process.cpuUsage();
   const clients = [...server.clients.values()];
   const buffered = clients.map((client) => client.buffered());
   const rss = process.memoryUsage.rss();
+  const peakBytes = Math.max(cache.store.peakBytes, liveBytes);
   return {
     Server: () => ({
       redis_version: redisVersion,
@@ -96,6 +102,20 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
       mem_clients_normal: buffered.reduce((sum, { requests, replies }) => sum + requests + replies, 0),
       used_memory_rss: rss,
       used_memory_rss_human: human(rss),
+      used_memory_peak: peakBytes,
+      used_memory_peak_human: human(peakBytes),
+      used_memory_lua: scripts.bytes.interpreter,
+      used_memory_scripts: scripts.bytes.texts,
+      mem_fragmentation_ratio: ratio(rss, liveBytes),
+      mem_fragmentation_bytes: rss - liveBytes,
+      // The store is the allocator of the entries.
+      allocator_allocated: liveBytes,
+      allocator_active: allocatedBytes,
+      allocator_resident: rss,
+      allocator_frag_ratio: ratio(allocatedBytes, liveBytes),
+      allocator_frag_bytes: allocatedBytes - liveBytes,
+      allocator_rss_ratio: ratio(rss, allocatedBytes),
+      allocator_rss_bytes: rss - allocatedBytes,
       total_system_memory: totalmem(),
       total_system_memory_human: human(totalmem()),
       maxmemory: maxBytes,
@@ -105,7 +125,13 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
       number_of_functions: libraries.functionCount,
       number_of_libraries: libraries.all.length,
     }),
-    Persistence: () => ({ loading: Number(server.isLoading), rdb_bgsave_in_progress: 0, aof_enabled: 0 }),
+    Persistence: () => ({
+      loading: Number(server.isLoading),
+      rdb_bgsave_in_progress: 0,
+      aof_enabled: 0,
+      // As in a Redis that never saves, this is its start.
+      rdb_last_save_time: Math.floor((clock.wallMs() - clock.monotonicMs() + server.startedMs) / 1_000),
+    }),
     Stats: () => {
       const { received, sent, perSecond } = server.traffic.read(
         clients.map((client) => client.moved()),
@@ -113,6 +139,7 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
       );
       return {
         total_connections_received: server.accepted,
+        rejected_connections: server.refusedClients?.() ?? 0,
         total_commands_processed: server.commands,
         total_error_replies: [...accounting.errors.values()].reduce((sum, count) => sum + count, 0),
         expired_keys: expirations,

@@ -15,7 +15,7 @@ interface Monitored {
 }
 
 /** Commands that monitors do not see, as in Redis. Subcommands with the flag `admin` are also hidden. */
-const hidden: ReadonlySet<string> = new Set(['monitor', 'reset']);
+const hidden: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync', 'replconf']);
 
 const redacted = Buffer.from('(redacted)');
 const escapes: Readonly<Record<string, string>> = {

@@ -26,7 +26,7 @@ import { Waits } from './waits.js';
 
 export interface RespApiOptions
   extends Pick<ApiOptions, 'limits' | 'logger' | 'authorize' | 'hold' | 'resources'>,
-    Pick<RespServer, 'cache' | 'engine' | 'status' | 'version' | 'clock' | 'metrics'> {
+    Pick<RespServer, 'cache' | 'engine' | 'status' | 'version' | 'clock' | 'metrics' | 'refusedClients'> {
   readonly relay: RespRelay;
   /** How many clients can be connected. Default: no limit. */
   readonly maxClients?: number;

@@ -25,6 +25,7 @@ import { streamInfoCommands } from './stream-info.js';
 import { streamReadCommands } from './stream-reads.js';
 import { streamCommands } from './streams.js';
 import { stringCommands } from './strings.js';
+import { syncCommands } from './sync/commands.js';
 import { transactionCommands } from './transactions.js';
 import { waitingCommands } from './waiting-commands.js';
 
@@ -49,6 +50,7 @@ export const definitions: readonly RespCommand[] = [
   ...transactionCommands,
   ...connectionCommands,
   ...serverCommands,
+  ...syncCommands,
   ...clusterCommands,
   ...sentinelCommands,
   ...pubsubCommands,

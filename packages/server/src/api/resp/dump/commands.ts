@@ -20,9 +20,6 @@ import { type Dumped, dumpCollection, dumpString, readDump } from './payload.js'
 import { PayloadError } from './payload-reader.js';
 import { fill } from './streams.js';
 
-/** Items between two checks of the time. */
-const stepItems = 1_000;
-
 interface RestoreOptions {
   readonly replaces: boolean;
   /** In log time; 0 means never. */
@@ -119,7 +116,7 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
     combine: ([, key], { find }) => {
       const found = find(key!)?.collection;
       if (!found) return undefined;
-      return { collections: [found], toSteps: ([collection]) => dumpCollection(collection!, stepItems) };
+      return { collections: [found], toSteps: ([collection]) => dumpCollection(collection!) };
     },
   },
   {

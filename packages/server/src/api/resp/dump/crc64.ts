@@ -15,8 +15,9 @@ for (let byte = 0; byte < 256; byte++) {
   lows[byte] = Number(sum & 0xffff_ffffn);
 }
 
-export function crc64(bytes: Uint8Array): bigint {
-  let [high, low] = [0, 0];
+/** `before` is the sum of the bytes before these. */
+export function crc64(bytes: Uint8Array, before = 0n): bigint {
+  let [high, low] = [Number(before >> 32n), Number(before & 0xffff_ffffn)];
   for (const byte of bytes) {
     const at = (low ^ byte) & 0xff;
     low = ((low >>> 8) | (high << 24)) ^ lows[at]!;

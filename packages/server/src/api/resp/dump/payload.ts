@@ -28,33 +28,61 @@ export type Dumped =
   | { readonly stream: DumpedStream }
   | { readonly collection: CollectionType; readonly items: readonly Item[] };
 
-export function dumpString(value: Uint8Array): Uint8Array {
-  return sealed([Uint8Array.of(Type.string), ...stringParts(value)]);
+/** The type of a library of functions. */
+export const libraryType = 245;
+
+/** The types by those of collections. Other values are strings. */
+const collectionTypes: Readonly<Record<CollectionType, number>> = {
+  [CollectionType.list]: Type.list,
+  [CollectionType.set]: Type.set,
+  [CollectionType.hash]: Type.hash,
+  [CollectionType.sortedSet]: Type.sortedSet,
+  [CollectionType.stream]: streamTypes.current,
+};
+
+/** The first byte of a value, or of a collection. */
+export function typeByte(collection: Collection | undefined): Uint8Array {
+  return Uint8Array.of(collection ? collectionTypes[collection.type] : Type.string);
 }
 
-/** Yields after each `stepItems`, when other clients may be served. */
-export function* dumpCollection(collection: Collection, stepItems: number): Generator<undefined, Uint8Array> {
+export function dumpString(value: Uint8Array): Uint8Array {
+  return sealed([typeByte(undefined), ...stringParts(value)]);
+}
+
+/** Yields when other clients may be served. */
+export function* dumpCollection(collection: Collection): Generator<undefined, Uint8Array> {
+  const all: Uint8Array[] = [typeByte(collection)];
+  for (const parts of collectionParts(collection)) {
+    for (const part of parts) all.push(part);
+    yield;
+  }
+  return sealed(all, collection.type === CollectionType.stream ? latest : undefined);
+}
+
+/** Limits for one step: its items, and their bytes on average. */
+const stepItems = 1_000;
+const stepBytes = 262_144;
+
+/** What follows the type of a collection, in steps. A step can be empty. */
+export function* collectionParts(collection: Collection): Generator<readonly Uint8Array[], void> {
   const { type, size } = collection;
   if (type === CollectionType.stream) {
-    const parts = yield* dumpStream(new Stream(collection));
-    return sealed([Uint8Array.of(streamTypes.current), ...parts], latest);
+    const steps = dumpStream(new Stream(collection));
+    for (let step = steps.next(); ; step = steps.next()) {
+      yield step.value ?? [];
+      if (step.done) return;
+    }
   }
-  const kind = {
-    [CollectionType.list]: Type.list,
-    [CollectionType.set]: Type.set,
-    [CollectionType.hash]: Type.hash,
-    [CollectionType.sortedSet]: Type.sortedSet,
-  }[type];
-  const parts: Uint8Array[] = [Uint8Array.of(kind), lengthBytes(size)];
-  for (let at = 0; at < size; at += stepItems) {
-    for (const { member, value, score } of collection.range(at, stepItems)) {
+  const count = Math.ceil(Math.min(stepItems, (stepBytes * size) / collection.bytes));
+  for (let at = 0; at < size; at += count) {
+    const parts = at === 0 ? [lengthBytes(size)] : [];
+    for (const { member, value, score } of collection.range(at, count)) {
       if (type !== CollectionType.list) parts.push(...stringParts(member));
       if (type === CollectionType.list || type === CollectionType.hash) parts.push(...stringParts(value));
       if (type === CollectionType.sortedSet) parts.push(doubleBytes(score));
     }
-    yield;
+    yield parts;
   }
-  return sealed(parts);
 }
 
 /** Opens what `sealed` or Redis has returned. Undefined if the version or checksum is wrong. */

@@ -1,8 +1,8 @@
 import { ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import { RelayTopic } from '../../../peers/relay-codec.js';
-import { integer, textOf, word } from '../arguments.js';
+import { integer, noDebugger, textOf, word } from '../arguments.js';
 import { type Definition, define } from '../define.js';
-import type { Arguments, Entries, RespCommand, RespServer } from '../definition.js';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../definition.js';
 import { readsOnly } from '../rights.js';
 import { evaluate, permissions, type Seen, type Table } from './evaluate.js';
 import { type Script, withoutFlags } from './scripts.js';
@@ -59,21 +59,27 @@ function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
   return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
 }
 
-function script(args: Arguments, entries: Pick<Entries, 'server'>): RespReply {
-  const { scripts } = entries.server;
+function script(args: Arguments, client: RespClient): RespReply {
+  const { server } = client;
+  const { scripts } = server;
   const what = word(args[1]);
   switch (what) {
     case 'LOAD': {
       if (!scripts.find(args[2]!)) scripts.check(scripts.parse(args[2]!));
-      return learn(args[2]!, entries.server).sha;
+      return learn(args[2]!, server).sha;
     }
     case 'EXISTS':
       return args.slice(2).map((sha) => Number(scripts.get(textOf(sha).toLowerCase()) !== undefined));
+    case 'DEBUG':
+      if (!['YES', 'SYNC', 'NO'].includes(word(args[2]))) throw new RespError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
+      client.expectsDebugger = word(args[2]) !== 'NO';
+      if (client.expectsDebugger) throw noDebugger();
+      return ok;
     case 'FLUSH':
       if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2]))))
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       scripts.clear();
-      entries.server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
+      server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
       return ok;
     default:
       throw new RespError('NOTBUSY No scripts in execution right now.');
@@ -88,11 +94,17 @@ export function scriptCommands(all: Table): readonly RespCommand[] {
     evaluating('evalsha', true, all),
     {
       syntax: 'script',
-      subcommands: { exists: 'sha1 ...', flush: '[ASYNC | SYNC]', kill: '', load: 'script' },
+      subcommands: {
+        debug: '(YES | SYNC | NO)',
+        exists: 'sha1 ...',
+        flush: '[ASYNC | SYNC]',
+        kill: '',
+        load: 'script',
+      },
       summary: 'Stores scripts, which can then be run by their digest.',
       // A client that may only read can also store a script with EVAL_RO.
       right: readsOnly('LOAD', 'EXISTS', 'HELP'),
-      session: (args, { server }) => script(args, { server }),
+      session: script,
     },
   ]);
 }

@@ -12,7 +12,7 @@ import {
 import { textOf, word } from '../arguments.js';
 import { type Definition, define } from '../define.js';
 import type { Arguments, Entries, RespCommand, RespServer } from '../definition.js';
-import { latest, opened } from '../dump/payload.js';
+import { latest, libraryType, opened } from '../dump/payload.js';
 import { PayloadError } from '../dump/payload-reader.js';
 import { sealed, stringParts } from '../dump/payload-writer.js';
 import { matches } from '../glob.js';
@@ -30,9 +30,6 @@ import {
 } from './function-libraries.js';
 import type { LuaSource } from './lua-machine.js';
 import { sha1 } from './scripts.js';
-
-/** The type of a library in a dump. */
-const libraryType = 245;
 
 type Read = Pick<Entries, 'find' | 'server'>;
 

@@ -31,6 +31,10 @@ export class LuaImage {
     this.#base = memory.slice(from, to);
   }
 
+  get bytes(): number {
+    return this.#base.length + this.#keptBytes;
+  }
+
   /** Restores the base state. */
   restore(memory: Uint8Array): void {
     memory.set(this.#base, this.#from);

@@ -144,6 +144,11 @@ export class LuaMachine {
     return this.#bytes.length !== this.#firstBytes;
   }
 
+  /** The memory that is kept between scripts. */
+  get bytes(): number {
+    return this.#image.bytes;
+  }
+
   /** Compiles a script without running it. Throws a `RespError` that describes the syntax error. */
   check(source: Uint8Array): void {
     this.#begin();

@@ -45,6 +45,11 @@ export class Scripts {
     return this.#known.size;
   }
 
+  /** The memory of the texts of the scripts, and that of the interpreter with the compiled ones. */
+  get bytes(): { readonly texts: number; readonly interpreter: number } {
+    return { texts: this.#bytes, interpreter: this.#machine?.bytes ?? 0 };
+  }
+
   get(sha: string): Script | undefined {
     return this.#known.get(sha);
   }
