@@ -37,7 +37,7 @@ import {
 import type { Change, ChangeKind, ChangeListener } from './changes.js';
 import { moveEntry, updateItems } from './collection-content.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
-import { keepLibraries } from './kept-libraries.js';
+import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
 import { okWith } from './ok-with.js';
 import { Preparations } from './preparations.js';
@@ -120,6 +120,8 @@ export class CacheContent {
   #place = 0;
   /** The libraries of functions, if the store has just evicted them. */
   #evictedLibraries: Uint8Array | undefined;
+  /** `isFilledByLibraries` at the start of the log entry. It saves each write a search. */
+  #wasFilled = false;
 
   constructor(options: StoreOptions) {
     this.#options = { ...options, groupOf: databaseAt };
@@ -141,8 +143,10 @@ export class CacheContent {
     this.#place = 0;
     const isLater = stampMs > this.stampMs;
     if (isLater) this.stampMs = stampMs;
+    this.#wasFilled = isFilledByLibraries(this.store);
+    const hasOnlyLibraries = this.#wasFilled && keyCountOf(this.store) === 0;
     // Also needed for an equal stamp, because the work budget may have left expired entries.
-    this.store.advance(this.stampMs, workBudget);
+    this.store.advance(this.stampMs, hasOnlyLibraries ? 0 : workBudget);
     this.#keepLibraries();
     return isLater;
   }
@@ -197,6 +201,10 @@ export class CacheContent {
     this.#evictedLibraries = undefined;
     // A write of the libraries can have evicted the old ones.
     if (!this.store.has(librariesKey)) keepLibraries(this.store, value, ++this.revision);
+  }
+
+  #isFilled(): boolean {
+    return this.#wasFilled && isFilledByLibraries(this.store);
   }
 
   #update(command: UpdateCommand): Reply {
@@ -272,6 +280,7 @@ export class CacheContent {
 
   /** Evicts entries until `growth` more bytes fit. As `#putWithRoom`, removes expired entries first. */
   makeRoom(growth: number): SetResult {
+    if (growth > 0 && this.#isFilled()) return 'full';
     for (;;) {
       const result = this.store.makeRoom(growth);
       if (result !== 'full' || !this.#expireMore()) return result;
@@ -287,6 +296,7 @@ export class CacheContent {
   }
 
   #put(key: Uint8Array, { value, expiresAtMs, flags }: Written): SetResult {
+    if (this.#isFilled() && !isLibrariesKey(key)) return 'full';
     return this.store.set(key, value, { revision: this.revision + 1, expiresAtMs, flags });
   }
 
@@ -314,6 +324,7 @@ export class CacheContent {
       if (!counted.has(name)) oldBytes += this.store.sizeOf(key);
       counted.add(name);
     }
+    if (this.#isFilled()) return { type: ReplyType.full, revision: 0, count: 0 };
     if (this.eviction === 'none') {
       if (liveBytes - oldBytes + newBytes > maxBytes && this.#expireMore()) return this.#setMany(command);
       if (liveBytes - oldBytes + newBytes > maxBytes) return { type: ReplyType.full, revision: 0, count: 0 };

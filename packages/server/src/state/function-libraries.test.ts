@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { type Command, CommandType, levelOf, librariesKey, ReplyType } from '@dcache/protocol';
+import { type Command, CommandType, levelOf, librariesKey, ReplyType, UpdateType } from '@dcache/protocol';
 import { cut, Machine, set } from './state-machine.test.helper.js';
 
 const setLibraries = (value: string): Command => ({ ...(set('', value) as Command & { type: 1 }), key: librariesKey });
@@ -72,6 +72,32 @@ for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const)
       assert.equal(one.get('c'), 'x');
     }
     assert.equal(copy.inner.stateHash(), machine.inner.stateHash());
+  });
+
+for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const)
+  test(`libraries above the limit are not written again, and leave no room for keys, with the policy ${eviction}`, () => {
+    const machine = new Machine(10_000, eviction);
+    machine.apply(setLibraries('x'.repeat(5_000)), set('a', 'x'));
+    machine.one({ type: CommandType.configure, maxBytes: 1_000, eviction });
+    // The next entry evicts what is left.
+    machine.apply();
+    const state = (): unknown => [machine.inner.revision, machine.inner.store.stats().evictions];
+    const before = state();
+    for (let at = 0; at < 5; at++) machine.apply();
+    assert.deepEqual(state(), before, 'entries without writes');
+    const key = utf8('b');
+    for (const command of [
+      set('b', 'x'),
+      { type: CommandType.setMany, sets: [set('b', 'x')] },
+      { type: CommandType.update, key, update: { type: UpdateType.append, bytes: key, maxBytes: 100 } },
+    ] as Command[])
+      assert.equal(machine.one(command).type, ReplyType.full);
+    assert.deepEqual(state(), before, 'entries with writes');
+    const replies = machine.apply(setLibraries('small'), set('b', 'x'));
+    assert.deepEqual(
+      replies.map(({ type }) => type),
+      [ReplyType.ok, ReplyType.ok],
+    );
   });
 
 test('nodes of earlier versions do not get the libraries of functions', () => {

@@ -12,3 +12,9 @@ export function keepLibraries(store: Store, value: Uint8Array, revision: number)
   store.set(librariesKey, value, { revision });
   store.setMaxBytes(maxBytes, 0);
 }
+
+/** Whether the libraries alone exceed the limit. Then each eviction would take them, so the store has no room for keys. */
+export function isFilledByLibraries(store: Store): boolean {
+  const bytes = store.sizeOf(librariesKey);
+  return bytes > 0 && bytes > store.stats().maxBytes;
+}
