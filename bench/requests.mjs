@@ -6,15 +6,24 @@ export function http(line, body = '') {
   return `${line} HTTP/1.1\r\nhost: localhost\r\n${body && `content-length: ${body.length}\r\n`}\r\n${body}`;
 }
 
-/** Sends a request again whenever it is answered. Returns a function that ends this. */
+/** Sends a request again whenever it is answered, also after the server has ended the connection. Returns a function that ends this. */
 export async function sendAgain(port, request, onDone) {
-  const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+  let socket;
+  const open = () => {
+    const own = connect({ port, host: '127.0.0.1', noDelay: true });
+    own.on('data', () => {
+      onDone();
+      own.write(request);
+    });
+    own.on('end', () => {
+      own.destroy();
+      open();
+    });
+    own.write(request);
+    socket = own;
+  };
+  open();
   await once(socket, 'connect');
-  socket.on('data', () => {
-    onDone();
-    socket.write(request);
-  });
-  socket.write(request);
   return () => socket.destroy();
 }
 

@@ -1,11 +1,11 @@
 // The processor time of the threads of a node for each operation, without and with --io-threads. The load comes from
 // this process, with 64 connections and values of 100 bytes. For gRPC, 8 connections have 8 concurrent calls each. Needs
 // Linux and Node.js 23.1 or later. Options: --threads N (2), --rounds N (3), --seconds S (2), --only gRPC
-import { readdirSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Client } from '@dcache/client';
 import { Bench, median } from './cluster.mjs';
 import { answerOf, http, sendAgain } from './requests.mjs';
+import { cpuOf } from './threads-time.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -41,7 +41,7 @@ try {
   const kinds = [0, threads].flatMap((count) => ['local', 'linearizable'].map((level) => ({ count, level })));
   const nodes = [];
   for (const { count, level } of kinds) {
-    const flags = ['--resp', '--read-consistency', level, '--io-threads', String(count)];
+    const flags = ['--resp', '--read-consistency', level, '--io-threads', String(count), '--io-threads-mode', 'always'];
     const [node] = await bench.cluster(() => flags, [], { count: 1 });
     nodes.push({ ...node, count, level });
   }
@@ -104,18 +104,6 @@ function callAgain(port, call, onDone) {
     await Promise.all(runs);
     await client.close();
   };
-}
-
-/** Processor time of the main thread and of all I/O threads, in µs. */
-function cpuOf({ pid }) {
-  const cpu = { main: 0, threads: 0 };
-  for (const id of readdirSync(`/proc/${pid}/task`)) {
-    const task = `/proc/${pid}/task/${id}`;
-    const us = Number(readFileSync(`${task}/schedstat`, 'latin1').split(' ')[0]) / 1_000;
-    if (Number(id) === pid) cpu.main += us;
-    else if (readFileSync(`${task}/comm`, 'latin1').startsWith('io-')) cpu.threads += us;
-  }
-  return cpu;
 }
 
 function row(...cells) {

@@ -1,19 +1,23 @@
 // What I/O threads cost or give in a cluster of three nodes, beside a cluster without them in the same run. All nodes and the load
 // share the cores of this machine, so the processor time of the nodes for each request counts. Needs Linux and Node.js 23.1 or
-// later. Options: --threads 1,2 --rounds N (5), --seconds S (1), --only POST
+// later. Options: --threads 1,2 --modes auto,always --rounds N (31), --seconds S (0.15), --only POST
+// Many short rounds even out the noise of a machine. `--threads 0` shows how much is left. In the mode `auto`, threads only come into
+// use in rounds of five seconds or more.
 import { parseArgs } from 'node:util';
-import { Bench, median, processorMs } from './cluster.mjs';
+import { Bench, median } from './cluster.mjs';
 import { answerOf, http, sendAgain } from './requests.mjs';
+import { cpuOf } from './threads-time.mjs';
 
 const { values } = parseArgs({
   options: {
     threads: { type: 'string', default: '1,2' },
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '1' },
+    modes: { type: 'string', default: 'auto,always' },
+    rounds: { type: 'string', default: '31' },
+    seconds: { type: 'string', default: '0.15' },
     only: { type: 'string', default: '' },
   },
 });
-const counts = [0, ...values.threads.split(',').map(Number)];
+const others = values.modes.split(',').flatMap((mode) => values.threads.split(',').map((count) => ({ mode, count })));
 const [rounds, seconds] = [values.rounds, values.seconds].map(Number);
 const value = 'x'.repeat(100);
 
@@ -27,16 +31,15 @@ const loads = [64, 4].flatMap((connections) => operations.map((operation) => ({ 
 const bench = new Bench();
 try {
   const clusters = [];
-  for (const count of counts) clusters.push(await bench.cluster(() => ['--io-threads', String(count)]));
+  for (const { mode, count } of [{ mode: 'auto', count: '0' }, ...others])
+    clusters.push(await bench.cluster(() => ['--io-threads', count, '--io-threads-mode', mode]));
   for (const nodes of clusters) for (let i = 0; i < 64; i++) await answerOf(nodes[0].rpc, http(`POST /key${i}`, value));
   // Before that, the compiler of Node.js takes more time than the requests.
-  await Promise.all(
-    clusters.flatMap((nodes) => operations.map((load) => measure(nodes, { ...load, connections: 12 }, 10))),
-  );
-  const others = counts.slice(1);
+  for (const nodes of clusters)
+    await Promise.all(operations.map((load) => measure(nodes, { ...load, connections: 12 }, 6)));
   console.log(`Three nodes. µs: their processor time for each request, without I/O threads. Then the speed with threads relative to
-that: by processor time, and (by requests a second). Medians of ${rounds} interleaved rounds.\n`);
-  row('', 'connections', 'µs', ...others.map((count) => `${count} thread${count === 1 ? '' : 's'}`));
+that: by processor time, and (by requests a second). Medians of ${rounds} interleaved rounds. The columns name --io-threads and its mode.\n`);
+  row('', 'connections', 'µs', ...others.map(({ mode, count }) => `${count}, ${mode}`));
   for (const load of loads.filter(({ name }) => name.includes(values.only))) {
     const results = [];
     for (let round = 0; round < rounds; round++) {
@@ -61,13 +64,13 @@ async function measure(nodes, { connections, of }, seconds) {
   const onDone = () => done++;
   const opened = Array.from({ length: connections }, (_, i) => sendAgain(nodes[i % 3].rpc, of(`key${i}`), onDone));
   const stops = await Promise.all(opened);
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  const cpuMs = () => nodes.reduce((sum, { child }) => sum + processorMs(child), 0);
-  const [before, cpu, startMs] = [done, cpuMs(), performance.now()];
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  const cpuUs = () => nodes.reduce((sum, { child }) => sum + cpuOf(child).all, 0);
+  const [before, cpu, startMs] = [done, cpuUs(), performance.now()];
   await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
-  const [count, cpuAfter, ms] = [done - before, cpuMs(), performance.now() - startMs];
+  const [count, cpuAfter, ms] = [done - before, cpuUs(), performance.now() - startMs];
   for (const stop of stops) stop();
-  return { us: ((cpuAfter - cpu) * 1_000) / count, rate: (count / ms) * 1_000 };
+  return { us: (cpuAfter - cpu) / count, rate: (count / ms) * 1_000 };
 }
 
 function row(name, ...cells) {

@@ -3,8 +3,10 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, forceIoThreads, freePort } from '@dcache/testing';
 import { installPacked, isInstallOnly, run } from './packed.mjs';
+
+forceIoThreads();
 
 const packages = [
   ...['async-cache-dedupe@3', 'bee-queue@2', 'bottleneck@2', 'bull@4', 'bullmq@6', 'ioredis@5', 'redis-semaphore@5'],

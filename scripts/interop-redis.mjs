@@ -7,7 +7,10 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { forceIoThreads } from '@dcache/testing';
 import { downloadSource, run } from './debian-source.mjs';
+
+forceIoThreads();
 
 const units = [
   ...[

@@ -2,7 +2,10 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { forceIoThreads } from '@dcache/testing';
 import type { Host } from './network.js';
+
+forceIoThreads();
 
 const dcacheBin = fileURLToPath(new URL('../../../packages/server/bin/dcache.js', import.meta.url));
 const wallClock = new URL('./wall-clock.js', import.meta.url).href;

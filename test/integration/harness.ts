@@ -2,7 +2,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, forceIoThreads, freePort } from '@dcache/testing';
+
+forceIoThreads();
 
 /**
  * The built programs. `npm test` has packed the workspace, because the programs in `lib/` start in half the time and are
@@ -136,7 +138,9 @@ export class Node {
       ],
       {
         stdio: ['ignore', 'ignore', 'pipe'],
-        env: takesThreads ? process.env : { ...process.env, DCACHE_IO_THREADS: undefined },
+        env: takesThreads
+          ? process.env
+          : { ...process.env, DCACHE_IO_THREADS: undefined, DCACHE_IO_THREADS_MODE: undefined },
       },
     );
     child.stderr.setEncoding('utf8').on('data', (text: string) => {

@@ -58,7 +58,8 @@ test('a file of --import runs once, and not in each thread', { skip }, async () 
   const [port, serfPort] = [await freePort(), await freePort()];
   const flag = `--import=${pathToFileURL(file)}`;
   const address = ['--serf-addr', `127.0.0.1:${serfPort}`, '--rpc-port', `${port}`];
-  const child = spawn(process.execPath, [flag, dcacheBin, '--http', '--bootstrap', '--io-threads', '2', ...address], {
+  const threads = ['--io-threads', '2', '--io-threads-mode', 'always'];
+  const child = spawn(process.execPath, [flag, dcacheBin, '--http', '--bootstrap', ...threads, ...address], {
     env: { ...process.env, NODE_OPTIONS: flag },
     stdio: 'ignore',
   });

@@ -48,6 +48,11 @@ export interface MuxOptions {
    * alone.
    */
   readonly count?: SharedCount;
+  /**
+   * Called for each connection that `listen` accepts, before anything is read from it. Returns true if it has taken the
+   * connection. Then the mux neither counts nor serves it. Default: it takes none.
+   */
+  readonly divert?: (socket: Socket) => boolean;
   readonly logger?: Logger;
   /** Default: the clock of the machine. */
   readonly clock?: Clock;
@@ -91,6 +96,7 @@ export class Mux {
   readonly #servers: Server[] = [];
   readonly #maxConnections: number;
   readonly #count: SharedCount | undefined;
+  readonly #divert: MuxOptions['divert'];
   readonly #sockets = new Set<Socket>();
   /**
    * Connections whose protocol is not yet known, oldest first. A client that sends its request at once is here only for
@@ -118,6 +124,7 @@ export class Mux {
     for (const route of this.#routes) this.#accepted.set(route.name, 0);
     this.#maxConnections = options.maxConnections ?? 10_000;
     this.#count = options.count;
+    this.#divert = options.divert;
   }
 
   /**
@@ -132,7 +139,9 @@ export class Mux {
   ): Promise<{ readonly host: string; readonly port: number }> {
     // Allow half-open connections, because an HTTP client may close its side after the request.
     const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 };
-    const server = createServer(options, (socket) => this.take(socket));
+    const server = createServer({ ...options, pauseOnConnect: this.#divert !== undefined }, (socket) => {
+      if (!this.#divert?.(socket)) this.take(socket);
+    });
     return new Promise((resolve, reject) => {
       const fail = (error: NodeJS.ErrnoException): void => {
         const address = formatAddress(host, port);

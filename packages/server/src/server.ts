@@ -113,9 +113,9 @@ export class Server implements CommandHandler {
       time,
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       ...(sharing && {
-        makePort: async (port, resp, grpc) => {
-          const { IoThreads } = await import('./io/io-threads.js');
-          const threads = new IoThreads({ ...basis, sharing, group, port, resp, grpc });
+        makePort: async (port, apis) => {
+          const { threadPort } = await import('./io/thread-port.js');
+          const threads = threadPort({ ...basis, ...apis, sharing, group, port });
           security.onReload = () => threads.reload();
           return threads;
         },

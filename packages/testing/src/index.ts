@@ -13,6 +13,7 @@
 export { type FreePortOptions, freePort } from './free-port.js';
 export { HandClock } from './hand-clock.js';
 export { heapGrowth } from './heap-growth.js';
+export { forceIoThreads } from './io-threads.js';
 export { type Certificate, TestCa } from './test-ca.js';
 export { turn } from './turn.js';
 export { eventually, until } from './until.js';

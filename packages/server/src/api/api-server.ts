@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, pause } from '@dcache/base';
-import type { MuxStats } from '@dcache/mux';
 import type { CommandHandler } from '@dcache/protocol';
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
@@ -20,7 +19,7 @@ import { HttpApi } from './http/http.js';
 import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
-import { type ClientPort, clientLimit, makePort, type PortOptions } from './port.js';
+import { type ClientPort, clientLimit, makePort, type PortOptions, type PortStats } from './port.js';
 import type { RespCache } from './resp/cache.js';
 import type { RespEngine, RespRelay } from './resp/definition.js';
 import type { RespApi } from './resp/resp.js';
@@ -43,11 +42,14 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   /** Whether the node with this name answers. Default: all do. */
   readonly isAlive?: (name: string) => boolean;
   /** Creates the port. Default: one in this thread. */
-  readonly makePort?: (
-    options: PortOptions,
-    resp: RespApi | undefined,
-    grpc: GrpcApi | undefined,
-  ) => Promise<ClientPort>;
+  readonly makePort?: (options: PortOptions, apis: Apis) => Promise<ClientPort>;
+}
+
+/** The protocols of the main thread. Each is undefined if it is disabled. */
+export interface Apis {
+  readonly http: HttpApi | undefined;
+  readonly grpc: GrpcApi | undefined;
+  readonly resp: RespApi | undefined;
 }
 
 /** Maximum number of attempts to find a port that is free on all addresses. */
@@ -142,7 +144,7 @@ export class ApiServer {
       maxConnections,
       logger,
     };
-    return (await options.makePort?.(port, this.#resp, this.#grpc)) ?? makePort(port);
+    return (await options.makePort?.(port, { http: this.#http, grpc: this.#grpc, resp: this.#resp })) ?? makePort(port);
   }
 
   /**
@@ -172,7 +174,7 @@ export class ApiServer {
     else socket.destroy();
   }
 
-  stats(): MuxStats {
+  stats(): PortStats {
     return this.#port?.stats() ?? { open: 0, accepted: {}, refused: 0, timedOut: 0, dropped: 0 };
   }
 

@@ -26,14 +26,27 @@ export interface PortOptions {
   readonly maxConnections: number;
   /** The connections of all threads that share the port, and those of clients among them. Default: those of this port. */
   readonly counts?: { readonly all: SharedCount; readonly clients: SharedCount };
+  /** As in `MuxOptions`. */
+  readonly divert?: (socket: Socket) => boolean;
   readonly logger: Logger;
+}
+
+/** The counters of a port. */
+export interface PortStats extends MuxStats {
+  /** Undefined without `--io-threads`. */
+  readonly threads?: {
+    /** The number of I/O threads that get new connections. */
+    readonly serving: number;
+    /** The connections of clients in the main thread, and then in each I/O thread. */
+    readonly clients: readonly number[];
+  };
 }
 
 /** Accepts the connections of a node. */
 export interface ClientPort {
   /** As `Mux.listen`. */
   listen(host: string, port: number): Promise<{ readonly port: number }>;
-  stats(): MuxStats;
+  stats(): PortStats;
   /** Accepts a connection of another node that has arrived on the gossip port. */
   takePeer?(socket: Socket): void;
   /** Accepts no more connections. */
@@ -89,7 +102,10 @@ class ClientShare {
 
   limit(accept: (socket: Socket) => void, refusal: () => string): (socket: Socket) => void {
     return (socket) => {
-      if (this.#count.total >= this.#max) {
+      // Counts first, so that two threads cannot take the last place.
+      this.#count.change(1);
+      if (this.#count.total > this.#max) {
+        this.#count.change(-1);
         if (!this.#hasSaid)
           this.#logger.warn({ open: this.#count.total }, 'the limit for connections of clients is reached');
         this.#hasSaid = true;
@@ -98,7 +114,6 @@ class ClientShare {
         socket.destroySoon();
         return;
       }
-      this.#count.change(1);
       socket.once('close', () => {
         this.#count.change(-1);
         this.#hasSaid = false;
@@ -135,6 +150,7 @@ export function makePort(options: PortOptions): Mux {
     allowsSilence: true,
     logger,
     ...(options.counts ? { count: options.counts.all } : {}),
+    ...(options.divert ? { divert: options.divert } : {}),
   };
   if (!secure) {
     mux = new Mux({ routes, ...bounds });

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import type { Clock, Logger } from '@dcache/base';
 import type { GrpcServer } from '@dcache/grpc';
@@ -92,6 +93,10 @@ export class IoThread {
     accepted: (id, bytes) => this.#change(id, (target) => target.accepted(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
+    await: (id) =>
+      this.#change(id, (target) => {
+        if (target instanceof RelayedSocket) target.isAwaited = true;
+      }),
     writes: (bytes) => {
       for (const { number, timeoutMs, command } of decodeWrites(bytes))
         this.#options.requests.submit(
@@ -131,6 +136,12 @@ export class IoThread {
 
   send(message: ToThread): void {
     if (!this.#hasEnded) this.#outbox.add(message);
+  }
+
+  /** Gives the thread a connection of which nothing has been read. */
+  give(socket: Socket): void {
+    const messages: readonly ToThread[] = [['connection', socket]];
+    this.#worker.postMessage(messages, [socket as never]);
   }
 
   /** Ends the thread and all of its connections. */
@@ -214,9 +225,13 @@ export class IoThread {
     if (this.#outcomes.length > 0) this.send(['outcomes', compact(encodeOutcomes(this.#outcomes))]);
     this.#outcomes = [];
     for (const socket of this.#changed) {
-      if (!socket.respConnection?.isPlainAndIdle) continue;
-      const { access, writer } = socket.respConnection.client;
-      this.send(['plain', socket.id, socket.receivedBytes, { version: writer.version, canWrite: access === 'write' }]);
+      const { id, receivedBytes, respConnection: connection } = socket;
+      if (!connection?.isAnswered) continue;
+      const { access, writer } = connection.client;
+      if (connection.isPlainAndIdle)
+        this.send(['plain', id, receivedBytes, { version: writer.version, canWrite: access === 'write' }]);
+      if (socket.isAwaited) this.send(['answered', id]);
+      socket.isAwaited = false;
     }
     this.#changed.clear();
   }

@@ -1,88 +1,30 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
-import { availableParallelism, tmpdir } from 'node:os';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Worker } from 'node:worker_threads';
-import { SeededRandom, silentLogger, systemClock } from '@dcache/base';
+import { SeededRandom, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { Server } from '../server.js';
 import type { ServerOptions } from '../settings/options.js';
+import {
+  command,
+  noThreads,
+  noTransfer,
+  portOf,
+  SmallMachine,
+  started as startedAlways,
+  threadWire,
+  Wire,
+} from './thread-node.test.helper.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
-
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-const hasReusePort = major > 23 || (major === 23 && minor > 0) || (major === 22 && minor >= 12);
-const skip = hasReusePort ? false : 'I/O threads need Node.js 22.12, 23.1 or later';
-
-const folder = mkdtempSync(join(tmpdir(), 'dcache-io-'));
-const tokenFile = join(folder, 'tokens');
-
-async function started(options: Partial<ServerOptions>): Promise<Server> {
-  const server = new Server({
-    id: `node${Math.random()}`,
-    addr: '127.0.0.1:0',
-    rpcPort: 0,
-    bootstrap: true,
-    resp: true,
-    http: true,
-    grpc: true,
-    ...options,
-  });
-  await server.start();
-  await until('the node leads', () => server.isReady);
-  return server;
-}
 
 /** Headers that depend on the time, on the order of writes, and on the parser that a connection has reached. */
 const ownHeaders = new Set(['date', 'etag', 'connection', 'keep-alive']);
-
-const portOf = (server: Server): number => Number(server.rpcAddr.split(':').at(-1));
-
-function command(...args: readonly (string | Buffer)[]): Buffer {
-  const parts = args.flatMap((arg) => [
-    Buffer.from(`$${Buffer.byteLength(arg)}\r\n`),
-    Buffer.from(arg),
-    Buffer.from('\r\n'),
-  ]);
-  return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts]);
-}
-
-/** One RESP connection. */
-class Wire {
-  readonly socket: Socket;
-  #text = '';
-  #count = 0;
-
-  constructor(port: number) {
-    this.socket = connect(port, '127.0.0.1');
-    this.socket.setEncoding('latin1').on('data', (text: string) => {
-      this.#text += text;
-    });
-  }
-
-  /** Sends bytes in the given parts, and returns all replies. */
-  async send(...parts: readonly Buffer[]): Promise<string> {
-    const last = `last-${this.#count++}`;
-    for (const part of parts) {
-      this.socket.write(part);
-      // The parts must arrive one after the other.
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-    this.socket.write(command('ECHO', last));
-    const end = `$${last.length}\r\n${last}\r\n`;
-    await until(`${last} is answered`, () => this.#text.endsWith(end) || this.socket.destroyed);
-    const replies = this.#text.slice(0, -end.length);
-    this.#text = '';
-    return replies;
-  }
-
-  close(): void {
-    this.socket.destroy();
-  }
-}
 
 /** Divides bytes at random positions. */
 function divided(random: SeededRandom, bytes: Buffer): readonly Buffer[] {
@@ -160,24 +102,35 @@ function randomCommand(random: SeededRandom): Buffer {
   return random.below(50) === 0 ? Buffer.from(`${chosen.join(' ')}\r\n`) : command(...chosen);
 }
 
-describe('a node with I/O threads', { skip }, () => {
+describe('a node whose I/O threads serve always', { skip: noThreads }, () => testThreads('always'));
+describe('a node whose main thread gives connections to I/O threads', { skip: noTransfer }, () => testThreads('auto'));
+
+function testThreads(ioThreadsMode: 'always' | 'auto'): void {
+  const folder = mkdtempSync(join(tmpdir(), 'dcache-io-'));
+  const tokenFile = join(folder, 'tokens');
+  let machine: SmallMachine | undefined;
+  const started = async (options: Partial<ServerOptions>): Promise<Server> => {
+    const node = await startedAlways({ ...options, ioThreadsMode });
+    if (options.ioThreads) await machine?.serveWith(node, options.ioThreads);
+    return node;
+  };
   const workers = new Set<Worker>();
   const collect = (worker: Worker): void => void workers.add(worker);
   let server: Server;
   let plain: Server;
 
   before(async () => {
-    if (skip) return;
+    if (ioThreadsMode === 'auto') machine = new SmallMachine();
     writeFileSync(tokenFile, 'staying-token-0123456789\nrevoked-token-0123456789\n');
     plain = await started({});
     process.on('worker', collect);
     server = await started({ ioThreads: 2 });
-    await until('both threads listen', () => workers.size === 2);
+    await until('both threads run', () => workers.size === 2);
   });
 
   after(async () => {
     process.off('worker', collect);
-    if (skip) return;
+    machine?.end();
     await Promise.all([server.stop(), plain.stop()]);
     rmSync(folder, { recursive: true });
   });
@@ -185,8 +138,8 @@ describe('a node with I/O threads', { skip }, () => {
   for (const readConsistency of ['linearizable', 'local'] as const)
     test(`answers random pipelines as a node without threads, with ${readConsistency} reads`, async () => {
       const nodes = await Promise.all([started({ readConsistency }), started({ readConsistency, ioThreads: 2 })]);
-      const wires = nodes.map((node) => new Wire(portOf(node)));
-      for (let seed = 1; seed <= 60; seed++) {
+      const wires = [new Wire(portOf(nodes[0])), await threadWire(nodes[1])];
+      for (let seed = 1; seed <= (machine ? 15 : 60); seed++) {
         const random = new SeededRandom(seed);
         const bytes = Buffer.concat(Array.from({ length: 1 + random.below(60) }, () => randomCommand(random)));
         // MULTI and SELECT must not reach the next pipeline.
@@ -234,7 +187,7 @@ describe('a node with I/O threads', { skip }, () => {
   });
 
   test('sends a large reply completely before the replies to later commands', async () => {
-    const wire = new Wire(portOf(server));
+    const wire = await threadWire(server);
     const large = 'x'.repeat(900_000);
     await wire.send(command('SET', 'large', large), command('SET', 'small', 'tiny'));
     wire.socket.write(command('MGET', ...Array<string>(8).fill('large')));
@@ -323,6 +276,7 @@ describe('a node with I/O threads', { skip }, () => {
     const staying = wires.filter(({ socket }) => !socket.destroyed);
     assert.ok(staying.length > 0);
     for (const wire of staying) assert.equal(await wire.send(command('GET', 'failing')), '$5\r\nvalue\r\n');
+    await machine?.serveWith(server, 2);
     await until('there is a new thread', () => workers.size === known + 1);
     await until('new clients are served', async () => {
       const added = Array.from({ length: 12 }, () => new Wire(portOf(server)));
@@ -333,24 +287,8 @@ describe('a node with I/O threads', { skip }, () => {
     for (const wire of wires) wire.close();
   });
 
-  test('warns if there are more threads than cores', async () => {
-    const warnings: string[] = [];
-    const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-    for (const ioThreads of [availableParallelism(), 1]) {
-      const node = new Server(
-        { id: 'n', addr: '127.0.0.1:0', rpcPort: 0, resp: true, bootstrap: true, ioThreads },
-        { logger },
-      );
-      await node.start();
-      await node.stop();
-    }
-    const isWarned = (warning: string): boolean => /more threads than cores/.test(warning);
-    assert.equal(warnings.filter(isWarned).length, availableParallelism() === 1 ? 2 : 1);
-  });
-
   test('refuses a port that another node has, although it could share it', async () => {
-    const other = new Server({ id: 'other', addr: '127.0.0.1:0', rpcPort: portOf(server), resp: true, ioThreads: 1 });
-    await assert.rejects(other.start(), /is in use by another process/);
+    await assert.rejects(started({ rpcPort: portOf(server), ioThreads: 1 }), /is in use by another process/);
   });
 
   test('ends all connections when it stops, and frees its port', async () => {
@@ -364,10 +302,10 @@ describe('a node with I/O threads', { skip }, () => {
     const [error] = (await once(connect(port, '127.0.0.1'), 'error')) as [NodeJS.ErrnoException];
     assert.equal(error.code, 'ECONNREFUSED');
   });
-});
+}
 
 test('an older Node.js refuses I/O threads with a message that says what to do', {
-  skip: !skip && 'this one has them',
+  skip: !noThreads && 'this one has them',
 }, () => {
   const options = { resp: true, ioThreads: 2 };
   assert.throws(

@@ -10,6 +10,10 @@ const server = new ThreadServer(start, {
   post: (messages) => port.postMessage(messages),
   receive: () => receiveMessageOnPort(start.storePort)?.message as SharingMessage | undefined,
 });
+// The thread ends, because the main thread counts on each message.
+port.on('messageerror', (error) => {
+  throw error;
+});
 port.on('message', (messages: readonly ToThread[]) => {
   for (const message of messages) server.take(message);
 });

@@ -22,6 +22,8 @@ export interface RelayTarget extends RelayEnd {
   proven?(): void;
   /** The main thread has answered `receivedBytes`, and nothing is pending. */
   plain?(receivedBytes: number, state: PlainState): void;
+  /** The answer to `await`. */
+  answered?(): void;
 }
 
 interface Waiting<Result> {
@@ -151,6 +153,7 @@ export class MainLink {
     close: (id) => this.#targets.get(id)?.receiveClose(),
     finished: (id, status) => this.#targets.get(id)?.finished?.(status),
     proven: (id) => this.#targets.get(id)?.proven?.(),
+    answered: (id) => this.#targets.get(id)?.answered?.(),
     plain: (id, receivedBytes, state) => this.#targets.get(id)?.plain?.(receivedBytes, state),
   };
 }

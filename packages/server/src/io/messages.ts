@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import type { ErrorCode, Found, ReadLevel, RespVersion } from '@dcache/protocol';
 import type { SharingStart } from '@dcache/store';
@@ -99,6 +100,8 @@ export type ToMain =
   | readonly [type: 'accepted', id: number, bytes: number]
   | readonly [type: 'end', id: number]
   | readonly [type: 'close', id: number]
+  /** The I/O thread has replies that must follow those to the bytes so far. It waits for `answered`. */
+  | readonly [type: 'await', id: number]
   /** See `write-codec.ts`. */
   | readonly [type: 'writes', bytes: Uint8Array]
   /** `reads` wait for the barrier. */
@@ -129,6 +132,7 @@ export type ToThread =
   | readonly [type: 'proven', id: number]
   /** All `receivedBytes` of the client are answered. */
   | readonly [type: 'plain', id: number, receivedBytes: number, state: PlainState]
+  | readonly [type: 'answered', id: number]
   /** See `write-codec.ts`. */
   | readonly [type: 'outcomes', bytes: Uint8Array]
   | readonly [type: 'passed', number: number, hasPassed: boolean]
@@ -137,10 +141,15 @@ export type ToThread =
   /** The values have more than `mostBytes`. */
   | readonly [type: 'large', number: number, bytes: number]
   | readonly [type: 'listen', host: string, port: number]
-  | readonly [type: 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle'];
+  /** A connection that the main thread has accepted, and of which it has read nothing. */
+  | readonly [type: 'connection', socket: Socket]
+  | readonly [type: Order];
+
+/** The messages without arguments. */
+export type Order = 'reload' | 'report' | 'reconnect' | 'stop listening' | 'leave' | 'close idle';
 
 /** The messages that concern the whole thread. */
-export type Control = 'listen' | 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle';
+export type Control = 'listen' | 'connection' | Order;
 
 /** What an I/O thread is started with. */
 export interface ThreadStart {

@@ -7,10 +7,9 @@ import { after, test } from 'node:test';
 import { freePort, TestCa, until } from '@dcache/testing';
 import { Server } from '../server.js';
 import type { ServerOptions } from '../settings/options.js';
+import { noThreads } from './thread-node.test.helper.js';
 
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-const hasReusePort = major > 23 || (major === 23 && minor > 0) || (major === 22 && minor >= 12);
-const skip = hasReusePort && process.platform === 'linux' ? false : 'needs Linux and Node.js 22.12, 23.1 or later';
+const skip = !noThreads && process.platform === 'linux' ? false : 'needs Linux and Node.js 22.12, 23.1 or later';
 const hasNoTls = spawnSync('openssl', ['version']).error !== undefined && 'openssl is not on the PATH';
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-peer-port-'));
@@ -29,7 +28,16 @@ async function pairConnects(optionsOf: (name: string) => Partial<ServerOptions>)
   const [firstPort, secondPort] = [await freePort(), await freePort()];
   const start = async (id: string, port: number, more: Partial<ServerOptions>): Promise<Server> => {
     const addr = `127.0.0.1:${port}`;
-    const server = new Server({ id, addr, rpcPort: 0, http: true, ioThreads: 1, ...optionsOf(id), ...more });
+    const server = new Server({
+      id,
+      addr,
+      rpcPort: 0,
+      http: true,
+      ioThreads: 1,
+      ioThreadsMode: 'always',
+      ...optionsOf(id),
+      ...more,
+    });
     await server.start();
     return server;
   };

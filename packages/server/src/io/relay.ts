@@ -27,6 +27,7 @@ export class Relay implements RelayTarget {
   #waitingBytes = 0;
   #writtenBytes = 0;
   #hasEnded = false;
+  #onAnswered: (() => void) | undefined;
 
   constructor(link: MainLink, socket: Socket, protocol: RelayedProtocol, options: RelayOptions) {
     this.#link = link;
@@ -50,6 +51,18 @@ export class Relay implements RelayTarget {
     this.#sentBytes += bytes.length;
     this.#waitingBytes += bytes.length;
     this.#link.sendBytes(this.id, bytes);
+  }
+
+  /** Sends a Redis command. Calls `onAnswered` when the socket has its reply. */
+  ask(command: Uint8Array, onAnswered: () => void): void {
+    this.#onAnswered = onAnswered;
+    this.send(command);
+    this.#link.send(['await', this.id]);
+  }
+
+  answered(): void {
+    this.#onAnswered?.();
+    this.#onAnswered = undefined;
   }
 
   /** The client sends nothing more. */

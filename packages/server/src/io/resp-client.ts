@@ -18,6 +18,7 @@ import { hasArity } from '../api/resp/subcommands.js';
 import { UnreadReplies } from '../api/resp/unread-replies.js';
 import type { FindView } from '../group/router.js';
 import type { InputGuard } from '../security/input-guard.js';
+import { DelayedReads } from './delayed-reads.js';
 import type { PlainState } from './messages.js';
 import { Relay } from './relay.js';
 import type { ThreadParts } from './thread-parts.js';
@@ -34,6 +35,9 @@ export interface RespThread extends Pick<ThreadParts, 'link' | 'cache' | 'state'
   commands: number;
 }
 
+/** Replies of delayed reads are sent together up to this size, in bytes. */
+const mostGatheredBytes = 16_384;
+
 /** The commands that can run here. The main thread has all others, whose code need not be loaded. */
 const commands = new Map([...stringCommands, ...keyCommands].map((command) => [command.name, command]));
 
@@ -48,6 +52,7 @@ export class ThreadRespClient {
   readonly #writer = new RespReplyWriter();
   readonly #pipeline: Pipeline;
   readonly #unread: UnreadReplies;
+  readonly #reads: DelayedReads;
   /** Undefined while the main thread serves the connection. */
   #plain: PlainState | undefined;
   /** Bytes of the client that nobody has processed. */
@@ -65,9 +70,19 @@ export class ThreadRespClient {
     this.#thread = thread;
     this.#socket = socket;
     this.#unread = new UnreadReplies(socket, thread.resources);
-    this.#pipeline = new Pipeline(socket, this.#writer, thread, () => {
-      this.#flush();
-      this.#run();
+    this.#pipeline = new Pipeline(socket, this.#writer, thread, () => this.#turn());
+    this.#reads = new DelayedReads(this.#pipeline, {
+      views: () => thread.cache.views(),
+      hasRoom: () => {
+        if (this.#writer.length > mostGatheredBytes) this.#flush();
+        return !socket.writableNeedDrain;
+      },
+      read: (command, args, view) => (this.#runsHere ? this.#look(command, args, view) : undefined),
+      ask: (bytes, onAnswered) => {
+        this.#flush();
+        this.#plain = undefined;
+        this.#relay.ask(bytes, onAnswered);
+      },
     });
     this.#relay = new Relay(thread.link, socket, 'resp', {
       onRoom: () => this.#run(),
@@ -84,7 +99,7 @@ export class ThreadRespClient {
     socket.on('data', (chunk) => this.#take(chunk));
     socket.on('drain', () => {
       this.#unread.count(socket.writableLength);
-      this.#run();
+      this.#turn();
     });
     socket.on('end', () => {
       this.#hasEnded = true;
@@ -110,6 +125,17 @@ export class ThreadRespClient {
     return this.#pipeline.replies.length === 0;
   }
 
+  /** Whether simple commands may run in this thread now. */
+  get #runsHere(): boolean {
+    return this.#plain !== undefined && !this.#thread.state.holdsCommands && this.#unread.fits(this.#replyBytes);
+  }
+
+  #turn(): void {
+    this.#reads.answer();
+    this.#flush();
+    this.#run();
+  }
+
   #take(chunk: Uint8Array): void {
     if (this.#isEnding) return;
     this.#held = this.#held ? Buffer.concat([this.#held, chunk]) : chunk;
@@ -133,14 +159,12 @@ export class ThreadRespClient {
 
   /** Returns false if nothing more can be done now. */
   #step(): boolean {
-    const { state } = this.#thread;
     if (this.#waitsForBarrier || this.#socket.writableNeedDrain) return false;
     const isIdle = this.#isIdle;
-    const isHere = this.#plain && !state.holdsCommands && this.#unread.fits(this.#replyBytes);
-    if (!isHere) return isIdle && this.#forward();
+    if (!this.#runsHere) return isIdle && this.#forward();
     const held = this.#held!;
-    if (beginsWithGet(held)) {
-      if (!isIdle || this.#waitForView(1)) return false;
+    if (isIdle && beginsWithGet(held)) {
+      if (this.#waitForView(1)) return false;
       if (this.#answerGets()) return true;
     }
     const first = firstCommand(held, this.#thread.limits);
@@ -150,7 +174,8 @@ export class ThreadRespClient {
     const command = commands.get(textOf(args[0]!).toLowerCase());
     if (!isSimple(command, args)) return isIdle && this.#forward();
     const claim = claimOf(command, args);
-    if (command.kind === 'read' ? !isIdle || this.#waitForView(end) : !this.#pipeline.admits(claim)) return false;
+    if (command.kind === 'read' && !isIdle) return this.#delay(command, args, claim, end);
+    if (command.kind === 'read' ? this.#waitForView(end) : !this.#pipeline.admits(claim)) return false;
     const runs = command.kind === 'read' ? this.#read(command, args) : this.#start(command, args, claim);
     if (!runs) return isIdle && this.#forward();
     this.#drop(end);
@@ -210,24 +235,39 @@ export class ThreadRespClient {
 
   /** Returns false if the main thread has to answer. */
   #read(command: ReadCommand, args: Arguments): boolean {
+    const looked = this.#view && this.#look(command, args, this.#view);
+    if (!looked) return false;
+    this.#pipeline.replies.add(looked.result);
+    this.#flush();
+    return true;
+  }
+
+  /** Starts a read behind running commands, which ends at `end` of the held bytes. Returns false if it has to wait for them all. */
+  #delay(command: ReadCommand, args: Arguments, claim: Claim | undefined, end: number): boolean {
+    // The main thread is much faster with the rest of a pipeline than with single reads of it.
+    if (!claim || this.#pipeline.isFull || !this.#thread.cache.hasHere(keysIn(command, args)!)) return false;
+    this.#reads.add(command, args, claim, this.#held!.subarray(0, end));
+    this.#drop(end);
+    return true;
+  }
+
+  /** Runs a read, and counts it. Returns undefined if the main thread has to answer. */
+  #look(command: ReadCommand, args: Arguments, view: FindView): { readonly result: RespReply } | undefined {
     const { cache, state, accounting } = this.#thread;
-    if (!this.#view) return false;
     const startMs = performance.now();
     let looked: { readonly result: RespReply } | undefined;
     try {
-      looked = cache.look(this.#view, (find) =>
+      looked = cache.look(view, (find) =>
         // Commands for keys use nothing else of the entries.
         command.run(args, { find, nowMs: state.nowMs } as Entries, 0),
       );
     } catch {
       // The main thread finds the same fault and reports it.
     }
-    if (!looked) return false;
+    if (!looked) return undefined;
     accounting.done(command, args, startMs);
     this.#count(1, command.name);
-    this.#pipeline.replies.add(looked.result);
-    this.#flush();
-    return true;
+    return looked;
   }
 
   /** Returns false if the main thread has to write. */
@@ -269,7 +309,8 @@ export class ThreadRespClient {
   #flush(): void {
     this.#pipeline.replies.write();
     if (this.#writer.length > 0) this.#write(Buffer.concat(this.#writer.take()));
-    if (this.#isEnding && this.#isIdle) this.#socket.end();
+    // The main thread answers no read of a connection that it has ended.
+    if (this.#isEnding && (this.#isIdle || this.#reads.isAsking)) this.#socket.end();
   }
 }
 

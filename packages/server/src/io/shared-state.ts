@@ -13,8 +13,8 @@ const Flag = { hasData: 0, holdsCommands: 1 } as const;
 const logOffset = 2;
 const slowFloor = 3;
 
-/** Connections of a thread: all, and those of known clients. */
-export const Count = { open: 0, clients: 1 } as const;
+/** Connections of a thread: all, those of known clients, and those that are still on their way from the main thread. */
+export const Count = { open: 0, clients: 1, arriving: 2 } as const;
 export type Count = (typeof Count)[keyof typeof Count];
 
 /** Numbers that the main thread and the I/O threads share, so that reading them costs no message. */
@@ -74,6 +74,11 @@ export class SharedState {
     return this.countOf(0, count).total;
   }
 
+  /** The connections of one thread. */
+  at(place: number, count: Count): number {
+    return Atomics.load(this.#words, (headBytes + place * cellBytes) / 4 + count);
+  }
+
   /** Counts the connections of all threads. The one at `place` changes its own number. */
   countOf(place: number, count: Count): SharedCount {
     const words = this.#words;
@@ -85,6 +90,11 @@ export class SharedState {
         return total;
       },
     };
+  }
+
+  /** What a port needs to count its connections at `place`. */
+  countsOf(place: number): { readonly all: SharedCount; readonly clients: SharedCount } {
+    return { all: this.countOf(place, Count.open), clients: this.countOf(place, Count.clients) };
   }
 
   /** A thread has ended, and its connections with it. */

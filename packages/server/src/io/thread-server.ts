@@ -44,7 +44,7 @@ export interface ThreadChannels {
   readonly receive: () => SharingMessage | undefined;
 }
 
-/** One I/O thread: it accepts connections of clients, and serves them or gives them to the main thread. */
+/** One I/O thread: it serves connections of clients, or relays them to the main thread. */
 export class ThreadServer {
   readonly #link: MainLink;
   readonly #reader: SharedReader;
@@ -118,12 +118,18 @@ export class ThreadServer {
       guard,
       maxKeyBytes: limits.maxKeyBytes,
       maxConnections: start.maxConnections,
-      counts: { all: state.countOf(place, Count.open), clients: state.countOf(place, Count.clients) },
+      counts: state.countsOf(place),
       logger,
     });
     this.#handlers = {
       ...link.handlers,
       listen: (host, port) => void this.#listen(host, port),
+      connection: (socket) => {
+        state.countOf(place, Count.open).change(-1);
+        this.#mux.take(socket);
+        state.countOf(place, Count.arriving).change(-1);
+      },
+      reconnect: () => this.#http.reconnect(),
       reload: () => {
         try {
           security.reload(Date.now());

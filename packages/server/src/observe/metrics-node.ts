@@ -1,7 +1,7 @@
-import type { MuxStats } from '@dcache/mux';
 import type { RaftStats, RaftStatus } from '@dcache/raft';
 import type { SerfStats } from '@dcache/serf';
 import type { StoreStats } from '@dcache/store';
+import type { PortStats } from '../api/port.js';
 import { renewedBy } from '../state/cache-content.js';
 import {
   counter,
@@ -22,7 +22,7 @@ export interface NodeStats {
   /** Undefined on a node without gossip. */
   readonly serf: SerfStats | undefined;
   readonly store: StoreStats;
-  readonly mux: MuxStats;
+  readonly mux: PortStats;
   readonly isReady: boolean;
   readonly sessions: number;
   readonly revision: number;
@@ -86,6 +86,18 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
       'mux_connections_dropped_total',
       'Connections of no known protocol yet whose place was needed for others.',
       mux.dropped,
+    ),
+    ...threadFamilies(mux),
+  ];
+}
+
+function threadFamilies({ threads = { serving: 0, clients: [] } }: PortStats): Family[] {
+  return [
+    gauge('dcache_io_threads_serving', 'I/O threads that get new connections.', threads.serving),
+    gauge(
+      'dcache_thread_clients',
+      'Connections of clients, by the thread that has them: main, or the number of an I/O thread.',
+      ...threads.clients.map((value, at) => ({ labels: { thread: at === 0 ? 'main' : at }, value })),
     ),
   ];
 }

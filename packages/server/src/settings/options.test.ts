@@ -56,6 +56,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ zone: 'a b' }, /--zone is "a b"; it takes up to 64 bytes without spaces/],
     [{ zone: 'ä'.repeat(33) }, /--zone/],
     [{ clientMemory: 1_000 }, /--client-memory is 1000; it takes an integer from 16777216/],
+    [{ ioThreadsMode: 'never' as never }, /--io-threads-mode is never; it takes auto, always/],
     [{ httpIdleTimeoutMs: 0 }, /--http-idle-timeout is 0; it takes an integer from 1000/],
   ];
   for (const [options, message] of wrong)

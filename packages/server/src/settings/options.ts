@@ -11,6 +11,7 @@ export const defaultAddr = '127.0.0.1:9000';
 /** The values of `lostMajority`. */
 export const lostMajorityChoices = ['renew', 'wait'] as const;
 export type LostMajority = (typeof lostMajorityChoices)[number];
+export const ioThreadsModes = ['auto', 'always'] as const;
 
 /** The options of a server. All have defaults, but at least one protocol must be enabled. */
 export interface ServerOptions {
@@ -83,6 +84,11 @@ export interface ServerOptions {
    * share a port, such as Linux. Default 0: the main thread does.
    */
   readonly ioThreads?: number;
+  /**
+   * When the I/O threads serve. Default `auto`: always with four or more cores and fewer threads than cores; otherwise only while they
+   * make the node faster.
+   */
+  readonly ioThreadsMode?: (typeof ioThreadsModes)[number];
   /** Keyspace notifications for Redis clients, as in the Redis setting of this name: `KEA` for all. Default none. */
   readonly notifyKeyspaceEvents?: string;
   /**
@@ -224,6 +230,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     clientMemory: integer('client-memory', options.clientMemory ?? 512 * 1_048_576, 16 * 1_048_576, 2 ** 40),
     httpIdleTimeoutMs: integer('http-idle-timeout', options.httpIdleTimeoutMs ?? 620_000, 1_000, 86_400_000),
     ioThreads: ioThreads(options.ioThreads ?? 0),
+    ioThreadsMode: choice('io-threads-mode', options.ioThreadsMode ?? 'auto', ioThreadsModes),
     voters: integer('voters', options.voters ?? 5, 1, 99),
     voter: options.voter ?? true,
     zone: zone(options.zone ?? ''),

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { ReadLevel } from '@dcache/protocol/commands';
 import { evictionPolicies } from '@dcache/store';
-import { defaultAddr, defaultDataDir, lostMajorityChoices } from './options.js';
+import { defaultAddr, defaultDataDir, ioThreadsModes, lostMajorityChoices } from './options.js';
 
 /** The type of a setting's value. */
 type SettingKind = 'boolean' | 'text' | 'list' | 'count' | 'bytes' | 'duration';
@@ -124,6 +124,14 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       byDefault: '0',
       description:
         'threads for the connections of clients, so that the node uses more than one core; with four or more cores, one less than there are cores (Node.js 22.12, 23.1 and later)',
+    },
+    {
+      name: 'io-threads-mode',
+      placeholder: 'mode',
+      byDefault: 'auto',
+      choices: ioThreadsModes,
+      description:
+        'when I/O threads serve: always, or auto, which on a machine with few cores uses them only while they make the node faster',
     },
     {
       name: 'remove-failed-after',

@@ -44,6 +44,8 @@ export interface FastPathHost {
   readonly staying: string;
   /** Number of idle checks after which a connection is closed. */
   readonly idleChecks: number;
+  /** Whether a client may be asked to reconnect now. If so, the next one has to wait. */
+  admitsReconnect(): boolean;
   forget(connection: FastPathConnection): void;
 }
 
@@ -92,6 +94,10 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   #givesWay = false;
   /** The number of idle checks since the last request. */
   #idleChecks = 0;
+  /** The client should connect again. `now` if the answer to the present request says so. */
+  #reconnects: 'soon' | 'now' | undefined;
+  /** The client has sent a request before it had the answer to the one before. */
+  #hasPipelined = false;
   #hasEnded = false;
   /** The last answer was sent. Further bytes are ignored. */
   #isClosing = false;
@@ -204,6 +210,10 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     else if (checks > stallMs / idleCheckMs) this.#socket.destroy();
   }
 
+  reconnect(): void {
+    this.#reconnects ??= 'soon';
+  }
+
   closeIfIdle(): void {
     if (!this.#isAnswering && !this.#hasMore) this.#socket.destroySoon();
   }
@@ -231,9 +241,10 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     return this.#socket.readableLength > 0;
   }
 
-  /** The end of the head of the next answer. If the node leaves, the connection closes after the last request. */
+  /** The end of the head of the next answer. If the client should go, the connection closes after the last request. */
   #nextEnding(): string {
-    this.#isClosing = this.#host.isLeaving && !this.#hasMore;
+    const shouldGo = this.#host.isLeaving || (this.#reconnects === 'now' && !this.#hasPipelined);
+    this.#isClosing = shouldGo && !this.#hasMore;
     return this.#isClosing ? closing : this.#host.staying;
   }
 
@@ -241,6 +252,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     if (this.#isClosing) return;
     this.#idleChecks = 0;
     if (this.#isAnswering) {
+      this.#hasPipelined = true;
       this.#putBack(chunk, 0);
       return;
     }
@@ -266,7 +278,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
 
   /** Serves the request at `at`. Returns where the next one begins, or the end of `bytes` if it has to wait. */
   #serveNext(bytes: Buffer, at: number): number {
-    const { options, requests, isLeaving } = this.#host;
+    const { options, requests } = this.#host;
     const request = requests.read(bytes, at, this.#lines);
     if (request === 'other') return this.#leave(bytes, at);
     if (request === 'more') return this.#wait(bytes, at);
@@ -279,8 +291,12 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     }
     this.#lines = request.lines;
     this.#request = request;
+    if (end < bytes.length) this.#hasPipelined = true;
+    if (this.#reconnects && this.#hasPipelined) this.#reconnects = undefined;
+    if (this.#reconnects === 'soon' && this.#host.admitsReconnect()) this.#reconnects = 'now';
+    const isLast = this.#host.isLeaving || this.#reconnects === 'now';
     let isTaken = false;
-    if (method === 'GET' && !isLeaving) {
+    if (method === 'GET' && !isLast) {
       const answer = options.gets?.answer(request, bytes, this, end <= this.#viewBytes ? this.#view : undefined);
       isTaken = answer === 'later';
       if (answer !== undefined && !isTaken) {
@@ -288,7 +304,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
         this.#slowReads = 0;
         return end;
       }
-    } else if (!isLeaving) isTaken = options.sets?.take(request, bytes, this) === true;
+    } else if (!isLast) isTaken = options.sets?.take(request, bytes, this) === true;
     this.#isAnswering = true;
     this.#bytes = bytes;
     this.#viewBytes = bytes.length - end;

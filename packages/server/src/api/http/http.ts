@@ -160,6 +160,11 @@ export class HttpApi {
     this.#fastPath.leave();
   }
 
+  /** As `HttpFastPath.reconnect`. */
+  reconnect(): void {
+    this.#fastPath.reconnect();
+  }
+
   /** Closes the connections without a pending request. */
   closeIdle(): void {
     this.#fastPath.closeIdle();

@@ -129,8 +129,12 @@ export class RespConnection implements QuickConnection {
   /** Whether the state of the connection has no influence on simple commands, and nothing is pending. */
   get isPlainAndIdle(): boolean {
     const { client } = this;
-    const isIdle = this.isIdle && this.#output.waitingBytes === 0 && !this.#quick.isWriting && !this.#isEnding;
-    return isIdle && isPlain(client) && !client.isSubscribed && !client.server.pause.isOn;
+    return this.isAnswered && isPlain(client) && !client.isSubscribed && !client.server.pause.isOn;
+  }
+
+  /** Whether the socket has the replies to all commands, and the connection goes on. */
+  get isAnswered(): boolean {
+    return this.isIdle && this.#output.waitingBytes === 0 && !this.#quick.isWriting && !this.#isEnding;
   }
 
   /** Whether the queue of replies is empty and the client may send more. */

@@ -46,6 +46,10 @@ export class ReplyQueue {
     return this.#slots.length;
   }
 
+  get first(): Slot | undefined {
+    return this.#slots[0];
+  }
+
   get last(): Slot | undefined {
     return this.#slots.at(-1);
   }

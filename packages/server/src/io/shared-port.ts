@@ -1,0 +1,45 @@
+import { Mux } from '@dcache/mux';
+import { IoThreads } from './io-threads.js';
+
+/** Pause before a thread that has failed is replaced, in milliseconds. */
+const restartMs = 500;
+
+/** A port that each I/O thread binds itself. The system divides all connections between them. */
+export class SharedPort extends IoThreads {
+  /** Empty while the port is closed. */
+  readonly #addresses: [host: string, port: number][] = [];
+
+  /**
+   * Binds the address in each thread. For a port that several sockets share, the system does not report that another process
+   * uses it. So this method first binds the port alone, which fails in that case.
+   */
+  async listen(host: string, port: number): Promise<{ readonly port: number }> {
+    const probe = new Mux({ routes: [] });
+    const bound = await probe.listen(host, port);
+    probe.close();
+    for (let place = 0; place < this.options.settings.ioThreads; place++)
+      if (!this.threads.has(place)) this.start(place);
+    this.#addresses.push([host, bound.port]);
+    await Promise.all([...this.threads.values()].map((thread) => thread.listen(host, bound.port)));
+    return bound;
+  }
+
+  close(): void {
+    this.#addresses.length = 0;
+    this.order('stop listening');
+  }
+
+  protected get serving(): number {
+    return this.#addresses.length > 0 ? this.threads.size : 0;
+  }
+
+  protected failed(place: number): void {
+    const { clock, logger } = this.options;
+    clock.after(restartMs, () => {
+      if (this.#addresses.length === 0 || this.threads.has(place)) return;
+      const thread = this.start(place);
+      for (const [host, port] of this.#addresses)
+        thread.listen(host, port).catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread cannot listen'));
+    });
+  }
+}
