@@ -250,6 +250,7 @@ export class Server implements CommandHandler {
       const bind = formatAddress(serfRpc.host, serfRpc.port);
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
     }
+    this.#apiServer.announce();
     if (advertise) return formatAddress(advertise.host, port);
     // If the node listens on all addresses, gossip has chosen the one to announce.
     return formatAddress(isUnspecified(host) ? serf.localMember().address : host, port);

@@ -168,6 +168,11 @@ export class ApiServer {
     }
   }
 
+  /** Logs how the port serves. Call it when all ports are bound, because a start that fails prints only its error. */
+  announce(): void {
+    this.#port?.announce?.();
+  }
+
   /** Accepts a connection of another node that has arrived on the gossip port. */
   takePeer(socket: Socket): void {
     if (this.#port?.takePeer) this.#port.takePeer(socket);

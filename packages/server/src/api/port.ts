@@ -46,6 +46,8 @@ export interface PortStats extends MuxStats {
 export interface ClientPort {
   /** As `Mux.listen`. */
   listen(host: string, port: number): Promise<{ readonly port: number }>;
+  /** Logs how the port serves. */
+  announce?(): void;
   stats(): PortStats;
   /** Accepts a connection of another node that has arrived on the gossip port. */
   takePeer?(socket: Socket): void;

@@ -28,9 +28,9 @@ export class DemandPort extends IoThreads {
   #deciding: Promise<void> | undefined;
   #stopDeciding: (() => void) | undefined;
 
-  constructor(options: IoThreadsOptions, mostThreads: number) {
+  constructor(options: IoThreadsOptions) {
     super(options);
-    this.#mostThreads = mostThreads;
+    this.#mostThreads = Math.min(options.settings.ioThreads, options.cores - 1);
     const counts = this.state.countsOf(options.settings.ioThreads);
     this.#mux = makePort({ ...options.port, counts, divert: (socket) => this.#divert(socket) });
   }
@@ -39,6 +39,13 @@ export class DemandPort extends IoThreads {
     const bound = await this.#mux.listen(host, port);
     this.#stopDeciding ??= this.options.clock.every(decideMs, () => void this.decide());
     return bound;
+  }
+
+  announce(): void {
+    this.options.logger.info(
+      { threads: this.#mostThreads, cores: this.options.cores },
+      'the main thread serves clients, and I/O threads join it while it is saturated and a core is free',
+    );
   }
 
   /** Measures the load since the last call, and starts or ends threads. Never rejects. */

@@ -20,6 +20,8 @@ export interface IoThreadsOptions extends Apis, Pick<NodeBasis, 'settings' | 'me
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'requests' | 'time' | 'stateMachine'>;
   readonly port: PortOptions;
+  /** The cores that this process may use. */
+  readonly cores: number;
 }
 
 export type Counts = Pick<ThreadReport, 'accepted' | 'refused' | 'timedOut' | 'dropped'>;
@@ -57,6 +59,8 @@ export abstract class IoThreads implements ClientPort {
   }
 
   abstract listen(host: string, port: number): Promise<{ readonly port: number }>;
+  /** Logs which threads serve. */
+  abstract announce(): void;
   abstract close(): void;
   /** The number of threads that get new connections. */
   protected abstract get serving(): number;

@@ -1,5 +1,6 @@
 import { Mux } from '@dcache/mux';
 import { IoThreads } from './io-threads.js';
+import { hasEnoughCores } from './thread-demand.js';
 
 /** Pause before a thread that has failed is replaced, in milliseconds. */
 const restartMs = 500;
@@ -22,6 +23,22 @@ export class SharedPort extends IoThreads {
     this.#addresses.push([host, bound.port]);
     await Promise.all([...this.threads.values()].map((thread) => thread.listen(host, bound.port)));
     return bound;
+  }
+
+  announce(): void {
+    const { settings, cores, logger } = this.options;
+    const threads = settings.ioThreads;
+    logger.info({ threads, cores }, 'I/O threads serve all clients');
+    if (settings.ioThreadsMode === 'auto' && !hasEnoughCores(cores, threads))
+      logger.warn(
+        { threads, cores, node: process.versions.node },
+        'I/O threads can make a node with few cores slower: with the newest Node.js 24 or later, they serve only while they help',
+      );
+    else if (threads >= cores)
+      logger.warn(
+        { threads, cores },
+        'more threads than cores make requests slower: give --io-threads at most one less than there are cores',
+      );
   }
 
   close(): void {
