@@ -204,3 +204,18 @@ test('a process that was paused suspects nobody for that time', () => {
   solo.hear(aliveOf('a', 2));
   assert.equal(solo.record('a')?.state, NodeState.alive);
 });
+
+test('a round of probes may begin late without delaying the next one, but its timeouts are exact', () => {
+  const { core } = new Solo();
+  while (core.planTick() < 5_000) core.tick(core.planTick());
+  const dueMs = core.planTick();
+  assert.equal(core.slackMs, 250);
+  core.tick(dueMs + 200);
+  assert.equal(core.planTick(), dueMs + 1_000);
+
+  const solo = pool('a');
+  solo.pass(3_000);
+  until(solo, 'ping');
+  solo.core.planTick();
+  assert.equal(solo.core.slackMs, 0);
+});

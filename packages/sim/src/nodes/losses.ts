@@ -35,12 +35,23 @@ export class Losses {
       const known = node?.group.log.status().confState;
       return known !== undefined && [...known.voters, ...known.learners].every((id) => members.includes(id));
     };
+    // The farewell of a member that has left may have been lost in a partition.
+    const hasEnded = (id: number): boolean => dead.has(id) || this.#cluster.members.get(id)!.hasLeft;
     const hasLog = ({ id, node }: Member): boolean => members.includes(id) && node?.group.isMember === true;
-    if (members.some((id) => dead.has(id)) || !survivors.every(knowsAll) || !survivors.some(hasLog)) return false;
-    for (const member of victims) {
-      dead.add(member.id);
-      scheduler.after(scheduler.between(0, 30), () => member.crash());
-    }
+    if (members.some(hasEnded) || !survivors.every(knowsAll) || !survivors.some(hasLog)) return false;
+    // Often the victims first acknowledge writes that no survivor gets.
+    const aloneMs = scheduler.chance(0.5) ? scheduler.between(100, 900) : 0;
+    const idsOf = (some: readonly Member[]): number[] => some.map(({ id }) => id);
+    if (aloneMs > 0) this.#cluster.connections.partition(idsOf(victims), idsOf(survivors));
+    const deadBefore = dead.size;
+    scheduler.after(aloneMs, () => {
+      const isSame = this.#cluster.leader()?.status.confState === confState;
+      if (!isSame || this.#operator.isReplacing || dead.size > deadBefore) return;
+      for (const member of victims) {
+        dead.add(member.id);
+        scheduler.after(scheduler.between(0, 30), () => member.crash());
+      }
+    });
     return true;
   }
 

@@ -63,7 +63,7 @@ test('a cluster in memory continues after a majority has restarted, but not afte
 const exodus = { size: 25, isDurable: false, faults: ['exodus'], durationMs: 2_000, faultEveryMs: 300 } as const;
 
 test('if half of the nodes leave a slow machine at once, the leader replaces the voters among them in time', async () => {
-  const summaries = await hold(4, { ...exodus, isRestless: false, overloadPausesMs: [400] });
+  const summaries = await hold(4, { ...exodus, isRestless: false, overloadPausesMs: [500] });
   assert.deepEqual([counted(summaries, 'exodus'), counted(summaries, 'recovery')], [4, 0]);
 });
 
