@@ -65,7 +65,8 @@ export class Gossip {
 
   /** Call it when messages may have been queued. Without any, no timer wakes the process. */
   plan(): void {
-    if (this.#isPlanned || this.#stopped || !this.#hasQueued) return;
+    // The messages of a member without others stay in the queue.
+    if (this.#isPlanned || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
     this.#isPlanned = true;
     const { timers, timing, nowMs } = this.#context;
     // The times are multiples of the interval after the first one.
