@@ -69,6 +69,23 @@ test('a write that did not reach the old leader is applied by the next one', asy
   assert.equal(text(log.machine, 'n'), 'once');
 });
 
+test('if the session is gone after a lost answer, the outcome is unknown, and no reply says that nothing was done', async () => {
+  const { log, clock, leaders, forwarder, router } = make();
+  const first = new FakeLeader();
+  leaders.set(2, first);
+  log.lead(2);
+  await router.write(set('warm', 'up'));
+  first.script.push('drop');
+  const write = watch(router.write({ type: CommandType.delete, key: Buffer.from('warm') }));
+  await turns();
+  await first.appendAll([{ type: CommandType.renew }]);
+  forwarder.linkDown(2);
+  await turns();
+  clock.pass(20);
+  await turns();
+  assert.equal((write.error as DcacheError | undefined)?.code, 'unknown-outcome');
+});
+
 test('after a lost answer, an error never says that nothing was done', async () => {
   for (const refusal of ['busy', 'no-link', 'refuse'] as const) {
     const { log, clock, leaders, forwarder, router } = make();

@@ -237,7 +237,7 @@ export class Router implements CommandHandler {
           session.expired(stamp);
           // If the write was sent only once, an expired session proves that it was not applied. It can start again.
           if (!mayBeApplied) throw new NotAppendedError('the session of this node had expired');
-          return reply;
+          break;
         } catch (error) {
           // After a lost answer, no later refusal proves that nothing was done. Only the answer of the session does.
           mayBeApplied ||= error instanceof DcacheError && error.code === 'unknown-outcome';
@@ -253,6 +253,8 @@ export class Router implements CommandHandler {
     } finally {
       session.end(stamp);
     }
+    // An error instead of the reply, so that no protocol takes it for a write without effect.
+    throw new DcacheError('unknown-outcome', 'the answer to this write was lost; it may or may not have been applied');
   }
 
   #sendToLeader(command: Command): Promise<Reply> {
