@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -120,6 +120,42 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
     await cli('--functions-rdb', join(folder, 'functions.rdb'));
     const theirs = await startRedis('functions.rdb');
     assert.deepEqual([await theirs.dbsize(), await theirs.fcall('one', 0)], [0, 1]);
+  });
+
+  test('--cluster backup saves a file with all data', async () => {
+    await cli('--cluster', 'backup', `127.0.0.1:${node.rpcPort}`, folder);
+    const theirs = await startRedis(readdirSync(folder).find((name) => name.startsWith('redis-node-'))!);
+    assert.equal(await theirs.dbsize(), await ours.dbsize());
+  });
+
+  test('a copy ends when its client gives up the token that may write', async (t) => {
+    const [writer, reader] = ['w'.repeat(16), 'r'.repeat(16)];
+    writeFileSync(join(folder, 'tokens'), `${writer}\nread ${reader}\n`);
+    const guarded = await Node.create('guarded', ['--resp', '--auth-token-file', join(folder, 'tokens')]);
+    t.after(() => guarded.kill());
+    guarded.start('--standalone');
+    const client = new Redis({ port: guarded.rpcPort, password: writer }).on('error', () => {});
+    clients.push(client);
+    await eventually('it is ready', () => client.set('secret', 'old'));
+    for (const [command, reply] of [
+      ['RESET', '+RESET'],
+      [`AUTH ${reader}`, '+OK'],
+    ] as const) {
+      const socket = connect(guarded.rpcPort, '127.0.0.1');
+      t.after(() => socket.destroy());
+      let text = '';
+      socket.on('data', (chunk) => {
+        text += chunk;
+      });
+      socket.write(`AUTH ${writer}\r\nSYNC\r\n`);
+      await eventually('it has the file', () => /\$EOF:(\w{40})\r\n.*\1/s.test(text));
+      text = '';
+      socket.write(`REPLCONF ACK 0\r\n${command}\r\n`);
+      await eventually('it has the reply', () => text.includes(reply));
+      await client.set('secret', 'new');
+      await eventually('the copy ends or goes on', () => socket.closed || text.includes('secret'));
+      assert.doesNotMatch(text, /secret/, command);
+    }
   });
 
   test('--replica shows changes', async () => {

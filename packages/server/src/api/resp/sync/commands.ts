@@ -9,7 +9,7 @@ import { CopyEnded } from './copy-output.js';
 /** Maximum number of copies that one node sends. Each can keep the old state of all entries in memory. */
 const mostCopies = 2;
 
-const asked = new WeakMap<RespClient, CopyOptions & { takesMark?: boolean }>();
+const asked = new WeakMap<RespClient, CopyOptions>();
 const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
 
 function configure(args: Arguments, client: RespClient): RespReply {
@@ -22,14 +22,13 @@ function configure(args: Arguments, client: RespClient): RespReply {
       running.get(client.server)?.get(client)?.acknowledge();
       return noReply;
     }
-    if (name === 'CAPA') options.takesMark ||= word(value) === 'EOF';
-    else if (name === 'RDB-ONLY') options.isFileOnly = integer(value) !== 0n;
+    if (name === 'RDB-ONLY') options.isFileOnly = integer(value) !== 0n;
     else if (name === 'RDB-FILTER-ONLY') {
       const filter = word(value);
       if (filter !== '' && filter !== 'FUNCTIONS')
         throw new RespError(`ERR Unsupported rdb-filter-only option: ${textOf(value).slice(0, 128)}`);
       Object.assign(options, { omitsEntries: true, omitsFunctions: filter === '' });
-    } else if (name !== 'LISTENING-PORT' && name !== 'IP-ADDRESS')
+    } else if (name !== 'CAPA' && name !== 'LISTENING-PORT' && name !== 'IP-ADDRESS')
       throw new RespError(`ERR Unrecognized REPLCONF option: ${textOf(args[at]!).slice(0, 128)}`);
   }
   return ok;
@@ -44,8 +43,6 @@ function sync(_: Arguments, client: RespClient): RespReply {
   if (server.engine) throw new RespError('ERR the engine has the data of this node; copy it from there');
   if (server.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
-  if (!options?.takesMark)
-    throw new RespError('ERR the length of the file is not known in advance; send REPLCONF capa eof first');
   if (copies.size >= mostCopies)
     throw new RespError(`ERR this node sends ${mostCopies} copies already; ask another node, or try again later`);
   const copy = new Copy(client, { ...options });

@@ -8,7 +8,7 @@ const mostUnreadBytes = 262_144;
 const checkMs = 5;
 const mostStalledMs = 60_000;
 
-/** The client has disconnected, or reads nothing. */
+/** The client has disconnected, reads nothing, or may no longer get the copy. */
 export class CopyEnded extends Error {}
 
 /** Sends a copy of the data as fast as its client reads, and lets other clients be served in between. */
@@ -43,6 +43,8 @@ export class CopyOutput {
 
   #push(parts: readonly Uint8Array[]): void {
     const client = this.#client;
+    // After RESET, or AUTH with another token, revoking the token of SYNC would not end the connection.
+    if (client.access !== 'write') throw new CopyEnded('the client has given up the right to write');
     if (!client.server.clients.has(client.id) || !client.push(new RespEncoded(parts))) throw new CopyEnded('');
   }
 }

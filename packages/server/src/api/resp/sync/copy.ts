@@ -48,7 +48,8 @@ export class Copy {
     const stop = isFileOnly ? undefined : cache.listen((change) => this.#changed.add(change));
     try {
       const content = { libraries: libraries.all.map(({ code }) => code), entries: frozen ?? [], nowMs: cache.nowMs() };
-      // The length of the file is not known, so a random mark follows it.
+      // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this, although it
+      // does not announce it with `REPLCONF capa eof`.
       const mark = randomBytes(20).toString('hex');
       await this.#output.send(utf8(`$EOF:${mark}\r\n`));
       for (const chunk of fileChunks(content)) await this.#output.send(chunk);
