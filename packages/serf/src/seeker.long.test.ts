@@ -273,3 +273,25 @@ test('nodes with a common name that leads to any of them, including themselves, 
   assert.deepEqual(world.poolsOf(), ['a b c d']);
   for (const seeker of world.seekers.values()) seeker.stop();
 });
+
+test('only an address that leads to the node itself is tried more rarely than lastWaitMs', async () => {
+  const world = new World();
+  let leadsToSelf = true;
+  let tries = 0;
+  const join = async (): Promise<string> => {
+    tries++;
+    if (leadsToSelf) return 'self';
+    throw new Error('refused');
+  };
+  await world.start('a', ['b'], { join, repeatMs: 30_000, firstWaitMs: 500, lastWaitMs: 1_000 });
+  await world.pass(60_000);
+  assert.ok(tries < 15, `${tries} attempts`);
+  leadsToSelf = false;
+  for (tries = 0; tries === 0; ) await world.pass(100);
+  for (let round = 0; round < 20; round++) {
+    tries = 0;
+    await world.pass(1_100);
+    assert.ok(tries > 0, `no attempt in round ${round}`);
+  }
+  world.seekers.get('a')!.stop();
+});

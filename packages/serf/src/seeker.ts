@@ -146,6 +146,7 @@ export class Seeker {
       }
       return undefined;
     }
+    place.isSelf = false;
     // Schedule the next attempt before reporting the error, because a listener may stop the search.
     this.#wait(place);
     if (place.told !== fault) onFault(place.address, fault);
@@ -171,10 +172,11 @@ export class Seeker {
     if (this.#isStopped) return;
     const { clock, random, lastWaitMs, repeatMs } = this.#options;
     place.state = 'waiting';
-    place.cancel = clock.after(place.waitMs * (0.5 + random.next() / 2), () => void this.#try(place));
     // Nodes often have their own address in the list.
     const mostMs = place.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
-    place.waitMs = Math.min(mostMs, place.waitMs * 2);
+    const waitMs = Math.min(mostMs, place.waitMs);
+    place.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#try(place));
+    place.waitMs = waitMs * 2;
   }
 
   async #reach(place: Place, signal: AbortSignal): Promise<string | undefined> {
