@@ -99,12 +99,13 @@ test('the commit index of a membership change is sent at once, even if the chang
 });
 
 /** Node 2 of three, which follows node 1. The test runs its turns. */
-async function makeFollower(storage: LogStorage, clock: Clock = systemClock) {
+async function makeFollower(storage: LogStorage, clock: Clock = systemClock, learners: readonly number[] = []) {
+  const voters = [1, 2, 3].filter((id) => !learners.includes(id));
   await storage.applySnapshot(
     {
       index: 1,
       term: 1,
-      confState: { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+      confState: { voters, votersOutgoing: [], learners, learnersNext: [], autoLeave: false },
     },
     { term: 1, vote: 0, commit: 1 },
   );
@@ -209,4 +210,17 @@ test('a follower that lost its leader votes for another as soon as the lease has
   // No tick has passed, so only the clock shows that the lease has expired.
   clock.pass(1);
   assert.equal(ask(), true);
+});
+
+test('a learner forgets a leader that has ended, also while its messages to it keep failing', async () => {
+  const clock = new HandClock();
+  const { loop, take } = await makeFollower(new MemoryStorage(), clock, [2]);
+  take();
+  assert.equal(loop.core.leader, 1);
+  for (let tick = 0; tick < 40; tick++) {
+    loop.unreachable(1);
+    clock.pass(50);
+    loop.tick(1);
+  }
+  assert.equal(loop.core.leader, 0);
 });

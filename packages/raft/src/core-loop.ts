@@ -218,6 +218,8 @@ export class CoreLoop {
   }
 
   #loseLeader(): void {
+    // Each message to a lost leader fails. The turns of its successors must not begin again then.
+    if (this.#lostLeader === this.core.leader) return;
     this.#lostLeader = this.core.leader;
     this.#lostTicks = 0;
     this.#handler.onLeaderLost();
