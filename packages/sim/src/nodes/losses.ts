@@ -37,7 +37,10 @@ export class Losses {
     };
     // The farewell of a member that has left may have been lost in a partition.
     const hasEnded = (id: number): boolean => dead.has(id) || this.#cluster.members.get(id)!.hasLeft;
-    const hasLog = ({ id, node }: Member): boolean => members.includes(id) && node?.group.isMember === true;
+    // A node that needs a snapshot loses its state if the sender ends during the transfer.
+    const firstIndex = this.#cluster.leader()!.status.firstIndex;
+    const hasLog = ({ id, node }: Member): boolean =>
+      members.includes(id) && node?.group.isMember === true && node.group.log.status().lastIndex >= firstIndex;
     if (members.some(hasEnded) || !survivors.every(knowsAll) || !survivors.some(hasLog)) return false;
     // Often the victims first acknowledge writes that no survivor gets.
     const aloneMs = scheduler.chance(0.5) ? scheduler.between(100, 900) : 0;
