@@ -37,7 +37,8 @@ async function ring(caches: readonly Cache<string>[], kinds: readonly Get[]): Pr
   });
   const results = await Promise.allSettled(calls);
   for (const cache of caches) {
-    assert.equal(cache.stats().fillsInFlight, 0);
+    // After a timeout, the inner call of a function can end a little later.
+    await until('no fill is left', () => cache.stats().fillsInFlight === 0);
     await cache.close();
   }
   return results.map((result) => (result.status === 'fulfilled' ? result.value : result.reason.code));

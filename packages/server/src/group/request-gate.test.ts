@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { systemClock } from '@dcache/base';
+import { type Clock, systemClock } from '@dcache/base';
 import { type Command, CommandType, type Found, ReplyType } from '@dcache/protocol';
 import type { WriteReceiver } from '../log/write-receiver.js';
 import { RequestGate, type RequestTarget } from './request-gate.js';
@@ -36,7 +36,12 @@ test('a node that stops refuses new requests, and waits for the pending reads an
   assert.deepEqual(commands, [{ ...set, ttlMs: 500 }]);
 
   const ended: string[] = [];
-  const drained = gate.drain(systemClock).then(() => ended.push('drained'));
+  // The timers of `systemClock` would let the process end.
+  const after: Clock['after'] = (delayMs, run) => {
+    const timer = setTimeout(run, delayMs);
+    return () => clearTimeout(timer);
+  };
+  const drained = gate.drain({ ...systemClock, after }).then(() => ended.push('drained'));
   void write.then(() => ended.push('write'));
   void read.then(() => ended.push('read'));
   writes.pop()!.resolve({ type: ReplyType.ok, revision: 1 });
