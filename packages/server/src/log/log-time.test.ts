@@ -151,3 +151,15 @@ test('stamps never decrease, whatever the clocks do, and nowMs has no side effec
     ),
   );
 });
+
+test('a late stamp of an earlier leader does not set the time of a node back', () => {
+  for (const wallAheadMs of [0, 3_600_000]) {
+    const clock = new HandClock();
+    const time = new LogTime(clock);
+    const first = time.stamp();
+    clock.wallAheadMs += wallAheadMs;
+    clock.pass(30_000);
+    time.observe(first + 15_000);
+    assert.equal(time.nowMs(), first + 30_000, `with a wall clock that is ${wallAheadMs} ms ahead`);
+  }
+});

@@ -54,8 +54,10 @@ export class LogTime {
     const nowMs = this.#clock.monotonicMs();
     const pace = isOfPresentLeader ? 0 : slowestPace;
     if (stampMs <= this.#lastMs + pace * (nowMs - this.#atMonotonicMs)) return;
+    // A node that was cut off gets the last stamps of an earlier leader late. They must not set its time back.
+    const passedMs = isOfPresentLeader || !this.#isKnown || this.#lastMs === 0 ? 0 : this.#passed(nowMs);
     this.#isKnown ||= this.#isFresh(stampMs);
-    this.#lastMs = stampMs;
+    this.#lastMs = Math.max(stampMs, passedMs);
     this.#atMonotonicMs = nowMs;
   }
 
@@ -77,6 +79,11 @@ export class LogTime {
   #isFresh(stampMs: number): boolean {
     const sinceMs = stampMs + freshMs;
     return sinceMs >= this.#clock.wallMs() && sinceMs >= (this.#agreedMs() ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Log time if it has run no faster than real time, because this node's wall clock may be ahead. */
+  #passed(monotonicMs: number): number {
+    return Math.min(this.#lastMs + monotonicMs - this.#atMonotonicMs, this.#drawn(monotonicMs));
   }
 
   #estimate(monotonicMs: number): number {

@@ -4,8 +4,8 @@ import { type Place, places, type Topology } from './topology.js';
 
 /** The name in most examples. Some clients look for their name in the list of all masters. */
 export const usualName = 'mymaster';
-/** Interval at which a new master is noticed while clients may want to know, in milliseconds. */
-const lookMs = 250;
+/** Interval at which a new master is noticed while clients may want to know, in milliseconds. An idle node is awake then anyway. */
+const lookMs = 400;
 /** Maximum number of remembered names. */
 const mostNames = 1_000;
 
