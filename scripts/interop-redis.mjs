@@ -46,8 +46,8 @@ const units = [
 ];
 /** Excludes tests that need another setup or test-only commands. */
 const withoutTags = '-needs:debug -needs:repl -needs:reset -needs:config-maxmemory -external:skip';
-/** On two cores, all units together take about two minutes. */
-const limitMs = 600_000;
+/** On two cores, all units together take up to seven minutes. */
+const limitMs = 1_200_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-redis-suite-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
