@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { downloadSource, run } from './debian-source.mjs';
+import { withFuel } from './wasm-fuel.mjs';
 
 /** The SHA-256 of lua-5.1.5.tar.gz, as published by lua.org. */
 const archiveDigest = '2640fc56a795f29d28ef15e13c34a47e223960b0240e8cb0a82d9b0738695333';
@@ -20,7 +21,7 @@ const flags = [
   // See numbers.c.
   ...['-Dsprintf=quick_sprintf', '-Dstrtod=quick_strtod'],
   ...['-nostartfiles', '-Wl,--no-entry', '-Wl,--strip-all', '-Wl,--export-table'],
-  ...['-Wl,--export=__wasm_call_ctors', '-Wl,--export=__stack_pointer'],
+  ...['-Wl,--export=__wasm_call_ctors', '-Wl,--export=__stack_pointer', '-Wl,--export=fuel'],
   // The stack is first, so that an overflow is an access outside of the memory. The largest memory is the limit of a script.
   ...['-Wl,--stack-first', '-Wl,-z,stack-size=1179648', '-Wl,--initial-memory=16777216', '-Wl,--max-memory=67108864'],
 ];
@@ -42,7 +43,10 @@ try {
   // Our folder comes first, because its setjmp.h replaces that of the system.
   const sources = [...own.filter((path) => path.endsWith('.c')), ...files.sort().map((name) => join(lua, name))];
   run('clang', [...flags, `-I${target}`, `-I${lua}`, '-o', output, ...sources], folder);
-  writeFileSync(join(target, 'lua.wasm'), Buffer.concat([readFileSync(output), section('sources', sourcesDigest())]));
+  writeFileSync(
+    join(target, 'lua.wasm'),
+    Buffer.concat([withFuel(readFileSync(output)), section('sources', sourcesDigest())]),
+  );
   console.log('wrote packages/server/lua/lua.wasm');
 } finally {
   rmSync(folder, { recursive: true, force: true });
@@ -51,7 +55,8 @@ try {
 /** The digest of everything that decides the result, in the form that lua-sources.test.ts checks. */
 function sourcesDigest() {
   const hash = createHash('sha256');
-  for (const path of [...own, fileURLToPath(import.meta.url)]) hash.update(readFileSync(path));
+  const scripts = ['build-lua.mjs', 'wasm-fuel.mjs'].map((name) => new URL(name, import.meta.url));
+  for (const path of [...own, ...scripts]) hash.update(readFileSync(path));
   return hash.digest('hex');
 }
 

@@ -63,6 +63,65 @@ export const luaValues: readonly (readonly string[])[] = [
   "return {pcall(string.rep), pcall(string.rep, 'a'), pcall(string.rep, {}, 1), (pcall(string.find, nil, 'a'))}",
   "local ok, a, b = pcall(cjson.decode, 12) return {ok, a, b, redis.sha1hex(12), loadstring('return 1')()}",
   'return cjson.encode(function() end)',
+  ...[
+    ...[
+      '',
+      ' ',
+      '{',
+      '[',
+      '[1',
+      '[1,]',
+      '[1 2]',
+      '[,',
+      '{1:2}',
+      '{"a"}',
+      '{"a":}',
+      '{"a":1,}',
+      '{"a":1]',
+      '1 "a"',
+      '[] x',
+    ],
+    ...[
+      'tru',
+      'true false',
+      'nul',
+      '"a',
+      '"\\x"',
+      '"\\u12"',
+      '"\\ud83d"',
+      '"\\ude00"',
+      '"\\ud83d\\u0041"',
+      '-',
+      '1e',
+      '.5',
+    ],
+    ...[
+      '+1',
+      '01',
+      '0x1f',
+      '-0',
+      '1.5e3',
+      '[1,-2,3e2]',
+      '12345678901234567890',
+      '"a\tb"',
+      '{"a":1,"a":2}',
+      ' [ { } , [ ] ] ',
+    ],
+    ...[
+      '"\\u0041\\u00e9\\u20ac\\ud83d\\ude00\\u0000"',
+      '"a\\"\\\\\\/\\b\\f\\n\\r\\tz"',
+      '{"b":1,"a":[null,true],"c":{"d":""}}',
+    ],
+  ].flatMap((text) =>
+    [true, false].map(
+      (takesInvalid) => `local json = cjson.new() json.decode_invalid_numbers(${takesInvalid})
+        local ok, value = pcall(json.decode, [==[${text}]==]) return ok and json.encode(value) or value`,
+    ),
+  ),
+  "return {tostring(cjson.decode('-inf')), tostring(cjson.decode('Infinity'))}",
+  `local json = cjson.new() json.encode_number_precision(3) json.decode_max_depth(1)
+    return {json.encode(1.2345), cjson.encode(1.2345), json.null == cjson.null, cjson.decode('[[1]]'), pcall(json.decode, '[[1]]')}`,
+  "return {string.find(('a'):rep(5000) .. ' b c d', '^(%a+)%s+(%a+)%s+(%a+)%s+(%a+)$')}",
   // Redis keeps the settings for later scripts.
   ...['', 'true', "'on', 3, 0", 'false, 0', 'nil, nil, 20'].map(
     (settings) => `local set = {cjson.encode_sparse_array(${settings})}

@@ -19,12 +19,10 @@
 #include "lstring.h"
 #include "lualib.h"
 
-#define EXPORT(name) __attribute__((export_name(name)))
-
 /* Runs a command or another function. Its reply is then in `room`. Returns 1 if it is an error for `redis.call`. */
 IMPORT("answer") int host_answer(int count, int is_command);
 
-enum { instructions_between_looks = 100, values_between_looks = 1000, slots_of_value = 16, most_depth = 1000 };
+enum { most_depth = 1000 };
 /* What a usual script needs while it runs. Without this reserve, each run would repeat the same collection or resizing. */
 enum { spare_bytes = 1048576, spare_strings = 128, spare_slots = 128 };
 
@@ -142,20 +140,6 @@ void output_byte(lua_State *L, int byte) {
 
 void output_push(lua_State *L) { lua_pushlstring(L, shared.room, (size_t)(at - shared.room)); }
 
-static void count_values(int count) {
-  static int values;
-  if ((values += count) < values_between_looks) return;
-  values = 0;
-  host_look();
-}
-
-void count_work(void) { count_values(1); }
-
-void count_table(lua_State *L, int table) {
-  const Table *content = lua_topointer(L, table);
-  count_values((content->sizearray + sizenode(content)) / slots_of_value);
-}
-
 static void put(lua_State *L, char kind, const void *data, size_t bytes) {
   output_byte(L, kind);
   output(L, data, bytes);
@@ -198,7 +182,6 @@ static int put_special(lua_State *L, int table, int depth) {
       unsigned count = 0;
       put(L, kind, &count, 4);
       size_t place = (size_t)(at - shared.room) - 4;
-      count_table(L, table + 1);
       for (lua_pushnil(L); lua_next(L, table + 1); count++) {
         if (kind == '%') {
           lua_pushvalue(L, -2);
@@ -220,7 +203,6 @@ static int put_special(lua_State *L, int table, int depth) {
 
 static void put_value(lua_State *L, int depth) {
   int table = lua_gettop(L);
-  count_work();
   if (depth > most_depth || !lua_checkstack(L, 8)) {
     lua_createtable(L, 0, 1);
     lua_pushliteral(L, "ERR reached lua stack limit");
@@ -278,6 +260,7 @@ static int ask(lua_State *L, int is_command) {
     shared.given[i - 1].text = lua_tolstring(L, i, &shared.given[i - 1].bytes);
   }
   int is_error = host_answer(count, is_command);
+  spend_call();
   lua_settop(L, 0);
   at = shared.room;
   take(L);
@@ -287,8 +270,6 @@ static int ask(lua_State *L, int is_command) {
 static int call(lua_State *L) { return ask(L, 1) ? lua_error(L) : 1; }
 static int protected_call(lua_State *L) { ask(L, 1); return 1; }
 static int other(lua_State *L) { ask(L, 0); return 1; }
-
-static void look(lua_State *L, lua_Debug *event) { (void)L, (void)event; host_look(); }
 
 /* Runs the function in its argument with the values in `room`, and writes its result there. */
 static int run_function(lua_State *L) {
@@ -353,6 +334,7 @@ static void reserve(lua_State *L) {
   if (strings->nuse + spare_strings > (unsigned)strings->size) luaS_resize(L, 2 * strings->size);
   lua_checkstack(L, spare_slots);
   postpone_collection(L);
+  fill_fuel();
 }
 
 /*
@@ -384,8 +366,6 @@ EXPORT("prepare") int prepare(size_t bytes) {
   lua_pushcfunction(L, run_function);
   lua_gc(L, LUA_GCCOLLECT, 0);
   reserve(L);
-  /* Coroutines inherit it. */
-  lua_sethook(L, look, LUA_MASKCOUNT, instructions_between_looks);
   return 0;
 }
 

@@ -51,7 +51,6 @@ static void pack_table(lua_State *L, int table, int depth) {
   size_t count = 0;
   double last = 0;
   luaL_checkstack(L, 4, "a table is nested too deep");
-  count_table(L, table);
   for (lua_pushnil(L); lua_next(L, table); lua_pop(L, 1), count++) {
     double key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
     last = key < 1 || key != floor(key) ? INFINITY : key > last ? key : last;
@@ -74,7 +73,6 @@ static void pack_table(lua_State *L, int table, int depth) {
 /* Writes the value on top of the stack, and removes it. */
 static void pack_value(lua_State *L, int depth) {
   int type = lua_type(L, -1);
-  count_work();
   if (type == LUA_TSTRING) pack_string(L);
   else if (type == LUA_TNUMBER) pack_number(L, lua_tonumber(L, -1));
   else if (type == LUA_TBOOLEAN) output_byte(L, 0xc2 + lua_toboolean(L, -1));
@@ -132,7 +130,6 @@ static void unpack_table(lua_State *L, Input *input, size_t count, int is_map) {
 
 static void unpack_value(lua_State *L, Input *input) {
   luaL_checkstack(L, 4, "too many values at once; use unpack_one or unpack_limit");
-  count_work();
   int head = (int)take_number(L, input, 1);
   if (head < 0x80 || head >= 0xe0) lua_pushnumber(L, (signed char)head);
   else if (head < 0xa0) unpack_table(L, input, (size_t)head & 15, head < 0x90);

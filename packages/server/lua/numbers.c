@@ -38,7 +38,8 @@ double quick_strtod(const char *text, char **end) {
   const char *first = text + (*text == '-'), *at = first;
   unsigned long long whole = 0;
   for (; *at >= '0' && *at <= '9' && at - first < 18; at++) whole = whole * 10 + (unsigned)(*at - '0');
-  if (at == first || *at) return strtod(text, end);
+  /* In JSON, a number ends at one of these characters. */
+  if (at == first || (*at && *at != ',' && *at != ']' && *at != '}')) return strtod(text, end);
   *end = (char *)at;
   return first == text ? (double)whole : -(double)whole;
 }

@@ -131,13 +131,6 @@ function answer(
     case 'sha1':
       result.reply(sha1(args[0]!));
       return;
-    case 'json':
-      try {
-        result.json(args[0]!);
-      } catch (error) {
-        result.begin().reply(new RespError((error as Error).message));
-      }
-      return;
     case 'log': {
       const [level, text] = [logLevels[Number(textOf(args[0]!))]!, textOf(args[1]!)];
       later(() => server.logger[level]({ script }, text));

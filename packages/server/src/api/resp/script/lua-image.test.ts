@@ -11,7 +11,7 @@ const host: LuaHost = {
     result.reply(isError ? new RespError('ERR no') : args[0]);
     return isError;
   },
-  ask: (_, args, result) => void result.json(args[0]!),
+  ask: (_, __, result) => void result.reply(undefined),
 };
 
 /** Shows what the memory of the interpreter decides: addresses, the order of tables and the memory in use. */
@@ -50,7 +50,7 @@ function run(scripts: Scripts, source: string): string {
 /** Scripts are ended by their number of steps, not by the speed of the machine. */
 function newScripts(): Scripts {
   let nowMs = 0;
-  return new Scripts(() => (nowMs += 0.01));
+  return new Scripts(() => (nowMs += 0.2));
 }
 
 test('a script gives the same result whatever ran before, and how often', () => {

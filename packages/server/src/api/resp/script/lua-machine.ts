@@ -117,9 +117,13 @@ export class LuaMachine {
         return isError;
       },
       look: () => {
-        this.#hasFailed = true;
-        this.#look();
-        this.#hasFailed = false;
+        try {
+          this.#look();
+        } catch (error) {
+          // The stack can be full at any place of the interpreter.
+          this.#hasFailed = !(error instanceof RangeError);
+          throw error;
+        }
       },
     };
     // The library of C imports functions for files, which do not exist here. 8 is EBADF.
@@ -149,9 +153,10 @@ export class LuaMachine {
     return this.#image.bytes;
   }
 
-  /** Compiles a script without running it. Throws a `RespError` that describes the syntax error. */
-  check(source: Uint8Array): void {
+  /** Compiles a script without running it. Throws a `RespError` that describes the syntax error. `look`: see `run`. */
+  check(source: Uint8Array, look: () => void): void {
     this.#begin();
+    this.#look = look;
     this.#image.restore(this.#bytes);
     this.#compile(source);
   }

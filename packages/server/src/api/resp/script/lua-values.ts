@@ -16,7 +16,6 @@ import {
   RespSimple,
   RespVerbatim,
 } from '@dcache/protocol/commands';
-import { nameOf } from '../../../state/key-name.js';
 import { textOf } from '../arguments.js';
 
 /* The values that scripts exchange with this process. `lua/host.c` describes the format. */
@@ -40,8 +39,6 @@ const kinds = {
 const firstBytes = 65_536;
 /** A larger buffer is released after its use. */
 const mostKeptBytes = 1_048_576;
-/** The default limit of cjson. */
-const mostJsonDepth = 1_000;
 
 /** Encodes values for Lua in a buffer that it uses again. */
 export class LuaWriter {
@@ -128,33 +125,6 @@ export class LuaWriter {
     return this.#head(kinds.map, 1).#text(kinds.string, name);
   }
 
-  /** Adds JSON as a list with one value. Throws a `SyntaxError`, or a `RangeError` if it is nested too deep. */
-  json(text: Uint8Array): this {
-    const value = parseJson(text);
-    this.#head(kinds.list, 1);
-    return this.#json(value, 1);
-  }
-
-  #json(value: unknown, depth: number): this {
-    if (value === null) return this.#kind(kinds.null);
-    if (typeof value === 'string') return this.#bytes(kinds.string, Buffer.from(value, 'latin1'));
-    if (typeof value === 'number') return this.#number(value);
-    if (typeof value !== 'object') return this.#kind(value ? kinds.true : kinds.false);
-    if (depth > mostJsonDepth) throw new RangeError(`Found too many nested data structures (${depth})`);
-    if (Array.isArray(value)) {
-      this.#head(kinds.list, value.length);
-      for (const one of value) this.#json(one, depth + 1);
-      return this;
-    }
-    const pairs = Object.entries(value);
-    this.#head(kinds.map, pairs.length);
-    for (const [name, one] of pairs) {
-      this.#bytes(kinds.string, Buffer.from(name, 'latin1'));
-      this.#json(one, depth + 1);
-    }
-    return this;
-  }
-
   #replies(all: readonly RespReply[]): this {
     this.#head(kinds.list, all.length);
     for (const one of all) this.reply(one);
@@ -201,24 +171,6 @@ export class LuaWriter {
     this.#buffer = buffer;
     this.#view = new DataView(buffer.buffer);
   }
-}
-
-/** Parses JSON. Its strings have one character for each byte of UTF-8. */
-function parseJson(text: Uint8Array): unknown {
-  const bytes = nameOf(text);
-  if (!bytes.includes('\\u')) return JSON.parse(bytes);
-  // Escaped characters become bytes of UTF-8, too.
-  const encoded = (...units: readonly string[]): string =>
-    Buffer.from(String.fromCharCode(...units.map((unit) => Number.parseInt(unit, 16)))).toString('latin1');
-  return JSON.parse(
-    bytes.replace(
-      /\\(?:u(d[89ab][\da-f]{2})\\u(d[c-f][\da-f]{2})|u([\da-f]{4})|[^u])/gi,
-      (whole, high?: string, low?: string, one?: string) => {
-        if (high !== undefined && low !== undefined) return encoded(high, low);
-        return one === undefined || Number.parseInt(one, 16) < 0x80 ? whole : encoded(one);
-      },
-    ),
-  );
 }
 
 /** Decodes the result of a script. The reply refers to parts of `bytes`. */

@@ -3,18 +3,15 @@ import { functionPrelude } from './function-prelude.js';
 import { structLibrary } from './struct-library.js';
 
 /**
- * The functions for scripts beside the libraries of Lua, in Lua 5.1. The tables `host` and `cjson` are from the folder `lua`. The prelude
+ * The functions for scripts beside the libraries of Lua, in Lua 5.1. The table `host` is from the folder `lua`. The prelude
  * returns the function that explains errors.
  */
 export const prelude: string = String.raw`
 local call, protectedCall, ask, getinfo = host.call, host.pcall, host.ask, debug.getinfo
-local error, select, type, tostring, unpack, pairs = error, select, type, tostring, unpack, pairs
+local error, select, type, tonumber, tostring, unpack, pairs = error, select, type, tonumber, tostring, unpack, pairs
 local setfenv, setmetatable, getmetatable, rawset, registry = setfenv, setmetatable, getmetatable, rawset, debug.getregistry()
 local byte, gsub, find, lower, concat, floor, huge =
   string.byte, string.gsub, string.find, string.lower, table.concat, math.floor, math.huge
-
-cjson.null = newproxy()
-registry.null = cjson.null
 
 -- What reaches out of the script, or runs code that no compiler made.
 for _, name in pairs { 'host', 'debug', 'dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy' } do _G[name] = nil end
@@ -36,29 +33,6 @@ function load(next, ...)
 end
 
 function collectgarbage(what) return what == 'count' and gcinfo() or 0 end
-
--- Loops inside of a library function cannot be ended from outside, so they are bounded before.
--- These functions convert numbers and strings into each other, and report wrong arguments themselves.
-local repeatText, tonumber = string.rep, tonumber
-local function sizeOf(text) return type(text) == 'string' and #text or type(text) == 'number' and #tostring(text) or -1 end
-function string.rep(text, count)
-  local size, times = sizeOf(text), tonumber(count or '')
-  if size == 0 and times then return '' end
-  if size > 0 and times and size * times > 16777216 then error('resulting string too large', 2) end
-  return repeatText(text, count)
-end
-local function bounded(match)
-  return function(text, pattern, ...)
-    if type(text) == 'string' and #text > 16 and type(pattern) == 'string' and #pattern > 3 then
-      local _, loops = gsub(gsub(gsub(pattern, '%%.', 'x'), '%b[]', 'x'), '[*+?-]', '')
-      local ways = 1
-      for at = 1, loops do ways = ways * (#text + at) / at end
-      if loops > 2 and ways > 1e9 then error('pattern too complex for a text of this length', 2) end
-    end
-    return match(text, pattern, ...)
-  end
-end
-for _, name in pairs { 'find', 'match', 'gmatch', 'gfind', 'gsub' } do string[name] = bounded(string[name]) end
 
 local function single(field, convert)
   return function(...)
@@ -111,28 +85,6 @@ redis = {
   breakpoint = function() return false end,
   debug = function() end,
 }
-
--- cjson
-local mostDecoded = 1000
-function cjson.decode_max_depth(depth) mostDecoded = depth or mostDecoded return mostDecoded end
-local function depthOf(value)
-  if type(value) ~= 'table' then return 0 end
-  local depth = 0
-  for _, one in pairs(value) do depth = math.max(depth, depthOf(one)) end
-  return depth + 1
-end
--- These change the use of memory, or what is refused, but not what valid texts and tables become.
-for _, name in pairs { 'encode_keep_buffer', 'decode_invalid_numbers' } do
-  cjson[name] = function(...) return ... end
-end
-function cjson.decode(text)
-  if type(text) == 'number' then text = tostring(text) end
-  if type(text) ~= 'string' then error('bad argument #1 to \'decode\' (string expected, got ' .. type(text) .. ')', 2) end
-  local found = ask('json', text)
-  if found.err then error(found.err, 2) end
-  if mostDecoded < 1000 and depthOf(found[1]) > mostDecoded then error('Found too many nested data structures (' .. mostDecoded + 1 .. ')', 2) end
-  return found[1]
-end
 
 ${structLibrary}
 -- A fault that a script catches is a text, as in Redis.

@@ -104,7 +104,7 @@ export class Scripts {
 
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
   check(script: Script): void {
-    this.#ready().check(script.source);
+    this.#ready().check(script.source, this.#limit());
   }
 
   /**
@@ -112,9 +112,14 @@ export class Scripts {
    * then none of its writes are applied.
    */
   run(script: LuaSource, keys: readonly Uint8Array[], args: readonly Uint8Array[], host: LuaHost): RespReply {
+    return this.#ready().run(script, { keys, args }, host, this.#limit());
+  }
+
+  /** Returns a function that throws when the time of a script that starts now is over. */
+  #limit(): () => void {
     const startMs = this.#monotonicMs();
     let maxProcessorMs: number | undefined;
-    return this.#ready().run(script, { keys, args }, host, () => {
+    return () => {
       // Reading the processor time costs as much as a short script. So it is read once when a script takes longer, and then only
       // after the limit has passed on the clock.
       const ms = this.#monotonicMs() - startMs;
@@ -125,7 +130,7 @@ export class Scripts {
           'timeout',
           `the script ran for more than ${maxScriptMs} ms and was ended; nothing was done`,
         );
-    });
+    };
   }
 
   #ready(): LuaMachine {
