@@ -1,6 +1,7 @@
 // Runs Redis's own tests for all types that dcache has, keys, expiry, transactions, scripts and similar commands against a node.
 // Downloads them in Debian's source package of redis to a temporary folder. `interop-redis.txt` lists the excluded
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
+// Arguments choose some units, such as `scripting`.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -106,11 +107,17 @@ const excluded = readFileSync(new URL('interop-redis.txt', import.meta.url), 'ut
   .filter((line) => line !== '' && !line.startsWith('#'));
 writeFileSync(join(folder, 'excluded'), excluded.join('\n'));
 
+// The tests of the debugger are marked as needing DEBUG and their own server, but they use neither.
+const scripting = join(source, 'tests/unit/scripting.tcl');
+const marked = / needs:debug external:skip(?="\}\} \{\s+test \{Test scripting debug)/;
+writeFileSync(scripting, readFileSync(scripting, 'latin1').replace(marked, ''), 'latin1');
+
 const port = await startNode();
+const chosen = process.argv.length > 2 ? process.argv.slice(2) : units;
 const args = [
   ...['tests/test_helper.tcl', '--host', '127.0.0.1', '--port', `${port}`, '--durable'],
   ...['--ignore-encoding', '--ignore-digest', '--skipfile', join(folder, 'excluded'), '--tags', withoutTags],
-  ...units.flatMap((unit) => ['--single', `unit/${unit}`]),
+  ...chosen.flatMap((unit) => ['--single', `unit/${unit}`]),
 ];
 const suite = spawn('tclsh', args, { cwd: source, stdio: ['ignore', 'pipe', 'inherit'], timeout: limitMs });
 let output = '';

@@ -23,6 +23,7 @@ const suites = {
   'rights and tracking of each command': 'redis-keys',
   'transactions and scripts': 'resp',
   'the same replies as Redis': 'redis-differential',
+  'the debugger for scripts': 'redis-debugger',
   'certificates and tokens, also replaced ones': 'secure',
   'clients that send bad input': 'bad-input',
   'nodes without a vote': ['voters', 'without a vote|--voter=false'],

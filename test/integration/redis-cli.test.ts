@@ -195,13 +195,6 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
     await eventually('there is a place', () => cli('--rdb', join(folder, 'third.rdb')));
   });
 
-  test('--ldb does not run the script', async () => {
-    writeFileSync(join(folder, 'script.lua'), "redis.call('SET', 'debugged', 1)");
-    const flags = ['-p', `${node.rpcPort}`, '--ldb', '--eval', join(folder, 'script.lua')];
-    assert.match(spawnSync('redis-cli', flags, { encoding: 'utf8' }).stdout, /no debugger/);
-    assert.equal(await ours.exists('debugged'), 0);
-  });
-
   test('a replica of Redis becomes equal, also after FLUSHALL', async () => {
     const theirs = await startRedis('replica.rdb', '--replicaof', '127.0.0.1', `${node.rpcPort}`);
     const isEqualAfter = async (mark: string): Promise<void> => {

@@ -392,6 +392,9 @@ EXPORT("load_library") int load_library(size_t bytes) {
   return status;
 }
 
+/* Prepares the compiled script for the debugger, whose code is in `room`. Returns 0, or a status; then `fault` has the message. */
+EXPORT("debug") int debug(size_t bytes) { return attach_inspector(shared.state, shared.room, bytes, other); }
+
 /*
  * Runs the compiled script. `room` has a seed for random numbers (u32), the keys and the arguments. Returns 0, and `given`
  * has the place of the result, or a status; then `fault` has the message.

@@ -37,6 +37,9 @@ typedef struct {
 #define json_settings(L) ((JsonSettings *)lua_touserdata(L, lua_upvalueindex(1)))
 int decode_json(lua_State *L);
 
+/* Runs the code of the debugger, and sets its hook. Returns 0 or a status. */
+int attach_inspector(lua_State *L, const char *text, size_t bytes, lua_CFunction ask);
+
 void open_bit(lua_State *L);
 void open_json(lua_State *L);
 void open_msgpack(lua_State *L);

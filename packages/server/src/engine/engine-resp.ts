@@ -8,8 +8,10 @@ import {
   type RespReply,
   type RespVersion,
 } from '@dcache/protocol/commands';
+import { word } from '../api/resp/arguments.js';
 import type { Arguments, EngineUser, Queued, RespCommand, RespEngine } from '../api/resp/definition.js';
 import { keysIn, withKeys } from '../api/resp/key-places.js';
+import { setDebugMode } from '../api/resp/script/debug/mode.js';
 import type { SubscriptionKind } from '../api/resp/subscriptions.js';
 import { nameOf } from '../state/key-name.js';
 import type { EngineLink } from './engine-link.js';
@@ -56,8 +58,8 @@ export class EngineResp implements RespEngine {
   }
 
   async run(command: RespCommand, stored: Arguments, client: EngineUser): Promise<RespReply> {
+    if (command.name === 'script' && word(stored[1]) === 'DEBUG') return setDebugMode(stored, client);
     const args = withoutPrefixes(command, stored, client.database);
-    checkShared(command, args);
     try {
       for (let tries = 1; ; tries++) {
         const reply = withoutOwn(command.name, toReply(await this.#send(command, args, client)));

@@ -1,5 +1,5 @@
 import { RespError } from '@dcache/protocol/commands';
-import { noDebugger, textOf } from './arguments.js';
+import { textOf } from './arguments.js';
 import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { refusedName, rightOf } from './rights.js';
 import { checkSubcommand, hasArity } from './subcommands.js';
@@ -45,8 +45,6 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))
     throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
-  // `redis-cli --ldb` ignores the error of SCRIPT DEBUG, and its user expects that the writes of the script are undone.
-  if (client.expectsDebugger && command.name === 'eval') throw noDebugger();
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
   return command;

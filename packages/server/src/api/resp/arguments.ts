@@ -34,10 +34,6 @@ export function timeoutOf(argument: Uint8Array | undefined): number {
   return ms;
 }
 
-export function noDebugger(): RespError {
-  return new RespError('ERR this server has no debugger, so no script runs until SCRIPT DEBUG NO; debug it on Redis');
-}
-
 /** The error of `SORT`. */
 export function notDouble(): RespError {
   return new RespError("ERR One or more scores can't be converted into double");

@@ -278,7 +278,8 @@ export class RespConnection implements QuickConnection {
   /** Returns false if the command must wait for running ones. */
   #start(args: Arguments): boolean {
     const { client } = this;
-    const command = commands.named(args[0]!);
+    const named = commands.named(args[0]!);
+    const command = client.debugger ? client.debugger.replace(named) : named;
     const claim = client.transaction ? undefined : claimOf(command, args);
     if (this.#isGone && command) {
       if (isTooLate(command, this.#goneMs, client)) this.#isEnding = true;

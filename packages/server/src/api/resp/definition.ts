@@ -306,8 +306,8 @@ export class RespClient implements TrackedClient {
   waiting: Waiting | undefined;
   /** CLIENT PAUSE holds its next command. */
   isPaused = false;
-  /** The client has sent SCRIPT DEBUG. */
-  expectsDebugger = false;
+  /** Set by SCRIPT DEBUG. `replace` returns the command that runs instead of the one that the client has named. */
+  debugger: { replace(command: RespCommand | undefined): RespCommand | undefined; close(): void } | undefined;
   /** Writes a command for this client. The connection may join it with others. */
   write: (command: Command) => Promise<Reply>;
   /** Runs a change together with others of the same pipeline. Undefined if there are none: then the caller runs it. */
@@ -359,6 +359,7 @@ export class RespClient implements TrackedClient {
     this.server.subscriptions.deleteAll(this);
     this.server.tracking.stop(this);
     this.server.monitors.delete(this);
+    this.debugger = undefined;
     this.name = '';
     this.database = 0;
     this.replies = 'on';
@@ -369,7 +370,7 @@ export class RespClient implements TrackedClient {
 // ---------------------------------------------------------------------------------------------------------- the server
 
 /** The state of a client on which the replies of an engine depend. */
-export type EngineUser = Pick<RespClient, 'database' | 'writer' | 'waiting'>;
+export type EngineUser = Pick<RespClient, 'database' | 'writer' | 'waiting'> & Partial<Pick<RespClient, 'debugger'>>;
 
 /** An engine that has the data and runs the commands. */
 export interface RespEngine {

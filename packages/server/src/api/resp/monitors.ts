@@ -87,7 +87,7 @@ function withoutSecrets(args: Arguments): Arguments {
 }
 
 /** All bytes that are not printable ASCII characters are escaped. */
-function quoted(argument: Uint8Array): string {
+export function quoted(argument: Uint8Array): string {
   const text = nameOf(argument);
   const escaped = text.replaceAll(
     /[^ !#-[\]-~]/g,

@@ -152,6 +152,7 @@ export function isPlain(client: RespClient): boolean {
     !server.monitors.isOn &&
     !transaction &&
     !tracking &&
+    !client.debugger &&
     replies === 'on' &&
     !(writer.version === 2 && isSubscribed)
   );

@@ -154,6 +154,7 @@ export class RespApi {
       this.#server.subscriptions.deleteAll(client);
       this.#server.tracking.stop(client);
       this.#server.monitors.delete(client);
+      client.debugger?.close();
     };
     // After QUIT, the client may leave its side open.
     socket.once('finish', leave);

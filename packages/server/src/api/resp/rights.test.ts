@@ -38,7 +38,6 @@ test('a read-only token cannot change values, other clients, or the state of nod
     ['CONFIG SET maxmemory 0', 'config|set'],
     ['CONFIG RESETSTAT', 'config|resetstat'],
     ['SCRIPT FLUSH', 'script|flush'],
-    ['SCRIPT DEBUG YES', 'script|debug'],
     ['FUNCTION FLUSH', 'function|flush'],
     ['FUNCTION DELETE f', 'function|delete'],
     ['FUNCTION RESTORE x', 'function|restore'],
@@ -56,6 +55,7 @@ test('a read-only token can run all commands that only read or change its own co
     ...['GET k', 'MGET a b', 'SCAN 0', 'TTL k', 'EVAL_RO s 0', 'SCRIPT LOAD s', 'SCRIPT EXISTS s', 'FUNCTION LIST'],
     ...['SUBSCRIBE c', 'PUBSUB CHANNELS', 'CLIENT ID', 'CLIENT TRACKING ON', 'CLIENT SETNAME n', 'CONFIG GET *'],
     ...['MULTI', 'EXEC', 'WATCH k', 'INFO', 'MEMORY USAGE k', 'OBJECT ENCODING k', 'SLOWLOG GET', 'PING', 'COMMAND'],
+    'SCRIPT DEBUG YES',
   ])
     assert.equal(refusal(line, 'read'), undefined, line);
 });

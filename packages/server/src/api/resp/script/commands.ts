@@ -1,19 +1,12 @@
 import { ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import { RelayTopic } from '../../../peers/relay-codec.js';
-import { integer, noDebugger, textOf, word } from '../arguments.js';
+import { textOf, word } from '../arguments.js';
 import { type Definition, define } from '../define.js';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../definition.js';
 import { readsOnly } from '../rights.js';
-import { evaluate, permissions, type Seen, type Table } from './evaluate.js';
+import { setDebugMode } from './debug/mode.js';
+import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
 import { type Script, withoutFlags } from './scripts.js';
-
-/** The number of keys among the arguments of EVAL or FCALL. Throws a `RespError`, with the message if it is no integer. */
-export function keyCount(args: Arguments, message?: string): number {
-  const count = Number(integer(args[2], message));
-  if (count > args.length - 3) throw new RespError("ERR Number of keys can't be greater than number of args");
-  if (count < 0) throw new RespError("ERR Number of keys can't be negative");
-  return count;
-}
 
 /** Stores a script on all nodes, because the client may send its digest to another one next. */
 function learn(text: Uint8Array, { scripts, relay }: RespServer): Script {
@@ -59,7 +52,7 @@ function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
   return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
 }
 
-function script(args: Arguments, client: RespClient): RespReply {
+function script(args: Arguments, client: RespClient, all: Table): RespReply {
   const { server } = client;
   const { scripts } = server;
   const what = word(args[1]);
@@ -71,10 +64,7 @@ function script(args: Arguments, client: RespClient): RespReply {
     case 'EXISTS':
       return args.slice(2).map((sha) => Number(scripts.get(textOf(sha).toLowerCase()) !== undefined));
     case 'DEBUG':
-      if (!['YES', 'SYNC', 'NO'].includes(word(args[2]))) throw new RespError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
-      client.expectsDebugger = word(args[2]) !== 'NO';
-      if (client.expectsDebugger) throw noDebugger();
-      return ok;
+      return setDebugMode(args, client, all);
     case 'FLUSH':
       if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2]))))
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
@@ -102,9 +92,9 @@ export function scriptCommands(all: Table): readonly RespCommand[] {
         load: 'script',
       },
       summary: 'Stores scripts, which can then be run by their digest.',
-      // A client that may only read can also store a script with EVAL_RO.
-      right: readsOnly('LOAD', 'EXISTS', 'HELP'),
-      session: script,
+      // A client that may only read can also store and debug a script with EVAL_RO.
+      right: readsOnly('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
+      session: (args, client) => script(args, client, all),
     },
   ]);
 }

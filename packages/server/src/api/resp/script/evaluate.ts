@@ -1,5 +1,5 @@
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
-import { textOf } from '../arguments.js';
+import { integer, textOf } from '../arguments.js';
 import type { CommandTable } from '../command-table.js';
 import { selectedBy } from '../databases.js';
 import type { Arguments, Entries, RespCommand } from '../definition.js';
@@ -30,7 +30,7 @@ function canWrite(entries: Seen): entries is Entries {
 const noWrites = (): RespError => new RespError('ERR Write commands are not allowed from read-only scripts.');
 
 /** Implements `redis.call`: runs a command on the entries that the script sees. Throws a `RespError`. */
-function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, selected: Selected): RespReply {
+export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, selected: Selected): RespReply {
   const command = all().named(args[0]!);
   if (!command) {
     entries.server.unknownCommands.add(textOf(args[0]!));
@@ -80,6 +80,14 @@ interface Permissions {
   readonly mayExceed: boolean;
 }
 
+/** The number of keys among the arguments of EVAL or FCALL. Throws a `RespError`, with the message if it is no integer. */
+export function keyCount(args: Arguments, message?: string): number {
+  const count = Number(integer(args[2], message));
+  if (count > args.length - 3) throw new RespError("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new RespError("ERR Number of keys can't be negative");
+  return count;
+}
+
 /** What a script or function with these flags may do. The other flags need nothing: see docs/redis.md. Throws a `RespError`. */
 export function permissions(flags: readonly FunctionFlag[], mustRead: boolean): Permissions {
   const isReadOnly = flags.includes('no-writes');
@@ -120,7 +128,7 @@ export function evaluate(
 }
 
 /** Implements the functions of the prelude that need this process. */
-function answer(
+export function answer(
   name: string,
   args: Arguments,
   result: LuaWriter,

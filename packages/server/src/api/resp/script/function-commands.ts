@@ -18,8 +18,7 @@ import { sealed, stringParts } from '../dump/payload-writer.js';
 import { matches } from '../glob.js';
 import { readsOnly } from '../rights.js';
 import { misused } from '../subcommands.js';
-import { keyCount } from './commands.js';
-import { evaluate, permissions, type Seen, type Table } from './evaluate.js';
+import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
 import {
   type FunctionFlag,
   FunctionLibraries,

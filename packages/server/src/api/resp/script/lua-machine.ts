@@ -18,6 +18,7 @@ interface LuaModule {
   compile(bytes: number): number;
   load(bytes: number): number;
   load_library(bytes: number): number;
+  debug(bytes: number): number;
   run(): number;
   fault(): void;
   grow(bytes: number): number;
@@ -29,6 +30,17 @@ export interface LuaHost {
   call(args: readonly Uint8Array[], result: LuaWriter): boolean;
   /** Runs another function for the prelude. */
   ask(name: string, args: readonly Uint8Array[], result: LuaWriter): void;
+  readonly debugger?: LuaDebugger;
+}
+
+/** See `lua/debug.c`. */
+export interface LuaDebugger {
+  /** The code that inspects the script. */
+  readonly source: Uint8Array;
+  /** The seed of `math.random`. */
+  readonly seed: number;
+  /** Returns whether the script is inspected before this line. May throw to end the script. */
+  beginLine(line: number): boolean;
 }
 
 export interface LuaSource {
@@ -116,6 +128,12 @@ export class LuaMachine {
         this.#hasFailed = false;
         return isError;
       },
+      line: (line: number) => {
+        this.#hasFailed = true;
+        const isInspected = this.#host!.debugger!.beginLine(line);
+        this.#hasFailed = false;
+        return Number(isInspected);
+      },
       look: () => {
         try {
           this.#look();
@@ -174,12 +192,15 @@ export class LuaMachine {
     try {
       this.#prepare(script, args, host);
       this.#host = host;
-      const writer = this.#writer.begin().word(randomInt(2 ** 31 - 1));
+      if (host.debugger) this.#checkCompiled(this.#lua.debug(this.#pass(host.debugger.source)));
+      const writer = this.#writer.begin().word(host.debugger?.seed ?? randomInt(2 ** 31 - 1));
       this.#pass(writer.strings(keys).strings(args).buffer, writer.length);
       status = this.#lua.run();
     } catch (error) {
       if (this.#hasFailed || !(error instanceof WebAssembly.RuntimeError || error instanceof RangeError)) throw error;
       throw tooMuchMemory();
+    } finally {
+      this.#host = undefined;
     }
     if (status === outOfMemory) throw tooMuchMemory();
     if (status === 0) return readResult(this.#given());

@@ -68,6 +68,14 @@ export class LuaWriter {
     return this;
   }
 
+  /** Adds values that were encoded earlier. */
+  encoded(bytes: Uint8Array): this {
+    this.#ensure(bytes.length);
+    this.#buffer.set(bytes, this.#at);
+    this.#at += bytes.length;
+    return this;
+  }
+
   strings(all: readonly Uint8Array[]): this {
     this.#head(kinds.list, all.length);
     for (const one of all) this.#bytes(kinds.string, one);
