@@ -24,6 +24,7 @@ const suites = {
   'transactions and scripts': 'resp',
   'the same replies as Redis': 'redis-differential',
   'the debugger for scripts': 'redis-debugger',
+  'the busiest keys': 'redis-hot-keys',
   'certificates and tokens, also replaced ones': 'secure',
   'clients that send bad input': 'bad-input',
   'nodes without a vote': ['voters', 'without a vote|--voter=false'],

@@ -86,5 +86,5 @@ export const samples: readonly string[] = [
   ...['FCALL_RO read 1 <v', 'FCALL write 1 >v'],
 ];
 
-/** Commands that run scripts by their digest are those without it in all else. `OBJECT FREQ` always returns an error. */
+/** Commands that run scripts by their digest are those without it in all else. `OBJECT FREQ` returns an error by default. */
 export const withoutSample: ReadonlySet<string> = new Set(['evalsha', 'evalsha_ro', 'object|freq']);

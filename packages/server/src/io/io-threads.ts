@@ -142,6 +142,7 @@ export abstract class IoThreads implements ClientPort {
         settings,
         place,
         state: this.state.buffer,
+        frequencies: metrics.frequencies.buffer,
         maxConnections: port.maxConnections,
         relaysAll: metrics.tellsEach,
       },

@@ -157,6 +157,8 @@ export interface ThreadStart {
   /** The place of the thread's counters in `state`. */
   readonly place: number;
   readonly state: SharedArrayBuffer;
+  /** The memory of `KeyFrequencies`. */
+  readonly frequencies: SharedArrayBuffer;
   readonly store: SharingStart;
   readonly storePort: MessagePort;
   readonly maxConnections: number;

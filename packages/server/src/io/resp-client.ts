@@ -266,6 +266,7 @@ export class ThreadRespClient {
     }
     if (!looked) return undefined;
     accounting.done(command, args, startMs);
+    accounting.usesKeys(command, args);
     this.#count(1, command.name);
     return looked;
   }
@@ -287,6 +288,7 @@ export class ThreadRespClient {
     }
     // A read behind a write sees it, so it needs a newer store.
     this.#freshBytes = 0;
+    this.#thread.accounting.usesKeys(command, args);
     this.#count(1, command.name);
     const end = this.#pipeline.begin(this.#pipeline.replies.open(), command, args, claim, startMs);
     reply.then(end, (error: unknown) => end(toError(error), error));

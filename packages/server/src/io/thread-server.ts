@@ -11,6 +11,7 @@ import { checkHostOf } from '../api/http/origin.js';
 import { makePort } from '../api/port.js';
 import { Accounting } from '../api/resp/accounting.js';
 import { GetFastPath } from '../api/resp/get-fast-path.js';
+import { KeyFrequencies } from '../observe/key-frequencies.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
 import { InputGuard } from '../security/input-guard.js';
@@ -70,7 +71,7 @@ export class ThreadServer {
     this.#state = state;
     this.#reader = new SharedReader(start.store, receive);
     this.#slow = new ThreadSlowLog(settings.slowRequestMs, clock);
-    const metrics = new RequestMetrics(this.#slow);
+    const metrics = new RequestMetrics(this.#slow, { frequencies: new KeyFrequencies(start.frequencies) });
     this.#metrics = metrics;
     const cache = new ThreadCache({
       link,
@@ -89,7 +90,7 @@ export class ThreadServer {
     this.#resp = {
       ...parts,
       guard,
-      gets: new GetFastPath(),
+      gets: new GetFastPath(metrics.frequencies),
       accounting: new Accounting(metrics),
       waiting: new Set(),
       active: new Map(),

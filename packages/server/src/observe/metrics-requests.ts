@@ -1,5 +1,6 @@
 import type { Logger } from '@dcache/base';
 import type { DcacheError, ErrorCode } from '@dcache/protocol';
+import { KeyFrequencies } from './key-frequencies.js';
 import { printableKey, type SlowLog } from './slow-log.js';
 import type { TraceHeaders, Tracing } from './tracing.js';
 
@@ -62,12 +63,22 @@ export class RequestMetrics {
   /** Set if every request is logged. */
   readonly #debug: Logger | undefined;
   #lastId = 0;
+  /** The keys of Redis commands are counted by `Accounting`, because they can be many and belong to a database. */
+  readonly frequencies: KeyFrequencies;
   hits: number = 0;
   misses: number = 0;
 
   /** `debug` is a logger that writes debug lines. Without it, requests have no ids. */
-  constructor(slow: SlowLog, parts: { readonly tracing?: Tracing; readonly debug?: Logger | undefined } = {}) {
+  constructor(
+    slow: SlowLog,
+    parts: {
+      readonly tracing?: Tracing;
+      readonly debug?: Logger | undefined;
+      readonly frequencies?: KeyFrequencies;
+    } = {},
+  ) {
     this.slow = slow;
+    this.frequencies = parts.frequencies ?? new KeyFrequencies();
     this.#tracing = parts.tracing;
     this.#debug = parts.debug;
   }
@@ -107,6 +118,7 @@ export class RequestMetrics {
     const ms = performance.now() - startMs;
     const { error } = about;
     series.observe(ms / 1_000);
+    if (this.frequencies.isOn && !error) this.#countKey(series, about.key);
     if (error) this.failed(series.protocol, error.code);
     if (ms >= this.slow.floorMs) this.slow.note(series, ms, about.key, error?.code);
     if (this.#debug) this.#tell(this.#debug, series, ms, about);
@@ -133,6 +145,7 @@ export class RequestMetrics {
   doneTogether(series: RequestSeries, startMs: number, count: number, key: Uint8Array): void {
     const ms = performance.now() - startMs;
     series.observe(ms / 1_000, count);
+    if (this.frequencies.isOn) this.#countKey(series, key);
     if (ms >= this.slow.floorMs) this.slow.note(series, ms, key, undefined);
   }
 
@@ -182,6 +195,10 @@ export class RequestMetrics {
   observeRead(isHit: boolean): void {
     if (isHit) this.hits++;
     else this.misses++;
+  }
+
+  #countKey({ protocol }: RequestSeries, key: Uint8Array | undefined): void {
+    if (key && protocol !== 'resp') this.frequencies.add(key);
   }
 
   #tell(debug: Logger, { protocol, verb }: RequestSeries, ms: number, { id, key, error }: RequestDetails): void {

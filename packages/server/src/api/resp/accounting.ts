@@ -2,7 +2,7 @@ import { DcacheError, type ErrorCode, RespError, toDcacheError } from '@dcache/p
 import type { RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
 import type { Arguments, Description } from './description.js';
 import type { GetFastPath } from './get-fast-path.js';
-import { firstKey } from './key-places.js';
+import { firstKey, keysIn } from './key-places.js';
 import { UnknownCommandError } from './unknown-commands.js';
 
 /** Error codes of Redis that have an equivalent in dcache. All others mean an invalid request. */
@@ -10,6 +10,11 @@ const codes: Readonly<Record<string, ErrorCode>> = { NOAUTH: 'unauthenticated', 
 
 /** Maximum number of different first words of errors. */
 const mostErrors = 128;
+
+/** As in Redis, commands that only ask about a key do not use it. */
+const asking: ReadonlySet<string> = new Set(
+  'object memory type exists watch ttl pttl expiretime pexpiretime'.split(' '),
+);
 
 /** The calls of one command. */
 type Calls = Pick<RequestMetrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
@@ -64,6 +69,13 @@ export class Accounting {
     const key = firstKey(command, args);
     const error = thrown === undefined ? undefined : faultOf(thrown);
     this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error });
+  }
+
+  /** Counts the keys of a command for OBJECT FREQ. They have the form of the store. */
+  usesKeys(command: Description, args: Arguments): void {
+    const { frequencies } = this.#metrics;
+    if (frequencies.isOn && !asking.has(command.name))
+      for (const key of keysIn(command, args) ?? []) frequencies.add(key);
   }
 
   /** Several GETs that began at `startMs` have ended. */

@@ -14,7 +14,7 @@ import { syntaxError, textOf, word } from './arguments.js';
 import type { Arguments, RespClient, RespServer } from './definition.js';
 import { type EncodingLimits, limitName } from './encodings.js';
 import { matches } from './glob.js';
-import { policyOf } from './info.js';
+import { countsWith, frequencySetting, policyOf, setCounting } from './hot-keys.js';
 import { parseFlags } from './notifications.js';
 import { blockEntries } from './streams.js';
 
@@ -28,7 +28,7 @@ function configuration({ server }: RespClient): Readonly<Record<string, string>>
     ...limitsOf(server),
     ...(server.maxClients === undefined ? {} : { maxclients: String(server.maxClients) }),
     maxmemory: String(maxBytes),
-    'maxmemory-policy': policyOf(server.cache.eviction),
+    'maxmemory-policy': policyOf(server),
     'notify-keyspace-events': server.notifications.flags,
     'proto-max-bulk-len': String(server.limits.maxValueBytes),
     save: '',
@@ -37,6 +37,7 @@ function configuration({ server }: RespClient): Readonly<Record<string, string>>
     'slowlog-max-len': String(mostSlow),
     'stream-node-max-entries': String(blockEntries),
     timeout: '0',
+    [frequencySetting]: server.metrics.frequencies.isOn ? 'yes' : 'no',
     'tracking-table-max-keys': String(server.tracking.maxKeys),
   };
 }
@@ -55,7 +56,15 @@ type Change = (client: RespClient) => Promise<void> | void;
  * The settings that can be changed at runtime. Each function checks a value and returns the change, so that all values
  * are checked before the first change.
  */
-const changes: Readonly<Record<string, (text: string) => Change>> = {
+const changes: Readonly<Record<string, (text: string, server: RespServer) => Change>> = {
+  'maxmemory-policy': (text, server) => {
+    const isOn = countsWith(text, server);
+    return () => setCounting(isOn, server);
+  },
+  [frequencySetting]: (text, server) => {
+    if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
+    return () => setCounting(/yes/i.test(text), server);
+  },
   'notify-keyspace-events': (text) => {
     parseFlags(text);
     return ({ server }) => {
@@ -125,7 +134,7 @@ async function set(args: Arguments, client: RespClient): Promise<RespReply> {
       const limit = limitName(name);
       if (limit) return changeLimit(limit, text);
       if (!Object.hasOwn(changes, name)) throw new RespError("can't set immutable config");
-      return changes[name]!(text);
+      return changes[name]!(text, client.server);
     } catch (error) {
       if (!(error instanceof RespError)) throw error;
       throw new RespError(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${error.message}`);

@@ -371,6 +371,7 @@ export class RespConnection implements QuickConnection {
     }
     const database = transaction?.database ?? client.database;
     const stored = withStoredKeys(known, args, database);
+    client.server.accounting.usesKeys(known, stored);
     if (!transaction || (known.kind === 'session' && known.isImmediate)) {
       const claim = this.#delayed;
       this.#delayed = undefined;

@@ -1,6 +1,7 @@
 import type { RespVersion } from '@dcache/protocol';
 import { hasTypePrefix } from '@dcache/protocol/commands';
 import type { FindView } from '../../group/router.js';
+import type { KeyFrequencies } from '../../observe/key-frequencies.js';
 import { beginsWith, bulkEnd, bulkStart } from './bulk.js';
 
 /** `*2`, `$3`, `GET` and `$`, with their line ends. `GET` may be in lower case. */
@@ -24,17 +25,23 @@ const frameBytes = 16;
  */
 export class GetFastPath {
   readonly #out = Buffer.allocUnsafeSlow(outBytes);
+  readonly #frequencies: KeyFrequencies | undefined;
   #length = 0;
   /** Results of the last `run`: the number of answered commands, the number of values found, and the last key. */
   count = 0;
   hits = 0;
   key: Uint8Array = begin;
 
+  constructor(frequencies?: KeyFrequencies) {
+    this.#frequencies = frequencies;
+  }
+
   /** Answers the GETs at the beginning of `bytes`. Returns the position of the first unprocessed byte. */
   run(bytes: Uint8Array, find: FindView, version: RespVersion): number {
     this.#length = 0;
     this.count = 0;
     this.hits = 0;
+    const frequencies = this.#frequencies?.isOn ? this.#frequencies : undefined;
     let at = 0;
     for (;;) {
       const keyAt = keyStart(bytes, at);
@@ -51,6 +58,7 @@ export class GetFastPath {
       else this.#null(version);
       this.count++;
       if (found) this.hits++;
+      frequencies?.add(key);
       this.key = key;
       at = end + 2;
     }

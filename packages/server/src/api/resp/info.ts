@@ -1,8 +1,8 @@
 import { totalmem } from 'node:os';
 import { databaseCount, librariesKey, RespVerbatim } from '@dcache/protocol/commands';
-import type { EvictionPolicy } from '@dcache/store';
 import { textOf } from './arguments.js';
 import type { Arguments, RespClient, RespServer } from './definition.js';
+import { policyOf } from './hot-keys.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
 import { places } from './topology.js';
@@ -12,11 +12,6 @@ type Fields = Readonly<Record<string, string | number>>;
 
 /** Sections that INFO returns only if they are named, or for `all` or `everything`. */
 const onRequest: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
-
-/** The closest policy that Redis has. */
-export function policyOf(eviction: EvictionPolicy): string {
-  return eviction === 'none' ? 'noeviction' : 'allkeys-lru';
-}
 
 function keyspace({ cache }: RespServer): Fields {
   const databases = Array.from({ length: databaseCount }, (_, database) => ({
@@ -120,7 +115,7 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
       total_system_memory_human: human(totalmem()),
       maxmemory: maxBytes,
       maxmemory_human: human(maxBytes),
-      maxmemory_policy: policyOf(cache.eviction),
+      maxmemory_policy: policyOf(server),
       number_of_cached_scripts: scripts.count,
       number_of_functions: libraries.functionCount,
       number_of_libraries: libraries.all.length,

@@ -94,6 +94,7 @@ export class QuickCommands {
     client.lastCommand = 'set';
     client.lastMs = server.clock.monotonicMs();
     server.commands++;
+    if (server.metrics.frequencies.isOn) server.metrics.frequencies.add(command.key);
     this.#set = new QuickSet(this, command, performance.now());
     server.cache.submit(command, this.#set);
     return chunk.length;

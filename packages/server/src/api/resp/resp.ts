@@ -58,7 +58,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     joint: new Joint(() => server, cache.jobs, clock, options.isBusy),
     accounting: new Accounting(options.metrics),
     unknownCommands: new UnknownCommands(options.metrics, options.logger),
-    gets: new GetFastPath(),
+    gets: new GetFastPath(options.metrics.frequencies),
     tracking: new Tracking(clients, cache),
     subscriptions,
     notifications: new Notifications(subscriptions, (listener) => cache.listen(listener)),
@@ -175,6 +175,7 @@ export class RespApi {
   close(): void {
     this.#stopStarting();
     this.#server.masters.close();
+    this.#server.metrics.frequencies.stop();
     for (const client of this.#clients.values()) client.end();
   }
 }

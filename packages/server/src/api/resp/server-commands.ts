@@ -4,6 +4,7 @@ import { config } from './config.js';
 import { define } from './define.js';
 import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { encodingOf } from './encodings.js';
+import { frequencyOf } from './hot-keys.js';
 import { info } from './info.js';
 import { latencyCommand } from './latency.js';
 import { readsOnly } from './rights.js';
@@ -127,10 +128,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
       const found = find(args[2]!);
       if (!found) return undefined;
       if (what === 'ENCODING') return encodingOf(found, server.encodingLimits);
-      if (what === 'FREQ')
-        throw new RespError(
-          'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
-        );
+      if (what === 'FREQ') return frequencyOf(args, server);
       return what === 'REFCOUNT' ? 1 : 0;
     },
   },

@@ -1,0 +1,87 @@
+import type { Clock } from '@dcache/base';
+
+/** There are 2 to this power counters, in 2 MiB. */
+const placeBits = 19;
+const counters = 2 ** placeBits;
+const countersOfKey = 4;
+/** The word behind the counters is 1 while uses are counted. */
+const isOnAt = counters;
+/** Interval at which all counts are halved, in milliseconds. */
+const halfLifeMs = 60_000;
+
+/**
+ * Estimates how often the clients of this node use each key, for OBJECT FREQ. It is a count-min sketch with conservative update: a key
+ * has four of the counters, and its count is the smallest one. So other keys can raise a count, but not lower it. (Cormode,
+ * Muthukrishnan: An improved data stream summary, 2005.)
+ *
+ * All threads share the counters without locks. Two of them that count the same key at the same moment may count it once.
+ */
+export class KeyFrequencies {
+  #words: Uint32Array<SharedArrayBuffer> | undefined;
+  readonly #places = new Uint32Array(countersOfKey);
+  #stopHalving: (() => void) | undefined;
+
+  /** `buffer` is that of the instance of the main thread. */
+  constructor(buffer?: SharedArrayBuffer) {
+    this.#words = buffer && new Uint32Array(buffer);
+  }
+
+  get buffer(): SharedArrayBuffer {
+    return this.#allocated().buffer;
+  }
+
+  get isOn(): boolean {
+    return this.#words !== undefined && this.#words[isOnAt] === 1;
+  }
+
+  /** Begins with all counts at 0. Only the main thread calls this and `stop`. */
+  start(clock: Clock): void {
+    if (this.isOn) return;
+    const words = this.#allocated().fill(0);
+    words[isOnAt] = 1;
+    this.#stopHalving = clock.every(halfLifeMs, () => {
+      for (let at = 0; at < counters; at++) words[at]! >>>= 1;
+    });
+  }
+
+  stop(): void {
+    if (!this.isOn) return;
+    this.#stopHalving?.();
+    this.#allocated()[isOnAt] = 0;
+  }
+
+  /** Counts one use of a key in the form of the store. Call it only while `isOn`. */
+  add(key: Uint8Array): void {
+    const count = this.countOf(key) + 1;
+    const words = this.#words!;
+    for (let one = 0; one < countersOfKey; one++) {
+      const at = this.#places[one]!;
+      if (words[at]! < count) words[at] = count;
+    }
+  }
+
+  /** Also sets `#places`. */
+  countOf(key: Uint8Array): number {
+    const words = this.#allocated();
+    // Two hashes, because among millions of keys, some would have the same 32 bits as a busy one.
+    let first = key.length;
+    let second = 1;
+    for (let at = 0; at < key.length; at++) {
+      first = Math.imul(first ^ (first >>> 15) ^ key[at]!, 0x85ebca6b);
+      second = Math.imul(second ^ (second >>> 13) ^ key[at]!, 0xc2b2ae35);
+    }
+    let count = Number.POSITIVE_INFINITY;
+    for (let one = 0; one < countersOfKey; one++) {
+      const at = (first + Math.imul(one, second)) >>> (32 - placeBits);
+      this.#places[one] = at;
+      count = Math.min(count, words[at]!);
+    }
+    return count;
+  }
+
+  /** The system provides the memory only when it is written. */
+  #allocated(): Uint32Array<SharedArrayBuffer> {
+    this.#words ??= new Uint32Array(new SharedArrayBuffer(4 * (counters + 1)));
+    return this.#words;
+  }
+}
