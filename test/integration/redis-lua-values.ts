@@ -136,4 +136,7 @@ export const luaValues: readonly (readonly string[])[] = [
   ),
   "return cmsgpack.unpack('\\221\\255\\255\\255\\255')",
   "return bit.band('x')",
+  ...["'set', 'k', 1", "'GET', 'k'", "'none'", '', "'get', {}"].map(
+    (args) => `return tostring(redis.acl_check_cmd(${args}))`,
+  ),
 ].map((script) => ['EVAL', script, '0']);

@@ -257,3 +257,10 @@ test('consumers of a stream whose names are no valid text are told apart', async
   assert.equal(await client.xgroup('DELCONSUMER', 's', 'g', one), 1);
   assert.equal(((await client.xpending('s', 'g')) as unknown[])[0], 1);
 });
+
+test('redis.acl_check_cmd permits no writes to a script that may not write', async () => {
+  const { client } = await start();
+  const script = "return {tostring(redis.acl_check_cmd('set', 'k', 1)), tostring(redis.acl_check_cmd('get', 'k'))}";
+  assert.deepEqual(await client.eval(script, 0), ['true', 'true']);
+  assert.deepEqual(await client.eval_ro(script, 0), ['false', 'true']);
+});

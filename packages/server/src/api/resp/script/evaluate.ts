@@ -8,6 +8,7 @@ import { withStoredKeys } from '../key-places.js';
 import { rightOf } from '../rights.js';
 import { runOn } from '../run.js';
 import { checkSubcommand, hasArity } from '../subcommands.js';
+import { mayCall } from './acl-check.js';
 import type { FunctionFlag } from './function-libraries.js';
 import type { LuaHost, LuaSource } from './lua-machine.js';
 import type { LuaWriter } from './lua-values.js';
@@ -119,6 +120,7 @@ export function evaluate(
       return reply instanceof RespError;
     },
     ask: (name, given, result) => {
+      if (name === 'acl') return void result.reply(mayCall(given, isReadOnly, all()));
       if (name !== 'setresp') return answer(name, given, result, source, entries);
       isTyped = textOf(given[0]!) === '3';
       result.reply(undefined);

@@ -80,6 +80,10 @@ redis = {
     redis.call = version == 2 and call or function(...) return withoutNull(call(...)) end
     redis.pcall = version == 2 and protectedCall or function(...) return withoutNull(protectedCall(...)) end
   end,
+  acl_check_cmd = function(...)
+    local found = ask('acl', ...)
+    return type(found) == 'table' and error(found) or found == 1
+  end,
   set_repl = function() end,
   replicate_commands = function() return true end,
   breakpoint = function() return false end,

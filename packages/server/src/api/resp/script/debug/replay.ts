@@ -4,6 +4,7 @@ import { nameOf } from '../../../../state/key-name.js';
 import type { Arguments, Entries } from '../../definition.js';
 import { failureOf } from '../../errors.js';
 import { quoted } from '../../monitors.js';
+import { mayCall } from '../acl-check.js';
 import { answer, call, type Evaluated, type Table } from '../evaluate.js';
 import type { LuaDebugger, LuaHost } from '../lua-machine.js';
 import type { LuaWriter } from '../lua-values.js';
@@ -125,12 +126,14 @@ export class Replay implements LuaHost, LuaDebugger {
   }
 
   ask(name: string, args: Arguments, result: LuaWriter): void {
+    const { all, script } = this.#debugged;
     if (name === 'request') result.reply(this.#nextRequest());
+    else if (name === 'acl') result.reply(mayCall(args, script.allowed.isReadOnly, all()));
     else if (name === 'quote') result.reply(quoted(args[0]!));
     else if (this.#hear(name, args[0] ? nameOf(args[0]) : '')) result.reply(undefined);
     else {
       const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
-      answer(name, args, result, this.#debugged.script.source, { ...this.#entries, later });
+      answer(name, args, result, script.source, { ...this.#entries, later });
     }
   }
 
