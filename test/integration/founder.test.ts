@@ -82,3 +82,33 @@ test('a node with --standalone does not look for a cluster, and adds no node tha
     await Promise.all([alone.kill(), other.kill()]);
   }
 });
+
+test('nodes that join one with --standalone do not stop it after a restart, and join when it has --bootstrap', async () => {
+  const alone = await Node.create('n0');
+  const join = ['--join', alone.serfAddress];
+  const others = [await Node.create('n1', join), await Node.create('n2', join)];
+  const refusesBoth = (): Promise<unknown> =>
+    eventually('both are refused', () => {
+      assert.ok(alone.isRunning, alone.output);
+      return others.every(({ name }) => alone.output.includes(`${name} is not added`));
+    });
+  const restart = async (flag: string): Promise<void> => {
+    await alone.kill();
+    alone.start(flag);
+  };
+  try {
+    alone.start('--standalone');
+    for (const other of others) other.start();
+    await refusesBoth();
+    await restart('--standalone');
+    await refusesBoth();
+    assert.equal((await alone.set('k', 'v')).status, 200);
+    for (const other of others)
+      await eventually('it says what to do', () => /n0 runs with --standalone.*with --bootstrap/.test(other.output));
+
+    await restart('--bootstrap');
+    await eventually('three members', async () => (await alone.status()).servers.length === 3);
+  } finally {
+    await Promise.all([alone, ...others].map((node) => node.kill()));
+  }
+});

@@ -8,20 +8,22 @@ import { ClusterWatch, sayAgainMs } from './cluster-watch.js';
 const own = 'bbbb';
 
 /** The node `me` of cluster bbbb, with the members that gossip reports. */
-function make(parts: { readonly founds?: boolean; readonly isWrittenTo?: () => boolean } = {}) {
-  const { founds = true, isWrittenTo = () => false } = parts;
+function make(parts: { founds?: boolean; isWrittenTo?: () => boolean; isStandalone?: boolean; isNew?: boolean } = {}) {
+  const { isNew = false, founds = !isNew, isWrittenTo = () => false, isStandalone = false } = parts;
+  const adopted: string[] = [];
   const clock = new HandClock();
   const members: Member[] = [];
   const ended: string[] = [];
   const said: string[] = [];
   const watch = new ClusterWatch({
     serf: { members: () => members },
-    log: { cluster: own, isDurable: false, dataDir: '' },
+    log: { cluster: isNew ? undefined : own, isDurable: false, dataDir: '' },
     name: 'me',
     joins: true,
+    isStandalone,
     isWrittenTo,
     clock,
-    adopt: async () => {},
+    adopt: async (cluster) => void adopted.push(cluster),
     onFatal: (error) => void ended.push(error.message),
     logger: { ...silentLogger, error: (_: object, message: string) => void said.push(message) },
   });
@@ -31,7 +33,12 @@ function make(parts: { readonly founds?: boolean; readonly isWrittenTo?: () => b
     members.push({ name, status: 'alive', tags } as unknown as Member);
     void watch.look();
   };
-  return { clock, members, ended, said, watch, see };
+  const seeStandalone = (name: string, cluster: string): Promise<boolean> => {
+    const tags = new Map(Object.entries({ cluster, founder: 'founded', standalone: 'yes' }));
+    members.push({ name, status: 'alive', tags } as unknown as Member);
+    return watch.seesCluster();
+  };
+  return { clock, members, ended, said, adopted, watch, see, seeStandalone };
 }
 
 test('a founder without client writes stops when it meets a larger cluster, and says what to do', () => {
@@ -123,4 +130,31 @@ test('a founder with other members continues, however many nodes of another clus
   assert.deepEqual(ended, []);
   assert.equal(said.length, 1);
   assert.doesNotMatch(said[0]!, /keeps it/);
+});
+
+test('a standalone node keeps its cluster and its name among the nodes of another cluster, and logs this', () => {
+  const { ended, said, watch, see } = make({ isStandalone: true });
+  see('g', 'aaaa', 'founded');
+  see('h', 'aaaa');
+  assert.deepEqual(ended, []);
+  assert.match(said.join(), /holds several clusters .* keeps it, because it runs with --standalone/);
+  assert.equal(watch.keepsName({ name: 'me', other: '10.0.0.1:9000', tags: new Map() }), true);
+});
+
+test('a new node neither adopts the cluster of a standalone node nor founds one, and logs what to do', async () => {
+  const { clock, said, adopted, see, seeStandalone } = make({ isNew: true });
+  assert.equal(await seeStandalone('s', 'aaaa'), true);
+  assert.deepEqual(adopted, []);
+  clock.pass(sayAgainMs);
+  assert.equal(said.length, 2);
+  assert.match(said[1]!, /^s runs with --standalone and does not add this node: start s with --bootstrap/);
+  see('g', 'cccc');
+  assert.deepEqual(adopted, ['cccc']);
+});
+
+test('a new founder does not stop for a standalone node, which it cannot join', async () => {
+  const { ended, said, seeStandalone } = make();
+  await seeStandalone('s', 'aaaa');
+  assert.deepEqual(ended, []);
+  assert.match(said.join(), /holds several clusters/);
 });

@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '@dcache/base';
-import type { ConflictReport, Serf } from '@dcache/serf';
+import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
 import { memberTags } from './membership.js';
 
@@ -10,6 +10,8 @@ export interface ClusterWatchOptions {
   readonly name: string;
   /** Whether this node has addresses to join. */
   readonly joins: boolean;
+  /** Whether this node runs with `--standalone`. */
+  readonly isStandalone: boolean;
   /** Whether this node has acknowledged a write of a client, and so has data to lose. */
   readonly isWrittenTo: () => boolean;
   readonly adopt: (cluster: string) => Promise<void>;
@@ -20,7 +22,7 @@ export interface ClusterWatchOptions {
 
 /** How long a restarted node may see only nodes of other clusters before it stops, in milliseconds. */
 const strangersMs = 3_000;
-/** How often a pool with several clusters is logged, in milliseconds. */
+/** How often a lasting problem of the pool is logged, in milliseconds. */
 export const sayAgainMs = 300_000;
 
 /**
@@ -31,10 +33,13 @@ export const sayAgainMs = 300_000;
  * if no data is lost and it is certainly the one in the wrong place. That is the case if it founded the smaller cluster
  * and has no writes of clients, or if it was told to join the others with the data directory of another cluster. Gossip
  * is not authenticated, so it must never cause a loss of data.
+ *
+ * A standalone node adds no member, so no node adopts its cluster. Other nodes never make it stop.
  */
 export class ClusterWatch {
   readonly #options: ClusterWatchOptions;
-  #said = '';
+  /** The keys of the problems that were logged in this interval. */
+  readonly #said = new Set<string>();
   #cancelAgain: (() => void) | undefined;
   #cancelLook: (() => void) | undefined;
   #isStopped = false;
@@ -62,20 +67,20 @@ export class ClusterWatch {
 
   /**
    * Whether this node keeps its name although another live node has the same one, without a vote of the pool. It does
-   * if it has data to lose and the other node belongs to another cluster. This is logged at once, and every five
-   * minutes while both are in the pool.
+   * if it is standalone or has data to lose, and the other node belongs to another cluster. This is logged at once, and
+   * every five minutes while both are in the pool.
    */
   keepsName({ name, other, tags }: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
-    const { log, isWrittenTo, clock, logger } = this.#options;
+    const { log, isStandalone, isWrittenTo, clock, logger } = this.#options;
     const theirs = tags.get(memberTags.cluster);
-    if (log.cluster === undefined || theirs === log.cluster || !isWrittenTo()) return false;
+    if (log.cluster === undefined || theirs === log.cluster || !(isStandalone || isWrittenTo())) return false;
     const nowMs = clock.monotonicMs();
     // A node without a cluster has only just started. The vote of the pool decides.
     if (theirs === undefined || nowMs - this.#saidNameMs < sayAgainMs) return true;
     this.#saidNameMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: theirs, other },
-      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; this node keeps its name, because clients have written to it: give one of the two another --id, and each cluster a Serf key of its own`,
+      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; this node keeps its name, because ${this.#whyKept}: give one of the two another --id, and each cluster a Serf key of its own`,
     );
     return true;
   }
@@ -94,43 +99,43 @@ export class ClusterWatch {
   async look(): Promise<void> {
     if (this.#isStopped) return;
     const { log, adopt, onFatal } = this.#options;
-    const pool = this.#pool();
+    const others = this.#others();
+    const open = clustersOf(others.filter((member) => !runsStandalone(member)));
     const own = log.cluster;
-    if (own === undefined && pool.size === 1 && !this.#isAdopting) {
+    this.#sayStandalone(own, others);
+    if (own === undefined && open.size === 1 && !this.#isAdopting) {
       this.#isAdopting = true;
       try {
-        await adopt([...pool.keys()][0]!);
+        await adopt([...open.keys()][0]!);
       } catch (error) {
         onFatal(error as Error);
       } finally {
         this.#isAdopting = false;
       }
-    } else this.#judge(own, pool);
+    } else this.#judge(own, clustersOf(others));
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
   async seesCluster(): Promise<boolean> {
     await this.look();
-    return this.#pool().size > 0;
+    return clustersOf(this.#others()).size > 0;
   }
 
-  /** The number of live members of each cluster, without this node. */
-  #pool(): Map<string, number> {
-    const pool = new Map<string, number>();
-    for (const member of this.#options.serf.members()) {
-      const cluster = member.tags.get(memberTags.cluster);
-      if (member.name === this.#options.name || member.status !== 'alive' || !cluster) continue;
-      pool.set(cluster, (pool.get(cluster) ?? 0) + 1);
-    }
-    return pool;
+  /** The live members of the pool, without this node. */
+  #others(): Member[] {
+    return this.#options.serf.members().filter(({ name, status }) => name !== this.#options.name && status === 'alive');
+  }
+
+  get #whyKept(): string {
+    return this.#options.isStandalone ? 'it runs with --standalone' : 'clients have written to it';
   }
 
   #judge(own: string | undefined, pool: ReadonlyMap<string, number>): void {
     if (own !== undefined && pool.has(own)) this.#hasSeenOwn = true;
     const foreign = [...pool].filter(([cluster]) => cluster !== own).sort(([, a], [, b]) => b - a)[0];
     if (!foreign || (own === undefined && pool.size < 2)) return;
-    const { log, clock, joins, isWrittenTo } = this.#options;
-    const keeps = own !== undefined && !this.#hasSeenOwn && this.#hasFounded && isWrittenTo();
+    const { log, clock, joins, isStandalone, isWrittenTo } = this.#options;
+    const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
     this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort().join(', '), keeps);
     if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;
@@ -154,13 +159,11 @@ export class ClusterWatch {
     }
   }
 
-  /** Whether a member of the cluster has founded it since it started. */
+  /** Whether a member of the cluster has founded it since it started, and would add this node. */
   #isFresh(cluster: string): boolean {
-    const members = this.#options.serf.members();
-    return members.some(
-      ({ tags, status }) =>
-        status === 'alive' && tags.get(memberTags.cluster) === cluster && tags.get(memberTags.founder) === 'founded',
-    );
+    return this.#others()
+      .filter((member) => !runsStandalone(member))
+      .some(({ tags }) => tags.get(memberTags.cluster) === cluster && tags.get(memberTags.founder) === 'founded');
   }
 
   #end(message: string): void {
@@ -169,23 +172,57 @@ export class ClusterWatch {
     this.#options.onFatal(new Error(message));
   }
 
-  /** Logs the clusters when they change, and at intervals while there are several. */
   #sayForeign(seen: string, keeps: boolean): void {
-    const said = `${seen} ${keeps}`;
-    if (this.#said === said) return;
-    this.#said = said;
-    const { log, clock, logger } = this.#options;
+    if (!this.#isDue(`clusters ${seen} ${keeps}`)) return;
+    const { log, logger } = this.#options;
     const own = keeps
-      ? ` This node is alone with cluster ${log.cluster} and keeps it, because clients have written to it: decide which of them is to stay, and stop the nodes of the other`
+      ? ` This node is alone with cluster ${log.cluster} and keeps it, because ${this.#whyKept}: decide which of them is to stay, and stop the nodes of the other`
       : '';
     logger.error(
       { cluster: log.cluster, seen },
       `the gossip pool holds several clusters that share no data: was a node started with --bootstrap twice?${own}`,
     );
-    this.#cancelAgain?.();
-    this.#cancelAgain = clock.after(sayAgainMs, () => {
-      this.#said = '';
-      void this.look();
-    });
   }
+
+  /** Logs on both sides that a node without a cluster has joined a standalone node. */
+  #sayStandalone(own: string | undefined, others: readonly Member[]): void {
+    const { isStandalone, logger } = this.#options;
+    for (const member of others) {
+      const { name, tags } = member;
+      if (isStandalone && tags.has(memberTags.raftId) && !tags.has(memberTags.cluster)) {
+        if (this.#isDue(`refused ${name}`))
+          logger.warn({ name }, `${name} is not added: this node runs with --standalone`);
+      } else if (own === undefined && runsStandalone(member) && this.#isDue(`standalone ${name}`))
+        logger.error(
+          { name },
+          `${name} runs with --standalone and does not add this node: start ${name} with --bootstrap instead, or give this node another --join`,
+        );
+    }
+  }
+
+  /** Whether a problem must be logged: when it is new, and at intervals while it lasts. */
+  #isDue(key: string): boolean {
+    if (this.#said.has(key)) return false;
+    if (this.#said.size === 0)
+      this.#cancelAgain = this.#options.clock.after(sayAgainMs, () => {
+        this.#said.clear();
+        void this.look();
+      });
+    this.#said.add(key);
+    return true;
+  }
+}
+
+function runsStandalone({ tags }: Member): boolean {
+  return tags.has(memberTags.standalone);
+}
+
+/** The number of members of each cluster. */
+function clustersOf(members: readonly Member[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { tags } of members) {
+    const cluster = tags.get(memberTags.cluster);
+    if (cluster) counts.set(cluster, (counts.get(cluster) ?? 0) + 1);
+  }
+  return counts;
 }

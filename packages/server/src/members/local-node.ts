@@ -102,6 +102,7 @@ export class LocalNode {
       log: this.#log,
       name: id,
       joins: this.joiner.addresses.length > 0,
+      isStandalone: settings.standalone,
       isWrittenTo,
       onFatal,
       clock,
@@ -225,7 +226,7 @@ export class LocalNode {
 
   #tags(): Record<string, string> {
     const { raftId, cluster } = this.openLog;
-    const { voters, voter, zone } = this.#options.settings;
+    const { voters, voter, zone, standalone } = this.#options.settings;
     // A new cluster requires proofs from the start, so its name is never announced without this.
     const requiresProofs = this.#requiresProofs || (this.hasFounded && this.#options.security.provesPeersByToken);
     return {
@@ -233,6 +234,7 @@ export class LocalNode {
       [memberTags.raftId]: String(raftId),
       [memberTags.voters]: String(voters),
       ...(voter ? {} : { [memberTags.vote]: 'no' }),
+      ...(standalone ? { [memberTags.standalone]: 'yes' } : {}),
       ...(zone === '' ? {} : { [memberTags.zone]: zone }),
       ...(this.#options.takePeer ? { [memberTags.peers]: 'gossip' } : {}),
       ...(cluster === undefined ? {} : { [memberTags.cluster]: cluster }),

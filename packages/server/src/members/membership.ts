@@ -17,7 +17,7 @@ import { settledMs, voterCount } from './voters.js';
  * `quorum` is `lost` on a remaining member of a cluster whose majority restarted without its data. `proof` is
  * `required` on a node that accepts only nodes with a token of the cluster. `voters` is the value of `--voters`, `vote` is
  * `no` with `--voter=false`, and `zone` is the value of `--zone`. `peers` is `gossip` on a node that accepts its peers on the gossip
- * port, too.
+ * port, too. `standalone` is `yes` with `--standalone`.
  */
 export const memberTags = {
   rpcAddr: 'rpc_addr',
@@ -30,6 +30,7 @@ export const memberTags = {
   vote: 'vote',
   zone: 'zone',
   peers: 'peers',
+  standalone: 'standalone',
 } as const;
 
 export interface MembershipOptions {
