@@ -4,6 +4,16 @@ import { type Command, CommandType, DcacheError, ReplyType } from '@dcache/proto
 import { NotAppendedError } from '../log/replicated-log.js';
 import { FakeLeader, make, self, set, text, turns, watch } from './router.test.helper.js';
 
+/** A router that follows node 2, and has a session there. */
+async function following() {
+  const parts = make();
+  const leader = new FakeLeader();
+  parts.leaders.set(2, leader);
+  parts.log.lead(2);
+  await parts.router.write(set('warm', 'up'));
+  return { ...parts, leader };
+}
+
 test('a write that is certainly not in the log is retried; an unknown outcome is an error', async () => {
   const { log, clock, router } = make();
   log.appendFailures.push(new NotAppendedError('another term took its place'));
@@ -19,11 +29,7 @@ test('a write that is certainly not in the log is retried; an unknown outcome is
 });
 
 test('if the answer to a write is lost with the leader, the next leader returns it, and the write is applied once', async () => {
-  const { log, clock, leaders, forwarder, router } = make();
-  const first = new FakeLeader();
-  leaders.set(2, first);
-  log.lead(2);
-  await router.write(set('warm', 'up'));
+  const { log, clock, leaders, forwarder, router, leader: first } = await following();
   first.script.push('apply');
   const write = watch(router.write(set('n', 'once')));
   await turns();
@@ -42,11 +48,7 @@ test('if the answer to a write is lost with the leader, the next leader returns 
 });
 
 test('a write that did not reach the old leader is applied by the next one', async () => {
-  const { log, clock, leaders, forwarder, router } = make();
-  const first = new FakeLeader();
-  leaders.set(2, first);
-  log.lead(2);
-  await router.write(set('warm', 'up'));
+  const { log, clock, forwarder, router, leader: first } = await following();
   first.script.push('drop');
   const write = watch(router.write(set('n', 'once')));
   await turns();
@@ -70,11 +72,7 @@ test('a write that did not reach the old leader is applied by the next one', asy
 });
 
 test('if the session is gone after a lost answer, the outcome is unknown, and no reply says that nothing was done', async () => {
-  const { log, clock, leaders, forwarder, router } = make();
-  const first = new FakeLeader();
-  leaders.set(2, first);
-  log.lead(2);
-  await router.write(set('warm', 'up'));
+  const { clock, forwarder, router, leader: first } = await following();
   first.script.push('drop');
   const write = watch(router.write({ type: CommandType.delete, key: Buffer.from('warm') }));
   await turns();
@@ -88,11 +86,7 @@ test('if the session is gone after a lost answer, the outcome is unknown, and no
 
 test('after a lost answer, an error never says that nothing was done', async () => {
   for (const refusal of ['busy', 'no-link', 'refuse'] as const) {
-    const { log, clock, leaders, forwarder, router } = make();
-    const leader = new FakeLeader();
-    leaders.set(2, leader);
-    log.lead(2);
-    await router.write(set('warm', 'up'));
+    const { clock, forwarder, router, leader } = await following();
     leader.script.push('apply', ...Array.from({ length: 1_000 }, () => refusal));
     const write = watch(router.write(set('n', 'once')));
     await turns();

@@ -51,7 +51,7 @@ test('a member passes a farewell on, and a node that is no member speaks only fo
   assert.deepEqual(knownAt(3), [4, 1]);
 });
 
-test('a farewell that reaches nobody is repeated', async () => {
+test('a node repeats its farewell if no member has received it', async () => {
   const { clock, state, nodes, knownAt } = make();
   state.cut = new Set(['1>2', '1>3', '1>4']);
   nodes[1]!.say(false);

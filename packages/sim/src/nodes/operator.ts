@@ -90,7 +90,10 @@ export class DriverOperator {
     if (!mayStay || how === 'left') member.leave();
   }
 
-  /** If many voters end behind a partition, nobody can tell this from the partition itself. So they outlast it. */
+  /**
+   * If many voters stop behind a partition, no other node can distinguish this from the partition itself. So they keep
+   * running until the partition ends.
+   */
   #isFarewellCutOff({ id, isUp }: Member): boolean {
     const { settings, connections } = this.#cluster;
     if (settings.isDurable || !this.#isLarge || !isUp || [...connections.cuts].length === 0) return false;
