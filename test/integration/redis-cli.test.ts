@@ -203,6 +203,7 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
       assert.deepEqual(await contentOf(theirs), await contentOf(ours));
     };
     await isEqualAfter('first');
+    assert.doesNotMatch(node.output, /PSYNC/);
     const changes = ours.pipeline().del('large 1').rename('hash 3', 'moved').lpop('list 3000').expire('zset 3', 500);
     await changes.persist('set 3').select(3).incr('count').select(0).set('short', 'x', 'EX', 900).exec();
     await isEqualAfter('second');

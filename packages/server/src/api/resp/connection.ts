@@ -409,6 +409,11 @@ export class RespConnection implements QuickConnection {
     });
   }
 
+  /** Closes the connection without its pending replies. */
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
   #flush(): void {
     this.#replies.write();
     if (this.#writer.length > 0) this.#output.write(this.#writer.take());

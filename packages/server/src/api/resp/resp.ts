@@ -19,6 +19,7 @@ import { Pause } from './pause.js';
 import { answerPubsub } from './pubsub.js';
 import { Scripts } from './script/scripts.js';
 import { Subscriptions } from './subscriptions.js';
+import { isBehindWithCopy } from './sync/commands.js';
 import { Tracking } from './tracking.js';
 import { Traffic } from './traffic.js';
 import { UnknownCommands } from './unknown-commands.js';
@@ -171,11 +172,12 @@ export class RespApi {
     socket.resume();
   }
 
-  /** Closes each connection after its pending replies. */
+  /** Closes each connection after its pending replies. An incomplete copy is useless, so the node does not wait for its client. */
   close(): void {
     this.#stopStarting();
     this.#server.masters.close();
     this.#server.metrics.frequencies.stop();
+    for (const connection of this.#connections) if (isBehindWithCopy(connection.client)) connection.destroy();
     for (const client of this.#clients.values()) client.end();
   }
 }

@@ -20,8 +20,10 @@ export class UnknownCommands {
   }
 
   add(given: string): void {
-    this.#metrics.failed('resp', 'unknown-command');
     const name = given.slice(0, 32).toUpperCase();
+    // A replica of Redis always tries PSYNC first, and uses SYNC after the error.
+    if (name === 'PSYNC') return;
+    this.#metrics.failed('resp', 'unknown-command');
     if (this.#names.has(name) || this.#names.size === mostNames) return;
     this.#names.add(name);
     this.#logger.warn({ command: name }, 'a client sent a command that does not exist here');

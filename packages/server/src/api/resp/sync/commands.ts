@@ -12,6 +12,11 @@ const mostCopies = 2;
 const asked = new WeakMap<RespClient, CopyOptions>();
 const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
 
+/** Whether the client gets a copy, and has not read all that was sent. */
+export function isBehindWithCopy(client: RespClient): boolean {
+  return running.get(client.server)?.has(client) === true && client.buffered().replies > 0;
+}
+
 function configure(args: Arguments, client: RespClient): RespReply {
   if (args.length % 2 === 0) throw syntaxError();
   const options = asked.get(client) ?? {};
