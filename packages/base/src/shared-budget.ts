@@ -32,7 +32,7 @@ const smallestPart = 16_384;
  * no progress are evicted as long as others wait, first those that made none for the longest time.
  */
 export class SharedBudget {
-  readonly maxBytes: number;
+  #maxBytes: number;
   readonly pausesWaiting: boolean;
   readonly #stallTicks: number;
   readonly #clock: Clock;
@@ -48,10 +48,20 @@ export class SharedBudget {
   ticks = 0;
 
   constructor(options: SharedBudgetOptions) {
-    this.maxBytes = options.maxBytes;
+    this.#maxBytes = options.maxBytes;
     this.pausesWaiting = options.pausesWaiting ?? false;
     this.#stallTicks = Math.max(1, Math.round((options.stallMs ?? 5_000) / tickMs));
     this.#clock = options.clock;
+  }
+
+  get maxBytes(): number {
+    return this.#maxBytes;
+  }
+
+  /** Changes the limit. Clients keep what they hold. */
+  resize(maxBytes: number): void {
+    this.#maxBytes = maxBytes;
+    if (this.#waiting.size > 0) this.#admitSoon();
   }
 
   get usedBytes(): number {
@@ -73,11 +83,11 @@ export class SharedBudget {
       this.#beyond.delete(share);
     }
     if (bytes < 0 && this.#waiting.size > 0) this.#admitSoon();
-    if (this.#usedBytes * 2 > this.maxBytes) this.#startTicks();
+    if (this.#usedBytes * 2 > this.#maxBytes) this.#startTicks();
   }
 
   fits(share: Share, bytes: number): boolean {
-    return this.#usedBytes === 0 || share.bytes + bytes <= this.maxBytes - this.#usedBytes - bytes;
+    return this.#usedBytes === 0 || share.bytes + bytes <= this.#maxBytes - this.#usedBytes - bytes;
   }
 
   wait(share: Share): void {
@@ -98,9 +108,9 @@ export class SharedBudget {
   #admit(): void {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
-    if (this.#usedBytes <= this.maxBytes) this.#beyond.clear();
+    if (this.#usedBytes <= this.#maxBytes) this.#beyond.clear();
     for (const share of this.#waiting) {
-      if (this.#usedBytes >= this.maxBytes) break;
+      if (this.#usedBytes >= this.#maxBytes) break;
       while (share.next && this.fits(share, share.next.bytes)) share.admit();
       if (!share.next) this.#waiting.delete(share);
     }
@@ -126,7 +136,7 @@ export class SharedBudget {
   #tick(): void {
     this.ticks++;
     if (this.#waiting.size > 0) this.#evictStalled();
-    else if (this.#usedBytes * 2 <= this.maxBytes) {
+    else if (this.#usedBytes * 2 <= this.#maxBytes) {
       this.#stopTicks?.();
       this.#stopTicks = undefined;
     }
@@ -135,7 +145,7 @@ export class SharedBudget {
   #evictStalled(): void {
     const stalled = [...this.#holders]
       .filter((share) => this.ticks - share.movedAt >= this.#stallTicks && !share.isPaused)
-      .filter((share) => !(this.pausesWaiting && share.next) && share.bytes * smallestPart >= this.maxBytes)
+      .filter((share) => !(this.pausesWaiting && share.next) && share.bytes * smallestPart >= this.#maxBytes)
       .sort((a, b) => a.movedAt - b.movedAt);
     for (const share of stalled) {
       this.#admit();

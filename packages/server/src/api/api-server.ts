@@ -11,7 +11,7 @@ import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/op
 import { version } from '../version.js';
 import type { WatchSource } from '../watch/watch-service.js';
 import type { Authorize } from './access.js';
-import { ClientResources } from './client-resources.js';
+import { ClientResources, mainBytes } from './client-resources.js';
 import type { AdminHandler } from './grpc/admin.js';
 import type { GrpcApi } from './grpc/grpc.js';
 import type { ValueViews } from './http/get-fast-path.js';
@@ -50,6 +50,7 @@ export interface Apis {
   readonly http: HttpApi | undefined;
   readonly grpc: GrpcApi | undefined;
   readonly resp: RespApi | undefined;
+  readonly resources: ClientResources;
 }
 
 /** Maximum number of attempts to find a port that is free on all addresses. */
@@ -94,8 +95,7 @@ export class ApiServer {
       limits,
       logger,
       metrics: options.metrics,
-      // I/O threads share the other half.
-      resources: new ClientResources({ maxBytes: settings.clientMemory / (settings.ioThreads > 0 ? 4 : 2), clock }),
+      resources: new ClientResources({ maxBytes: mainBytes(settings, settings.ioThreads), clock }),
       ...(tokens ? { authorize, hold: tokens.hold.bind(tokens) } : {}),
     };
     const checkHost = checkHostOf(settings, security);
@@ -144,7 +144,8 @@ export class ApiServer {
       maxConnections,
       logger,
     };
-    return (await options.makePort?.(port, { http: this.#http, grpc: this.#grpc, resp: this.#resp })) ?? makePort(port);
+    const apis = { http: this.#http, grpc: this.#grpc, resp: this.#resp, resources: api.resources };
+    return (await options.makePort?.(port, apis)) ?? makePort(port);
   }
 
   /**

@@ -1,11 +1,24 @@
 import type { Socket } from 'node:net';
 import { type Clock, type Share, SharedBudget, systemClock } from '@dcache/base';
+import type { ResolvedOptions } from '../settings/options.js';
 import { Turns } from './turns.js';
 
 export interface ClientResourcesOptions {
   /** Memory for incomplete requests, and the same for unread answers, in bytes. Default 256 MiB. */
   readonly maxBytes?: number;
   readonly clock?: Clock;
+}
+
+type MemorySettings = Pick<ResolvedOptions, 'clientMemory' | 'ioThreads'>;
+
+/** `maxBytes` of one I/O thread. All of them together have half of the memory. */
+export function threadBytes({ clientMemory, ioThreads }: MemorySettings): number {
+  return Math.floor(clientMemory / 4 / ioThreads);
+}
+
+/** `maxBytes` of the main thread while this number of I/O threads runs. */
+export function mainBytes(settings: MemorySettings, threads: number): number {
+  return settings.clientMemory / 2 - (threads > 0 ? threads * threadBytes(settings) : 0);
 }
 
 /**
@@ -23,6 +36,14 @@ export class ClientResources {
   constructor({ maxBytes = 268_435_456, clock = systemClock }: ClientResourcesOptions = {}) {
     this.requests = new SharedBudget({ maxBytes, clock, pausesWaiting: true });
     this.answers = new SharedBudget({ maxBytes, clock });
+  }
+
+  /** Changes both limits. Returns false, and changes nothing, if the clients hold more than a lower limit. */
+  resize(maxBytes: number): boolean {
+    const budgets = [this.requests, this.answers];
+    if (budgets.some((budget) => maxBytes < budget.maxBytes && maxBytes < budget.usedBytes)) return false;
+    for (const budget of budgets) budget.resize(maxBytes);
+    return true;
   }
 
   /**

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import type { Worker } from 'node:worker_threads';
-import { silentLogger } from '@dcache/base';
+import { SharedBudget, silentLogger } from '@dcache/base';
 import { TestCa, until } from '@dcache/testing';
 import type { ServerOptions } from '../settings/options.js';
 import {
@@ -67,6 +67,30 @@ function ask(port: number, agent: Agent | false, method: string, path: string, b
 }
 
 describe('a node on a machine with few cores', { skip: noTransfer }, () => {
+  test('gives the main thread all memory for clients that no thread has, and starts no thread without memory', async (t) => {
+    const mebibyte = 1_048_576;
+    const opened = t.mock.method(SharedBudget.prototype, 'open');
+    const { machine, workers, port, serveWith } = await quietNode(t, { clientMemory: 16 * mebibyte });
+    const wire = new Wire(port);
+    await wire.send();
+    wire.close();
+    const budgets = [...new Set(opened.mock.calls.map((call) => call.this as SharedBudget))];
+    const limit = (): number => budgets.reduce((sum, { maxBytes }) => sum + maxBytes, 0) / mebibyte;
+    assert.equal(limit(), 16);
+
+    const share = budgets[0]!.open(() => {});
+    share.hold(5 * mebibyte);
+    machine.isSaturated = true;
+    for (let second = 0; second < 10; second++) await machine.decide();
+    assert.deepEqual([workers.length, limit()], [0, 16]);
+    share.close();
+    await serveWith(1);
+    assert.equal(limit(), 8);
+    await serveWith(0);
+    await machine.decideUntil('the memory is back', () => limit() === 16);
+    assert.equal(workers[0]!.threadId, -1, 'the thread has ended');
+  });
+
   test('runs a thread only while it is wanted or has clients, and keeps its counts', async (t) => {
     const { machine, server, workers, log, port, clients, serveWith } = await quietNode(t);
     const first = new Wire(port);

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Mux } from '@dcache/mux';
+import { mainBytes } from '../api/client-resources.js';
 import { makePort } from '../api/port.js';
 import { type Counts, IoThreads, type IoThreadsOptions } from './io-threads.js';
 import { LoadMeter } from './load-meter.js';
@@ -12,7 +13,7 @@ const decideMs = 1_000;
 /**
  * A port that the main thread binds and serves, as without I/O threads. While `nextDemand` wants threads, they get a share of the new
  * connections. The listening socket stays the same, so a switch loses no connection. A thread runs only while it is wanted or has
- * connections.
+ * connections. The main thread has all memory for clients that no running thread has.
  */
 export class DemandPort extends IoThreads {
   readonly #mux: Mux;
@@ -25,6 +26,8 @@ export class DemandPort extends IoThreads {
   #turn = 0;
   /** The places that have got a connection since the last decision. It may have ended already. */
   readonly #given = new Set<number>();
+  /** The number of threads that have a part of the memory for clients. It includes those that are about to end. */
+  #withMemory = 0;
   #deciding: Promise<void> | undefined;
   #stopDeciding: (() => void) | undefined;
 
@@ -33,6 +36,7 @@ export class DemandPort extends IoThreads {
     this.#mostThreads = Math.min(options.settings.ioThreads, options.cores - 1);
     const counts = this.state.countsOf(options.settings.ioThreads);
     this.#mux = makePort({ ...options.port, counts, divert: (socket) => this.#divert(socket) });
+    this.#shareMemory(0);
   }
 
   async listen(host: string, port: number): Promise<{ readonly port: number }> {
@@ -81,6 +85,22 @@ export class DemandPort extends IoThreads {
   protected failed(place: number): void {
     this.#demand = withThreads(this.#demand, place);
     this.#serve(Math.min(this.#serving, place));
+  }
+
+  protected override end(place: number): void {
+    void this.threads
+      .get(place)
+      ?.end()
+      .then(() => this.#shareMemory(this.#withMemory - 1));
+    super.end(place);
+  }
+
+  /** Leaves memory for this number of threads. Returns false if that is not possible now. */
+  #shareMemory(threads: number): boolean {
+    const { resources, settings } = this.options;
+    if (threads > this.#mostThreads || !resources.resize(mainBytes(settings, threads))) return false;
+    this.#withMemory = threads;
+    return true;
   }
 
   get #isClosed(): boolean {
@@ -144,11 +164,13 @@ export class DemandPort extends IoThreads {
     if (!this.#isClosed) this.#serve(this.#demand.ratesWithout.length, load);
   }
 
-  /** Resolves when the thread can serve, or has failed. */
+  /** Resolves when the thread can serve, or has failed. No thread starts while clients of the main thread hold its memory. */
   async #startThread(place: number): Promise<void> {
+    if (!this.#shareMemory(this.#withMemory + 1)) return this.failed(place);
     try {
       await this.start(place).report();
     } catch (error) {
+      if (!this.threads.has(place)) this.#shareMemory(this.#withMemory - 1);
       this.end(place);
       this.failed(place);
       throw error;

@@ -5,7 +5,7 @@ import type { Mux } from '@dcache/mux';
 import { defaultLimits, type Limits } from '@dcache/protocol/commands';
 import { SharedReader, type SharingMessage } from '@dcache/store';
 import type { Authorize } from '../api/access.js';
-import { ClientResources } from '../api/client-resources.js';
+import { ClientResources, threadBytes } from '../api/client-resources.js';
 import type { HttpFastPath } from '../api/http/fast-path.js';
 import { checkHostOf } from '../api/http/origin.js';
 import { makePort } from '../api/port.js';
@@ -84,7 +84,7 @@ export class ThreadServer {
     const limits: Limits = { ...defaultLimits, maxValueBytes: settings.maxValueBytes };
     const security = new ClientSecurity(settings, clock.wallMs());
     const { tokens, tls } = security;
-    const resources = new ClientResources({ maxBytes: settings.clientMemory / 4 / settings.ioThreads, clock });
+    const resources = new ClientResources({ maxBytes: threadBytes(settings), clock });
     const authorize: Authorize | undefined = tokens && ((authorization, access) => tokens.check(authorization, access));
     const parts: ThreadParts = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
     this.#resp = {
