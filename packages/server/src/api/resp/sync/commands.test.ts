@@ -19,9 +19,12 @@ for (const ioThreads of [0, 1])
     // More than the buffers of the system hold.
     await wire.send(...Array.from({ length: 16 }, (_, at) => command('SET', `${at}`, Buffer.alloc(1_000_000))));
     stalled.write('SYNC\r\n');
-    await until('the copy waits for its client', async () =>
-      /mem_clients_normal:\d{6}/.test(await wire.send(command('INFO', 'memory'))),
-    );
+    let fullLooks = 0;
+    await until('the copy waits for its client', async () => {
+      const isFull = /mem_clients_normal:\d{6}/.test(await wire.send(command('INFO', 'memory')));
+      fullLooks = isFull ? fullLooks + 1 : 0;
+      return fullLooks === 20;
+    });
     wire.close();
 
     // The node would close the remaining connections after its time limit.
