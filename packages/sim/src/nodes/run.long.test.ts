@@ -7,7 +7,7 @@ import { applicationEvents } from './applications.js';
 import { countedEvents, lossFaults } from './faults.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
 import { simulateDriver } from './run.js';
-import { runsApart } from './runs.test.helper.js';
+import { runApart, runsApart } from './runs.test.helper.js';
 
 /** Most runs here are shorter than the default and have more faults, because there are many of them. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
@@ -74,7 +74,7 @@ test('if a majority of the voters stops before it is replaced, the other nodes c
 
 test('a run takes at least a minute, with 500 operations and 10 faults', async () => {
   for (let seed = 1; seed <= 8; seed++) {
-    const { violation, summary } = await simulateDriver({ seed });
+    const { violation, summary } = await runApart({ seed });
     assert.equal(violation, undefined, `seed ${seed} breaks ${violation?.check}: ${violation?.message}`);
     assert.ok(summary.size >= 3 && summary.size <= 7);
     assert.ok(summary.simulatedSeconds >= 60 && summary.operations >= 500, JSON.stringify(summary));
@@ -83,7 +83,7 @@ test('a run takes at least a minute, with 500 operations and 10 faults', async (
 });
 
 test('a run with many unknown outcomes can be checked', async () => {
-  const { violation, summary } = await simulateDriver({ seed: 31 });
+  const { violation, summary } = await runApart({ seed: 31 });
   assert.equal(violation, undefined);
   assert.equal(summary.counts.get('not judged'), undefined);
 });
@@ -133,7 +133,7 @@ test('lease reads are never stale while leaders are isolated or paused, or their
 });
 
 test('a new leader may commit the removal of a node that an earlier leader found silent', async () => {
-  const { violation } = await simulateDriver({ seed: 301_357 });
+  const { violation } = await runApart({ seed: 301_357 });
   assert.equal(violation, undefined, violation?.message);
 });
 
@@ -156,10 +156,10 @@ test('a run releases all its memory at the end', async () => {
 
 test('a seed always gives exactly the same run of complete nodes', async () => {
   for (const seed of [2, 3, 4]) {
-    const first = await simulateDriver({ seed, traceLines: 1_000_000 });
-    const second = await simulateDriver({ seed, traceLines: 1_000_000 });
+    const first = await runApart({ seed, traceLines: 1_000_000 });
+    const second = await runApart({ seed, traceLines: 1_000_000 });
     assert.deepEqual(first.trace, second.trace);
     assert.equal(first.digest, second.digest);
-    assert.notEqual((await simulateDriver({ seed: seed + 10 })).digest, first.digest);
+    assert.notEqual((await runApart({ seed: seed + 10 })).digest, first.digest);
   }
 });

@@ -1,5 +1,5 @@
-import { on } from 'node:events';
-import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
+import { once } from 'node:events';
+import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
 import { simulateDriver } from './run.js';
 
@@ -9,25 +9,27 @@ interface Runs {
   readonly options: Omit<DriverRunOptions, 'seed'>;
 }
 
+/** The thread of the last run. It is used again, because a new one must optimize all code again. */
+let idle: Worker | undefined;
+
 /**
- * Runs the seeds one after the other in a separate thread. The test runner tracks each promise of its own thread, which
- * would double the time of a simulation.
+ * Runs a simulation in a separate thread. The test runner tracks each promise of its own thread, which would double the
+ * time of a simulation.
  */
-export async function* runsApart(runs: Runs): AsyncGenerator<DriverRunResult, void, undefined> {
-  const worker = new Worker(new URL(import.meta.url), { workerData: runs });
-  let count = 0;
-  try {
-    for await (const [result] of on(worker, 'message', { close: ['exit'] })) {
-      yield result as DriverRunResult;
-      if (++count === runs.seeds.length) return;
-    }
-  } finally {
-    await worker.terminate();
-  }
-  throw new Error(`the thread ended after ${count} of ${runs.seeds.length} runs`);
+export async function runApart(options: DriverRunOptions): Promise<DriverRunResult> {
+  const worker = idle ?? new Worker(new URL(import.meta.url));
+  idle = undefined;
+  worker.ref();
+  worker.postMessage(options);
+  const [result] = await once(worker, 'message');
+  worker.unref();
+  idle = worker;
+  return result;
 }
 
-if (!isMainThread) {
-  const { seeds, options } = workerData as Runs;
-  for (const seed of seeds) parentPort!.postMessage(await simulateDriver({ ...options, seed }));
+/** Runs the seeds one after the other in a separate thread. */
+export async function* runsApart({ seeds, options }: Runs): AsyncGenerator<DriverRunResult, void, undefined> {
+  for (const seed of seeds) yield await runApart({ ...options, seed });
 }
+
+if (!isMainThread) parentPort!.on('message', async (options) => parentPort!.postMessage(await simulateDriver(options)));
