@@ -3,16 +3,17 @@
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
 // Arguments choose some units, such as `scripting`.
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { forceIoThreads } from '@dcache/testing';
+import { forceIoThreads, freePort } from '@dcache/testing';
 import { downloadSource, run } from './debian-source.mjs';
 
 forceIoThreads();
 
+/** These units take half of the time, and do not depend on timing. They run on a second node, beside the others. */
+const longUnits = ['type/list-2', 'type/list-3', 'hyperloglog'];
 const units = [
   ...[
     'type/string',
@@ -21,8 +22,6 @@ const units = [
     'type/set',
     'type/zset',
     'type/list',
-    'type/list-2',
-    'type/list-3',
     'type/stream',
     'type/stream-cgroups',
     'sort',
@@ -31,7 +30,6 @@ const units = [
   ...[
     'bitops',
     'bitfield',
-    'hyperloglog',
     'geo',
     'pubsub',
     'pubsubshard',
@@ -47,7 +45,7 @@ const units = [
 ];
 /** Excludes tests that need another setup or test-only commands. */
 const withoutTags = '-needs:debug -needs:repl -needs:reset -needs:config-maxmemory -external:skip';
-/** On two cores, all units together take up to seven minutes. */
+/** On two cores, the units of each node take up to five minutes. */
 const limitMs = 1_200_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-redis-suite-'));
@@ -64,14 +62,6 @@ function download() {
     folder,
     readdirSync(folder).find((name) => /^redis-7\.0\.\d+$/.test(name)),
   );
-}
-
-async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await new Promise((resolve) => server.once('listening', resolve));
-  const { port } = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }
 
 async function startNode() {
@@ -112,23 +102,40 @@ const scripting = join(source, 'tests/unit/scripting.tcl');
 const marked = / needs:debug external:skip(?="\}\} \{\s+test \{Test scripting debug)/;
 writeFileSync(scripting, readFileSync(scripting, 'latin1').replace(marked, ''), 'latin1');
 
-const port = await startNode();
-const chosen = process.argv.length > 2 ? process.argv.slice(2) : units;
-const args = [
-  ...['tests/test_helper.tcl', '--host', '127.0.0.1', '--port', `${port}`, '--durable'],
-  ...['--ignore-encoding', '--ignore-digest', '--skipfile', join(folder, 'excluded'), '--tags', withoutTags],
-  ...chosen.flatMap((unit) => ['--single', `unit/${unit}`]),
-];
-const suite = spawn('tclsh', args, { cwd: source, stdio: ['ignore', 'pipe', 'inherit'], timeout: limitMs });
-let output = '';
-suite.stdout.setEncoding('latin1').on('data', (text) => {
-  output += text;
-});
-const code = await new Promise((resolve) => suite.once('close', (status) => resolve(status ?? 'a timeout')));
-// biome-ignore lint/suspicious/noControlCharactersInRegex: the colours of a terminal.
-const lines = output.replaceAll(/\x1b\[[\d;]*m/g, '').split('\n');
-const passed = lines.filter((line) => line.startsWith('[ok]')).length;
-const failed = lines.filter((line) => /^\[(err|exception)\]/.test(line));
-if (code !== 0 || failed.length > 0) console.log(lines.slice(-60).join('\n'));
-console.log(`${passed} of Redis's own tests passed, ${failed.length} failed; the suite ended with ${code}`);
-process.exit(code === 0 && failed.length === 0 && passed > 0 ? 0 : 1);
+/** Runs units on a node of their own, and prints the result. Returns whether all tests have passed. */
+async function passes(names, title) {
+  // The suite empties its temporary folder, and uses the 32 ports below `--baseport`.
+  const cwd = mkdtempSync(join(folder, 'suite-'));
+  cpSync(source, cwd, { recursive: true });
+  const basePort = (await freePort({ count: 32 })) + 32;
+  const args = [
+    ...['tests/test_helper.tcl', '--host', '127.0.0.1', '--port', `${await startNode()}`, '--baseport', `${basePort}`],
+    ...[
+      '--durable',
+      '--ignore-encoding',
+      '--ignore-digest',
+      '--skipfile',
+      join(folder, 'excluded'),
+      '--tags',
+      withoutTags,
+    ],
+    ...names.flatMap((unit) => ['--single', `unit/${unit}`]),
+  ];
+  const suite = spawn('tclsh', args, { cwd, stdio: ['ignore', 'pipe', 'inherit'], timeout: limitMs });
+  process.on('exit', () => suite.kill());
+  let output = '';
+  suite.stdout.setEncoding('latin1').on('data', (text) => {
+    output += text;
+  });
+  const code = await new Promise((resolve) => suite.once('close', (status) => resolve(status ?? 'a timeout')));
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the colours of a terminal.
+  const lines = output.replaceAll(/\x1b\[[\d;]*m/g, '').split('\n');
+  const passed = lines.filter((line) => line.startsWith('[ok]')).length;
+  const failed = lines.filter((line) => /^\[(err|exception)\]/.test(line));
+  if (code !== 0 || failed.length > 0) console.log(lines.slice(-60).join('\n'));
+  console.log(`${title}: ${passed} of Redis's own tests passed, ${failed.length} failed; the suite ended with ${code}`);
+  return code === 0 && failed.length === 0 && passed > 0;
+}
+
+const results = await Promise.all([passes(units, 'most units'), passes(longUnits, longUnits.join(', '))]);
+process.exit(results.every(Boolean) ? 0 : 1);
