@@ -10,7 +10,7 @@
 // one by one, because not all versions of Node.js accept folders or globs.
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { packWorkspace } from './packed.mjs';
@@ -28,6 +28,31 @@ const soonOfSystem = ['cluster.test.ts', 'start.test.ts'];
  */
 const together = /^((base|protocol)|\w+\/core|server\/(state|watch|near|group|log|api\/resp))\/[^/]+$/;
 const hooks = /^(before|after)(Each)?\(/m;
+
+/**
+ * Long tests that only compute. They have no sockets and no time limits, so they run beside the others with a low priority, and
+ * use the processor time that is left.
+ */
+const computing = [
+  'raft/disk/crash-states.long.test.ts',
+  'serf/testing/simulation/pool.long.test.ts',
+  'sim/bcache/story.long.test.ts',
+  'sim/cache/run.long.test.ts',
+  'sim/nodes/mutations.long.test.ts',
+  'sim/nodes/run.long.test.ts',
+  'sim/raft/run.long.test.ts',
+];
+
+/** Long tests that mostly wait for timeouts: `time` shows at most a third of a processor. One of them runs beside the others. */
+const waiting = [
+  'bcache/reporter.long.test.ts',
+  'integration/address-reuse.test.ts',
+  'integration/downtime.test.ts',
+  'integration/voters.test.ts',
+  'raft/full-disk.long.test.ts',
+  'serf/conflict.long.test.ts',
+  'server/server.long.test.ts',
+];
 
 /** Returns all `*.test.ts` files below `dir`, relative to it. */
 function testsBelow(dir) {
@@ -72,6 +97,11 @@ if (unknown.length > 0) {
   );
   process.exit(2);
 }
+const gone = [...computing, ...waiting].filter((listed) => !tests.some(({ name }) => name === listed));
+if (gone.length > 0) {
+  console.error(`scripts/test.mjs lists tests that do not exist: ${gone.join(', ')}`);
+  process.exit(2);
+}
 const chosen = tests.filter(
   ({ name, isSoon }) =>
     wanted.includes('all') ||
@@ -88,8 +118,11 @@ if (chosen.length === 0) {
   process.exit(2);
 }
 
-let child;
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => child?.kill(signal));
+const children = [];
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.on(signal, () => {
+    for (const child of children) child.kill(signal);
+  });
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-tests-'));
 // Most tests of clusters and all tests of installing use the packed programs: pack them once.
@@ -100,7 +133,7 @@ try {
     mkdirSync(packed);
     packWorkspace(packed);
   }
-  code = await run(grouped(chosen));
+  code = await runAll(chosen);
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }
@@ -127,16 +160,56 @@ function grouped(tests) {
   });
 }
 
-/** Resolves with the exit code. */
-function run(files) {
+/** Runs the kinds of tests at the same time, and prints their reports one after the other. Resolves with the exit code. */
+async function runAll(tests) {
   const processors = Math.max(2, availableParallelism());
-  // The fast tests spend half of their time waiting, so two run per processor. The others use a processor fully.
-  const atOnce = wanted.length === 0 ? 2 * processors : processors;
+  const among = (names) => tests.filter(({ name }) => names.includes(name));
+  const others = tests.filter(({ name }) => !computing.includes(name) && !waiting.includes(name));
+  const kinds = [
+    // The fast tests spend half of their time waiting, so two run per processor.
+    { title: 'general tests', tests: others, atOnce: wanted.length === 0 ? 2 * processors : processors },
+    { title: 'tests that wait', tests: among(waiting), atOnce: processors >> 1 },
+    { title: 'tests that compute', tests: among(computing), atOnce: processors, hasLowPriority: true },
+  ].filter((kind) => kind.tests.length > 0);
+  const runs = kinds.map((kind, at) => run(kind, at === 0));
+  if (runs.length === 1) return (await runs[0]).code;
+  const ends = [];
+  for (const [at, running] of runs.entries()) {
+    const { code, output, seconds } = await running;
+    if (at > 0) await print(`\n# The ${kinds[at].title}\n${output}`);
+    ends.push({ code, line: `The ${kinds[at].title} ${code === 0 ? 'passed' : 'FAILED'} after ${seconds} s.\n` });
+  }
+  await print(`\n${ends.map(({ line }) => line).join('')}`);
+  return ends.find(({ code }) => code !== 0)?.code ?? 0;
+}
+
+/** Resolves when the text is written, so that an exit does not cut it off. */
+function print(text) {
+  return new Promise((resolve) => process.stdout.write(text, resolve));
+}
+
+/** Resolves with the exit code, the duration, and the report unless it is shown at once. */
+function run({ tests, atOnce, hasLowPriority }, isShown) {
   const flags = ['--enable-source-maps', '--test', `--test-concurrency=${atOnce}`];
-  child = spawn(process.execPath, [...flags, ...passedOn, ...files], {
+  // Some versions of Node.js choose another format for a pipe than for a terminal.
+  if (!isShown && process.stdout.isTTY && !passedOn.some((arg) => arg.startsWith('--test-reporter')))
+    flags.push('--test-reporter=spec');
+  const startMs = performance.now();
+  const child = spawn(process.execPath, [...flags, ...passedOn, ...grouped(tests)], {
     cwd: root,
-    stdio: 'inherit',
+    stdio: isShown ? 'inherit' : ['ignore', 'pipe', 'inherit'],
     env: packed ? { ...process.env, PACKED_WORKSPACE: packed } : process.env,
   });
-  return new Promise((resolve) => child.on('exit', (code, signal) => resolve(code ?? (signal ? 1 : 0))));
+  children.push(child);
+  // The processes of the test files inherit the priority.
+  if (hasLowPriority) setPriority(child.pid, Math.min(19, getPriority() + 10));
+  let output = '';
+  child.stdout?.setEncoding('utf8').on('data', (text) => {
+    output += text;
+  });
+  return new Promise((resolve) =>
+    child.on('close', (code) =>
+      resolve({ code: code ?? 1, output, seconds: Math.round((performance.now() - startMs) / 1_000) }),
+    ),
+  );
 }
