@@ -137,5 +137,9 @@ async function passes(names, title) {
   return code === 0 && failed.length === 0 && passed > 0;
 }
 
-const results = await Promise.all([passes(units, 'most units'), passes(longUnits, longUnits.join(', '))]);
+const chosen = process.argv.slice(2);
+const groups = chosen.length > 0 ? [chosen] : [units, longUnits];
+const results = await Promise.all(
+  groups.map((names) => passes(names, names === units ? 'most units' : names.join(', '))),
+);
 process.exit(results.every(Boolean) ? 0 : 1);
