@@ -1,4 +1,5 @@
 import { assert } from './assert.js';
+import { copyBytes } from './copies.js';
 
 /** The bytes are incomplete or invalid. */
 export class BytesError extends Error {
@@ -50,6 +51,13 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
+}
+
+/** The same as `target.set(bytes, at)` for a target with enough room. A call of it costs as much as a loop over ten bytes. */
+export function putBytes(target: Uint8Array, at: number, bytes: Uint8Array): void {
+  const { length } = bytes;
+  if (length > 8) target.set(bytes, at);
+  else for (let i = 0; i < length; i++) target[at + i] = bytes[i]!;
 }
 
 /** Concatenates all parts. Always copies. */
@@ -160,9 +168,10 @@ export class ByteWriter {
 
   /** Writes the bytes without their length. */
   raw(bytes: Uint8Array): this {
-    this.#reserve(bytes.length);
-    this.#buffer.set(bytes, this.#at);
-    this.#at += bytes.length;
+    const { length } = bytes;
+    this.#reserve(length);
+    putBytes(this.#buffer, this.#at, bytes);
+    this.#at += length;
     return this;
   }
 
@@ -217,6 +226,12 @@ export class ByteWriter {
   finish(): Uint8Array {
     if (this.#parts !== undefined) return concatBytes(this.parts());
     return this.#buffer.subarray(0, this.#at);
+  }
+
+  /** Copies the written bytes into another array. */
+  copyTo(target: Uint8Array, at: number): void {
+    if (this.#parts !== undefined) target.set(this.finish(), at);
+    else copyBytes(this.#buffer, 0, target, at, this.#at);
   }
 
   /** Returns a copy of the written bytes. */
@@ -335,6 +350,8 @@ export class ByteReader {
   many<One>(read: (reader: ByteReader) => One): One[] {
     const count = this.varint();
     if (count > this.remaining) throw new BytesError(`a count of ${count} with ${this.remaining} bytes left`);
+    // An array that grows begins with room for 17 items.
+    if (count === 1) return [read(this)];
     const many: One[] = [];
     for (let i = 0; i < count; i++) many.push(read(this));
     return many;

@@ -25,6 +25,7 @@ export {
   equalBytes,
   fromUtf8,
   largeBytes,
+  putBytes,
   tryFromUtf8,
   utf8,
 } from './bytes.js';

@@ -5,6 +5,8 @@
 
 /** A list of the results of `make`, which is called in the order of the positions. */
 export function times<One>(count: number, make: (at: number) => One): One[] {
+  // An array that grows begins with room for 17 elements.
+  if (count === 1) return [make(0)];
   const all: One[] = [];
   for (let at = 0; at < count; at++) all.push(make(at));
   return all;

@@ -1,6 +1,6 @@
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import type { Command } from './command.js';
-import { readCommand, writeCommand } from './command-codec.js';
+import { commandBytes, readCommand, writeCommand } from './command-codec.js';
 
 /*
  * An entry of the replicated log:
@@ -26,12 +26,20 @@ export interface LogEntry {
   readonly commands: readonly Command[];
 }
 
+/** Smaller entries are encoded here and then copied. The log keeps them for long, so they must have no spare room. */
+const scratchBytes = 65_536;
+const scratch = new ByteWriter(scratchBytes);
+
 /** Encodes an entry. `commandsBytes` is the approximate size of the commands, so that the buffer need not grow. */
-export function encodeLogEntry(entry: LogEntry, commandsBytes: number = entry.commands.length * 64): Uint8Array {
-  const writer = new ByteWriter(commandsBytes + 32);
+export function encodeLogEntry(
+  entry: LogEntry,
+  commandsBytes: number = entry.commands.reduce((sum, one) => sum + commandBytes(one), 0),
+): Uint8Array {
+  const writer = 2 * commandsBytes < scratchBytes ? scratch : new ByteWriter(commandsBytes + 32);
+  writer.reset();
   writer.u8(logEntryFormat).u8(LogEntryType.commands).u16(0).u64(entry.stampMs).varint(entry.commands.length);
   for (const command of entry.commands) writeCommand(writer, command);
-  return writer.finish();
+  return writer === scratch ? writer.copy() : writer.finish();
 }
 
 /**

@@ -1,4 +1,4 @@
-import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import { type ByteReader, BytesError, type ByteWriter, fromUtf8 } from '@dcache/base';
 import { checkFlags } from './flags.js';
 import { itemsUpdateBytes, readItemsUpdate, writeItemsUpdate } from './items-codec.js';
 import {
@@ -7,6 +7,7 @@ import {
   type ExpiryType,
   isInteger64,
   type MoveUpdate,
+  parseInteger,
   type Update,
   UpdateType,
   valueEvents,
@@ -97,7 +98,10 @@ function readNamed(reader: ByteReader): Update {
   const { type } = update;
   if (event === undefined || (type !== UpdateType.setRange && type !== UpdateType.replace) || update.event)
     throw new BytesError(`an update of type ${type} with the name ${event}`);
-  return { ...update, event };
+  // Node.js 20 needs a microsecond to spread an object into one with another field.
+  if (type === UpdateType.replace)
+    return { type, value: update.value, flags: update.flags, expiry: update.expiry, event };
+  return { type, offset: update.offset, bytes: update.bytes, maxBytes: update.maxBytes, event };
 }
 
 function readMove(reader: ByteReader): MoveUpdate {
@@ -108,7 +112,10 @@ function readMove(reader: ByteReader): MoveUpdate {
 }
 
 function readAmount(reader: ByteReader): bigint {
-  const text = reader.text();
+  const bytes = reader.bytes();
+  const usual = parseInteger(bytes);
+  if (usual !== undefined) return usual;
+  const text = fromUtf8(bytes);
   const amount = /^-?\d{1,19}$/.test(text) ? BigInt(text) : undefined;
   if (amount === undefined || !isInteger64(amount)) throw new BytesError('an amount that is no integer of 64 bits');
   return amount;

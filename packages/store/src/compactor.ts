@@ -114,7 +114,7 @@ export class Compactor {
     const arena = this.#arena;
     const from = this.#victim;
     const at = this.#at;
-    assert(at < arena.usedOf(from), `segment ${from} has no more records, but counts live ones`);
+    if (at >= arena.usedOf(from)) assert(false, `segment ${from} has no more records, but counts live ones`);
     const bytes = arena.bytes[from]!;
     this.#record.read(bytes, at);
     const length = this.#record.end - at;
@@ -122,7 +122,7 @@ export class Compactor {
     if (this.#record.isDead) return DEAD_COST;
     const hash = this.#hash(bytes, this.#record.keyAt, this.#record.keyBytes);
     const id = this.#ownerOf(from, at, hash);
-    assert(id !== 0, `the live record at ${at} of segment ${from} has no owner`);
+    if (id === 0) assert(false, `the live record at ${at} of segment ${from} has no owner`);
     arena.reserve(length, Stream.moved);
     copyBytes(bytes, at, arena.bytes[arena.segment]!, arena.offset, length);
     this.#entries.place(id, arena.segment, arena.offset);

@@ -82,7 +82,7 @@ export class Digest {
 
   #mix(value: number): void {
     const low = value | 0;
-    const high = (value / 0x1_0000_0000) | 0;
+    const high = low === value ? 0 : (value / 0x1_0000_0000) | 0;
     const a = this.#termA;
     this.#termA = scramble((a ^ low) + Math.imul(high ^ this.#termB, 0x9e3779b1));
     this.#termB = scramble((this.#termB ^ Math.imul(low, 0xcc9e2d51)) + Math.imul(high ^ a, 0x27d4eb2f));

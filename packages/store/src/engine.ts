@@ -80,8 +80,8 @@ export class Engine {
 
   get allocatedBytes(): number {
     const { entries, arena, table, expiry, ghosts } = this;
-    const parts = [entries, arena, table, expiry, ghosts].reduce((sum, part) => sum + part.allocatedBytes, 0);
-    return parts + this.collections.allocatedBytes + (this.index?.allocatedBytes ?? 0);
+    const rows = entries.allocatedBytes + table.allocatedBytes + expiry.allocatedBytes + ghosts.allocatedBytes;
+    return rows + arena.allocatedBytes + this.collections.allocatedBytes + (this.index?.allocatedBytes ?? 0);
   }
 
   /** Returns the id of the entry with this key, or 0 if there is none or it has expired. */

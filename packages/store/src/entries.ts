@@ -13,6 +13,9 @@ export const Bit = {
   expires: 0b1000,
 } as const;
 
+/** The bits on which the digest depends. */
+const hashedBits = Bit.touches | Bit.small;
+
 /** The queues of the eviction policies. Only S3-FIFO uses the second one. */
 export const Queue = { main: 0, small: 1 } as const;
 export type Queue = (typeof Queue)[keyof typeof Queue];
@@ -115,13 +118,21 @@ export class Entries {
     this.#term(id).add();
   }
 
+  /** Every write of an entry passes here, so each row is read only once. */
   setRevision(id: number, revision: number): void {
-    const older = this.older(id);
-    if (older !== 0) this.#term(older).subtract();
-    this.#term(id).subtract();
-    setRevision(this.#pages.write(id), this.#pages.at(id), revision);
-    this.#term(id).add();
-    if (older !== 0) this.#term(older).add();
+    const page = this.#pages.write(id);
+    const at = this.#pages.at(id);
+    const before = revisionOf(page, at);
+    const [older, newer] = [page[at + OLDER]!, page[at + NEWER]!];
+    setRevision(page, at, revision);
+    const next = newer === 0 ? -1 : this.revision(newer);
+    const bits = bitsOf(page, at) & hashedBits;
+    this.digest.ofNumbers(before, next, bits).subtract();
+    this.digest.ofNumbers(revision, next, bits).add();
+    if (older === 0) return;
+    const [olderRevision, olderBits] = [this.revision(older), this.bits(older) & hashedBits];
+    this.digest.ofNumbers(olderRevision, before, olderBits).subtract();
+    this.digest.ofNumbers(olderRevision, revision, olderBits).add();
   }
 
   /** Fills the row of a new entry without accesses and expiry, and adds it to a queue as the newest entry. */
@@ -177,7 +188,7 @@ export class Entries {
 
   #term(id: number): Digest {
     const newer = this.newer(id);
-    const bits = this.bits(id) & (Bit.touches | Bit.small);
+    const bits = this.bits(id) & hashedBits;
     return this.digest.ofNumbers(this.revision(id), newer === 0 ? -1 : this.revision(newer), bits);
   }
 }

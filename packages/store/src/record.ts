@@ -1,3 +1,5 @@
+import { putBytes } from '@dcache/base';
+
 const HAS_FLAGS = 1;
 const DEAD = 2;
 
@@ -69,8 +71,8 @@ export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, valu
     bytes[at++] = flags >>> 8;
     bytes[at++] = flags;
   }
-  bytes.set(key, at);
-  bytes.set(value, at + key.length);
+  putBytes(bytes, at, key);
+  putBytes(bytes, at + key.length, value);
 }
 
 /** Sets the dead bit of the record at `at`. */

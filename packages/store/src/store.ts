@@ -86,13 +86,13 @@ export class Store extends CollectionStore {
   /** Writes an entry. Replaces one with the same key, which counts as an access, and evicts others until the entry fits. */
   set(key: Uint8Array, value: Uint8Array, meta: SetMeta): SetResult {
     const { revision, expiresAtMs = 0, flags = 0 } = meta;
-    assert(Number.isSafeInteger(revision) && revision >= 0, `a revision is from 0 to 2^53-1, got ${revision}`);
-    assert(Number.isSafeInteger(expiresAtMs) && expiresAtMs >= 0, `a time is from 0 to 2^53-1, got ${expiresAtMs}`);
-    assert(flags >>> 0 === flags, `flags are from 0 to 2^32-1, got ${flags}`);
-    assert(
-      collectionTypeOf(flags) === undefined,
-      `the flags ${flags} are those of a collection, which only \`edit\` writes`,
-    );
+    if (!(Number.isSafeInteger(revision) && revision >= 0))
+      assert(false, `a revision is from 0 to 2^53-1, got ${revision}`);
+    if (!(Number.isSafeInteger(expiresAtMs) && expiresAtMs >= 0))
+      assert(false, `a time is from 0 to 2^53-1, got ${expiresAtMs}`);
+    if (flags >>> 0 !== flags) assert(false, `flags are from 0 to 2^32-1, got ${flags}`);
+    if (collectionTypeOf(flags) !== undefined)
+      assert(false, `the flags ${flags} are those of a collection, which only \`edit\` writes`);
     return set(this.engine, key, value, revision, expiresAtMs, flags);
   }
 
@@ -258,7 +258,7 @@ export class Store extends CollectionStore {
    * the operation: all replicas must use the same one.
    */
   advance(nowMs: number, budget: number = Number.POSITIVE_INFINITY): number {
-    assert(Number.isSafeInteger(nowMs) && nowMs >= 0, `a time is from 0 to 2^53-1, got ${nowMs}`);
+    if (!(Number.isSafeInteger(nowMs) && nowMs >= 0)) assert(false, `a time is from 0 to 2^53-1, got ${nowMs}`);
     return advance(this.engine, nowMs, budget);
   }
 

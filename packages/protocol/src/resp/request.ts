@@ -59,6 +59,9 @@ export class RespRequestReader {
   /** Set until the client is authenticated. */
   isStranger = false;
   #bytes: Uint8Array = new Uint8Array();
+  /** The place of `#bytes`. `subarray` is slower than the constructor, and returns a `Buffer` for some chunks. */
+  #buffer: ArrayBufferLike = this.#bytes.buffer;
+  #offset = 0;
   #at = 0;
   /** Received chunks that wait until there are `#wantedBytes`. */
   #later: Uint8Array[] = [];
@@ -94,18 +97,24 @@ export class RespRequestReader {
     this.#skipsBytes -= skipped;
     const chunk = skipped === 0 ? bytes : bytes.subarray(skipped);
     if (chunk.length === 0) return;
+    const left = this.#bytes.length - this.#at;
+    if (left === 0 && this.#laterBytes === 0) return this.#use(chunk);
     this.#later.push(chunk);
     this.#laterBytes += chunk.length;
-    const left = this.#bytes.length - this.#at;
     if (left + this.#laterBytes < this.#wantedBytes) return;
     if (this.#waitsForLine && left + this.#laterBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
-    this.#waitsForLine = false;
-    this.#bytes =
-      left === 0 && this.#later.length === 1 ? chunk : concatBytes([this.#bytes.subarray(this.#at), ...this.#later]);
-    this.#at = 0;
+    this.#use(concatBytes([this.#bytes.subarray(this.#at), ...this.#later]));
     this.#later = [];
     this.#laterBytes = 0;
+  }
+
+  #use(bytes: Uint8Array): void {
+    this.#bytes = bytes;
+    this.#buffer = bytes.buffer;
+    this.#offset = bytes.byteOffset;
+    this.#at = 0;
     this.#wantedBytes = 0;
+    this.#waitsForLine = false;
   }
 
   /**
@@ -160,7 +169,7 @@ export class RespRequestReader {
       this.#at = start;
       return undefined;
     }
-    const argument = this.#bytes.subarray(this.#at, end);
+    const argument = new Uint8Array(this.#buffer, this.#offset + this.#at, length);
     this.#at = end + 2;
     this.#argumentBytes += length;
     return argument;

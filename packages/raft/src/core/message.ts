@@ -176,7 +176,11 @@ export const noMessages: readonly Message[] = Object.freeze([]);
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Creates a message. Fields that are not given are 0, false, empty or undefined. */
-export function makeMessage(type: MessageType, to: NodeId, fields: Partial<Message> = {}): Message {
+export function makeMessage(
+  type: MessageType,
+  to: NodeId,
+  fields: { readonly [Field in keyof Message]?: Message[Field] | undefined } = {},
+): Message {
   return newMessage(
     type,
     to,

@@ -320,12 +320,20 @@ export class RawNode {
   /** Asynchronous writes: the storage threads receive their work as messages, with the responses to send afterwards. */
   #outboxWithThreads({ hardState, entries, snapshot, committedEntries }: Work): Outbox {
     const { id: from, messages, messagesAfterAppend } = this.#state;
-    const all = [...messages];
+    const all = messages.slice();
     const answer = this.#storageAnswer(snapshot);
     const responses = answer === undefined ? messagesAfterAppend : [...messagesAfterAppend, answer];
     const isWrite = entries.length > 0 || hardState !== undefined || snapshot !== undefined;
     if (isWrite || messagesAfterAppend.length > 0) {
-      const write = { from, entries, ...hardState, snapshot, responses };
+      const write = {
+        from,
+        entries,
+        term: hardState?.term,
+        vote: hardState?.vote,
+        commit: hardState?.commit,
+        snapshot,
+        responses,
+      };
       all.push(makeMessage(MessageType.storageAppend, localAppendThread, write));
     }
     if (committedEntries.length > 0) {

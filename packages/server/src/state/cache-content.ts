@@ -43,7 +43,7 @@ import { okWith } from './ok-with.js';
 import { Preparations } from './preparations.js';
 import { receiptIn } from './receipts.js';
 import { isRefused, refused } from './refused.js';
-import { applyUpdate, type Written } from './updates.js';
+import { applyUpdate, isOverwrite, type Written } from './updates.js';
 import { applyWhole } from './whole-transaction.js';
 
 /** Maximum length of a key, in bytes. */
@@ -213,7 +213,7 @@ export class CacheContent {
     if (failed) return failed;
     if (update.type === UpdateType.items) return updateItems(this, key, update);
     if (update.type === UpdateType.move) return moveEntry(this, key, update);
-    const outcome = applyUpdate(this.store.get(key), update, this.stampMs);
+    const outcome = applyUpdate(isOverwrite(update) ? undefined : this.store.get(key), update, this.stampMs);
     if ('refusal' in outcome) return outcome.refusal;
     if ('write' in outcome) {
       const result = this.#putWithRoom(key, outcome.write);
@@ -311,7 +311,7 @@ export class CacheContent {
     const { liveBytes, maxBytes } = this.store.stats();
     let newBytes = 0;
     let oldBytes = 0;
-    const counted = new Set<string>();
+    const counted = this.eviction === 'none' ? new Set<string>() : undefined;
     for (let i = 0; i < sets.length; i++) {
       const { key, value, condition } = sets[i]!;
       const failed = this.#failedCondition(key, condition);
@@ -319,7 +319,7 @@ export class CacheContent {
       newBytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;
       // If they did not fit together, the last one would evict the first.
       if (newBytes > maxBytes || key.length > maxKeyBytes) return { type: ReplyType.tooLarge, revision: 0, count: i };
-      if (this.eviction !== 'none') continue;
+      if (!counted) continue;
       const name = nameOf(key);
       if (!counted.has(name)) oldBytes += this.store.sizeOf(key);
       counted.add(name);
@@ -333,7 +333,7 @@ export class CacheContent {
     }
     for (const set of sets) {
       const result = this.#put(set.key, this.#written(set));
-      assert(result === 'stored', `a set that was seen to fit was ${result}`);
+      if (result !== 'stored') assert(false, `a set that was seen to fit was ${result}`);
       this.tell('set', set.key, ++this.revision, set.ttlMs === 0 ? undefined : timed);
     }
     return ok(this.revision);

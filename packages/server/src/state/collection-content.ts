@@ -48,16 +48,13 @@ export function updateItems(host: ContentHost, key: Uint8Array, update: ItemsUpd
   const { collection, operation, replaces } = update;
   // As in Redis, the types count only if there is something to move.
   if (operation.type === ItemsOperationType.transfer && !store.has(key)) return notFound;
-  const keys = operation.type === ItemsOperationType.transfer ? [key, operation.to] : [key];
-  const isOther = (one: Uint8Array): boolean => {
-    const meta = store.peekMeta(one);
-    return meta !== undefined && collectionTypeOf(meta.flags) !== collection;
-  };
-  if (keys.some((one, at) => !(replaces && at === 0) && isOther(one))) return wrongType;
+  const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
+  if (!replaces && hasOtherType(store, key, collection)) return wrongType;
+  if (operation.type === ItemsOperationType.transfer && hasOtherType(store, target, collection)) return wrongType;
   if (isDerivation(operation)) return storeDerived(host, key, update, operation);
   const added = addedBy(store, key, operation);
   if (added.length > 0) {
-    const room = host.makeRoom(store.growthOf(keys.at(-1)!, collection, added));
+    const room = host.makeRoom(store.growthOf(target, collection, added));
     if (room !== 'stored') return refused(room);
   }
   const isGone = replaces && store.delete(key);
@@ -71,6 +68,11 @@ export function updateItems(host: ContentHost, key: Uint8Array, update: ItemsUpd
   else if (isGone) host.tell('delete', key, ++host.revision);
   else return okWith(store.peekMeta(key)?.revision ?? 0, said);
   return okWith(host.revision, said);
+}
+
+function hasOtherType(store: Store, key: Uint8Array, type: CollectionType): boolean {
+  const meta = store.peekMeta(key);
+  return meta !== undefined && collectionTypeOf(meta.flags) !== type;
 }
 
 /** Stores the result of an update if it was computed before. */
@@ -209,20 +211,23 @@ function tellChanged(
   { collection, event, operation }: ItemsUpdate,
   isTargetChanged = true,
 ): void {
-  const tell = (one: Uint8Array, revision: number, by: ItemsEvent): void => {
-    host.tell('set', one, revision, { by });
-    if (!host.store.has(one)) host.tell('delete', one, revision);
-  };
   const revision = ++host.revision;
-  if (operation.type !== ItemsOperationType.transfer) return tell(key, revision, event);
+  const isAdding = operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert;
+  if (isAdding) return host.tell('set', key, revision, { by: event });
+  if (operation.type !== ItemsOperationType.transfer) return tellItems(host, key, revision, event);
   const { to, from, at } = operation;
   // Moving an element within a list is one write.
   if (!equalBytes(key, to) && isTargetChanged) host.revision++;
   if (collection !== CollectionType.list) {
-    tell(key, revision, 'srem');
-    if (isTargetChanged) tell(to, host.revision, 'sadd');
+    tellItems(host, key, revision, 'srem');
+    if (isTargetChanged) tellItems(host, to, host.revision, 'sadd');
   } else {
-    tell(to, host.revision, at === 0 ? 'lpush' : 'rpush');
-    tell(key, revision, from === 0 ? 'lpop' : 'rpop');
+    tellItems(host, to, host.revision, at === 0 ? 'lpush' : 'rpush');
+    tellItems(host, key, revision, from === 0 ? 'lpop' : 'rpop');
   }
+}
+
+function tellItems(host: ContentHost, key: Uint8Array, revision: number, by: ItemsEvent): void {
+  host.tell('set', key, revision, { by });
+  if (!host.store.has(key)) host.tell('delete', key, revision);
 }

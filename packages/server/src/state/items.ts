@@ -88,9 +88,11 @@ export function applyItems(draft: CollectionDraft, operation: OwnOperation): Ite
       return { isChanged: elements.length > 0, said: { count: draft.size } };
     }
     case ItemsOperationType.cut:
+      return cutOne(draft, operation) ?? finish(cut(draft, operation));
     case ItemsOperationType.drop:
+      return operation.most === 1 ? dropOne(draft, operation) : finish(drop(draft, operation));
     case ItemsOperationType.beside:
-      return finish(applyingItems(draft, operation));
+      return finish(insertBeside(draft, operation));
     case ItemsOperationType.replace: {
       const rank = operation.at < 0 ? draft.size + operation.at : operation.at;
       if (rank < 0 || rank >= draft.size)
@@ -223,6 +225,27 @@ function* insertBeside(draft: CollectionDraft, { element, pivot, isAfter }: Besi
   if (rank === undefined) return { refusal: { type: ReplyType.notFound, revision: 0, count: draft.size } };
   draft.insert(isAfter ? rank + 1 : rank, element);
   return { isChanged: true, said: { count: draft.size } };
+}
+
+/** Queues remove one item at a time, and steps would cost more than that. */
+function dropOne(draft: CollectionDraft, { element, isReverse }: Drop): ItemsOutcome {
+  const rank = draft.search(element, isReverse ? draft.size - 1 : 0, isReverse ? -1 : 1);
+  if (rank !== undefined) draft.removeAt(rank, 1);
+  return { isChanged: rank !== undefined, said: { count: Number(rank !== undefined) } };
+}
+
+/** As `dropOne`. Undefined unless the operation removes exactly one item. */
+function cutOne(
+  draft: CollectionDraft,
+  { range, most, isOutside, isReverse, isReturned }: Cut,
+): ItemsOutcome | undefined {
+  if (most !== 1 || isOutside || range.by === 'random') return undefined;
+  const [from, to] = ranksOf(draft, range);
+  if (from === to) return undefined;
+  const rank = isReverse ? to - 1 : from;
+  const said = isReturned ? { count: 1, value: itemsValue(draft.range(rank, 1), draft.type) } : { count: 1 };
+  draft.removeAt(rank, 1);
+  return { isChanged: true, said };
 }
 
 function* drop(draft: CollectionDraft, { element, most, isReverse }: Drop): Steps<ItemsOutcome> {

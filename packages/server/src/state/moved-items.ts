@@ -18,6 +18,7 @@ export function movedItems(
   { operation }: ItemsUpdate,
   few: number,
 ): number {
+  if (operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert) return 0;
   const find = (one: Uint8Array): Collection | undefined => {
     const meta = store.peekMeta(one);
     return meta && collectionTypeOf(meta.flags) !== undefined ? store.get(one)?.collection : undefined;

@@ -45,6 +45,11 @@ const overflow: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0, 
 const wrongType: Outcome = { refusal: { type: ReplyType.wrongType, revision: 0 } };
 const tooLarge: Outcome = { refusal: { type: ReplyType.tooLarge, revision: 0 } };
 
+/** Whether the result of an update is the same for any old entry, so that it need not be read. */
+export function isOverwrite(update: ValueUpdate): boolean {
+  return update.type === UpdateType.replace && update.event !== undefined && update.expiry.type !== ExpiryType.keep;
+}
+
 /** A pure function of the entry, the update and the stamp, so all replicas get the same result. */
 export function applyUpdate(entry: Entry | undefined, update: ValueUpdate, stampMs: number): Outcome {
   const isAny = update.type === UpdateType.expire || (update.type === UpdateType.replace && update.event !== undefined);

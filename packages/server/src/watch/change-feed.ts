@@ -22,11 +22,11 @@ export class ChangeFeed {
   readonly watches: Watches;
   readonly #ring: ChangeRing;
   readonly #listeners = new Set<ChangeListener>();
-  readonly #run: (handler: () => void) => void;
+  readonly #guard: InputGuard | undefined;
   #isDue = false;
 
   constructor({ maxBytes, segmentBytes, appliedIndex, guard }: ChangeFeedOptions) {
-    this.#run = guard ? (handler) => guard.run('watch', handler) : (handler) => handler();
+    this.#guard = guard;
     this.#ring = new ChangeRing(maxBytes, segmentBytes);
     this.watches = new Watches(this.#ring, appliedIndex);
   }
@@ -37,14 +37,14 @@ export class ChangeFeed {
     const isWatched = (change.database ?? databaseOf(change.key)) === 0;
     if (isWatched && change.kind === 'replaced') this.#ring.restart(change.index);
     else if (isWatched) this.#ring.append(change);
-    // The entry is applied on every node, whatever a listener of this node does.
-    for (const listener of this.#listeners) this.#run(() => listener(change));
+    this.#tell(change);
     if (this.#isDue || this.watches.size === 0) return;
     // Wakes the watches once for all changes of this turn of the event loop.
     this.#isDue = true;
     setImmediate(() => {
       this.#isDue = false;
-      this.#run(() => this.watches.dispatch());
+      if (this.#guard) this.#guard.run('watch', () => this.watches.dispatch());
+      else this.watches.dispatch();
     });
   };
 
@@ -53,9 +53,19 @@ export class ChangeFeed {
    * Watches end instead (`WatchService`).
    */
   readonly interrupt = (): void => {
-    const change: Change = { index: 0, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 0 };
-    for (const listener of this.#listeners) this.#run(() => listener(change));
+    this.#tell({ index: 0, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 0 });
   };
+
+  /** The entry is applied on every node, whatever a listener of this node does. */
+  #tell(change: Change): void {
+    for (const listener of this.#listeners)
+      try {
+        listener(change);
+      } catch (thrown) {
+        if (!this.#guard) throw thrown;
+        this.#guard.report('watch', thrown instanceof Error ? thrown : new Error(String(thrown)));
+      }
+  }
 
   /** Calls `listener` at each change, until the returned function is called. The listener must not call the cache. */
   listen(listener: ChangeListener): () => void {

@@ -1,3 +1,4 @@
+import { putBytes } from '@dcache/base';
 import type { Change, ChangeKind } from '../state/changes.js';
 import { isBefore, type Position, wholeEntry } from './position.js';
 
@@ -20,7 +21,7 @@ interface Segment {
   readonly view: DataView;
   usedBytes: number;
   /** Position behind its last change. */
-  last: Position;
+  readonly last: { index: number; count: number };
 }
 
 /** The latest changes of the cache, in the order of the log: as many as fit into a fixed number of bytes. */
@@ -64,9 +65,10 @@ export class ChangeRing {
     view.setFloat64(at + 5, index);
     view.setFloat64(at + 13, revision);
     view.setUint32(at + 21, key.length);
-    bytes.set(key, at + headBytes);
+    putBytes(bytes, at + headBytes, key);
     segment.usedBytes += length;
-    segment.last = { index, count: place + 1 };
+    segment.last.index = index;
+    segment.last.count = place + 1;
   }
 
   /** Drops all changes, up to entry `index` of the log: the changes that led to the new state are unknown. */
@@ -121,7 +123,7 @@ export class ChangeRing {
     }
     bytes ??= new Uint8Array(this.#segmentBytes);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    const segment: Segment = { bytes, view, usedBytes: 0, last: this.#gone };
+    const segment: Segment = { bytes, view, usedBytes: 0, last: { index: this.#gone.index, count: this.#gone.count } };
     this.#segments.push(segment);
     return segment;
   }

@@ -167,7 +167,8 @@ export class Collections implements TreeMemory {
     added: readonly Item[],
   ): number {
     const entry = keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES;
-    const packed = added.reduce((sum, one) => sum + packedSize(one), 0);
+    let packed = 0;
+    for (const one of added) packed += packedSize(one);
     const items = collection?.items ?? new PackedItems(type);
     if (items instanceof PackedItems && staysPacked(items, added.length, packed)) return entry + packed;
     let bytes = entry;

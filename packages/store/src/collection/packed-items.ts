@@ -112,6 +112,10 @@ export class PackedItems implements Items {
   }
 
   range(rank: number, count: number, step: 1 | -1 = 1): Item[] {
+    if (count === 1) {
+      this.#read(this.#atRank(rank));
+      return [this.#selected()];
+    }
     const items: Item[] = [];
     const first = step === 1 ? rank : Math.max(0, rank - count + 1);
     const end = step === 1 ? Math.min(this.size, rank + count) : rank + 1;
@@ -289,7 +293,7 @@ export class PackedItems implements Items {
       this.#isOwn = true;
     }
     if (to < this.#end && added !== to - from) this.#bytes.copyWithin(from + added, to, this.#end);
-    if (one) this.#bytes.set(writer.finish(), from);
+    if (one) writer.copyTo(this.#bytes, from);
     this.#end = end;
     this.#size = size;
   }

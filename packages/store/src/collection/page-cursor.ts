@@ -90,8 +90,8 @@ export class PageCursor {
     const first = this.#slot(0);
     let low = isLeaf ? 0 : 1;
     let high = this.count;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
+    // Keys without a head are those of streams, which mostly grow at their end.
+    for (let middle = head === 0 ? high - 1 : (low + high) >>> 1; low < high; middle = (low + high) >>> 1) {
       const slot = first - middle * SLOT_WORDS;
       let order = halves[slot]! * 65_536 + halves[slot + 1]! - head;
       if (order === 0) {

@@ -168,18 +168,18 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
   }
 
   insert(rank: number, element: Uint8Array): void {
-    assert(rank >= 0 && rank <= this.size, `there is no place ${rank} in a list of ${this.size}`);
+    if (!(rank >= 0 && rank <= this.size)) assert(false, `there is no place ${rank} in a list of ${this.size}`);
     this.#withSpace(element.length + 12).insert(rank, element);
   }
 
   insertAll(rank: number, elements: readonly Uint8Array[]): void {
-    assert(rank >= 0 && rank <= this.size, `there is no place ${rank} in a list of ${this.size}`);
+    if (!(rank >= 0 && rank <= this.size)) assert(false, `there is no place ${rank} in a list of ${this.size}`);
     const bytes = elements.reduce((sum, element) => sum + element.length + 12, 0);
     this.#withSpace(bytes, elements.length).insertAll(rank, elements);
   }
 
   replace(rank: number, element: Uint8Array): void {
-    assert(rank >= 0 && rank < this.size, `there is no element ${rank} in a list of ${this.size}`);
+    if (!(rank >= 0 && rank < this.size)) assert(false, `there is no element ${rank} in a list of ${this.size}`);
     this.#withSpace(element.length + 12).replace(rank, element);
   }
 
@@ -213,7 +213,8 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
   }
 
   #check(rank: number, count: number): void {
-    assert(rank >= 0 && count >= 0 && rank + count <= this.size, `there are no ${count} items from rank ${rank} on`);
+    if (!(rank >= 0 && count >= 0 && rank + count <= this.size))
+      assert(false, `there are no ${count} items from rank ${rank} on`);
   }
 
   /** Moves the items to trees if a packed collection has no space for some more. */

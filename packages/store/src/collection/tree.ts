@@ -146,7 +146,7 @@ export class Tree extends PageCursor {
 
   /** Adds an item before the selected one. */
   insert(root: number, head: number, key: Uint8Array, keyBytes: number, value: Uint8Array): number {
-    assert(keyBytes <= MOST_KEY_BYTES, `a key of ${keyBytes} bytes is too long for a page`);
+    if (keyBytes > MOST_KEY_BYTES) assert(false, `a key of ${keyBytes} bytes is too long for a page`);
     const owned = this.#own(root, 1);
     const place = this.#places[this.#depth]!;
     if (itemBytes(keyBytes, value.length) <= (this.memory.pageBytes - HEAD_BYTES) / 2)
