@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { downloadSource, run } from './debian-source.mjs';
-import { withFuel } from './wasm-fuel.mjs';
+import { variablesOf, withFuel } from './wasm-fuel.mjs';
 
 /** The SHA-256 of lua-5.1.5.tar.gz, as published by lua.org. */
 const archiveDigest = '2640fc56a795f29d28ef15e13c34a47e223960b0240e8cb0a82d9b0738695333';
@@ -43,9 +43,14 @@ try {
   // Our folder comes first, because its setjmp.h replaces that of the system.
   const sources = [...own.filter((path) => path.endsWith('.c')), ...files.sort().map((name) => join(lua, name))];
   run('clang', [...flags, `-I${target}`, `-I${lua}`, '-o', output, ...sources], folder);
+  const module = readFileSync(output);
   writeFileSync(
     join(target, 'lua.wasm'),
-    Buffer.concat([withFuel(readFileSync(output)), section('sources', sourcesDigest())]),
+    Buffer.concat([
+      withFuel(module),
+      section('variables', String(variablesOf(module))),
+      section('sources', sourcesDigest()),
+    ]),
   );
   console.log('wrote packages/server/lua/lua.wasm');
 } finally {

@@ -2,7 +2,7 @@
 // host: docs/adr/0100-time-limit-of-scripts.md. packages/server/lua/fuel.c has the counter and the two functions.
 // The format: https://webassembly.github.io/spec/core/binary/
 
-const sections = { type: 1, function: 3, global: 6, export: 7, code: 10 };
+const sections = { type: 1, function: 3, global: 6, export: 7, code: 10, data: 11 };
 const op = {
   ...{ loop: 0x03, if: 0x04, end: 0x0b, call: 0x10, get: 0x20, set: 0x21, load: 0x28, store: 0x36 },
   ...{ const: 0x41, eqz: 0x45, sub: 0x6b },
@@ -39,6 +39,22 @@ export function withFuel(module) {
     parts.push(Buffer.of(id), sized(content));
   }
   return Buffer.concat(parts);
+}
+
+/** The address of the variables of a module. The linker puts them into the second segment of data, behind the constants. */
+export function variablesOf(module) {
+  const input = new Reader(module);
+  input.take(8);
+  while (input.byte() !== sections.data) input.take(input.number());
+  const addresses = new Reader(input.take(input.number())).list((segment) => {
+    segment.take(2);
+    const address = segment.number();
+    segment.byte();
+    segment.take(segment.number());
+    return address;
+  });
+  if (addresses.length !== 2) throw new Error(`the module has ${addresses.length} segments of data instead of 2`);
+  return addresses[1];
 }
 
 function instructions(address, refuel, spendBytes) {

@@ -204,7 +204,7 @@ function noCache(handler: CommandHandler, stats: EngineStats, clock: Clock): Res
   return {
     look: async () => refuse(),
     findNow: () => undefined,
-    viewNow: () => undefined,
+    views: () => undefined,
     write: (command) => handler.write(command),
     submit: refuse,
     store: {

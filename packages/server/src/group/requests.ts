@@ -52,12 +52,6 @@ export class Requests extends RequestGate {
     return this.#router.reader.isLocal ? this.#router.reader.findLocal() : undefined;
   }
 
-  /** As `findNow`, without a copy of the value. */
-  viewNow(): FindView | undefined {
-    this.check();
-    return this.#router.reader.isLocal ? this.#router.reader.viewLocal() : undefined;
-  }
-
   /** As `Reader.views`. Also undefined while requests are refused. */
   views(level?: ReadLevel): FindView | Promise<FindView> | undefined {
     return this.state === 'open' ? this.#router.reader.views(level) : undefined;

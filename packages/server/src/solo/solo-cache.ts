@@ -88,7 +88,7 @@ export class SoloCache implements RespCache, CommandHandler {
     return this.#find;
   }
 
-  viewNow(): FindView {
+  views(): FindView {
     return this.#view;
   }
 

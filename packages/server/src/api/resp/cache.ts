@@ -18,8 +18,8 @@ export interface RespCache {
   look<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result>;
   /** Undefined if the read must wait. Then use `look`. */
   findNow(): Find | undefined;
-  /** The same, without a copy of the value. */
-  viewNow(): FindView | undefined;
+  /** As `Reader.views`, for the default level. */
+  views(): FindView | Promise<FindView> | undefined;
   write(command: Command): Promise<Reply>;
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver): void;

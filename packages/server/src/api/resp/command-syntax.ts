@@ -126,10 +126,14 @@ export function keysAtOf(parts: readonly Argument[]): Description['keysAt'] {
   if (at === 0) return undefined;
   const fixed = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
   return (args) => {
-    const count = Number(args[at] && textOf(args[at]));
+    const given = args[at];
+    // Most commands have up to nine keys.
+    const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
+    const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
     if (!(count > 0 && count < args.length - at)) return undefined;
-    const places = fixed.slice();
-    for (let index = 1; index <= count; index++) places.push(at + index);
+    const places = new Array<number>(fixed.length + count);
+    for (let index = 0; index < places.length; index++)
+      places[index] = index < fixed.length ? fixed[index]! : at + 1 + index - fixed.length;
     return places;
   };
 }

@@ -5,16 +5,22 @@ import { test } from 'node:test';
 import { silentLogger, systemClock } from '@dcache/base';
 import { type Command, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
 import { HandClock, turn, until } from '@dcache/testing';
-import type { Find } from '../../group/router.js';
+import type { Find, FindView } from '../../group/router.js';
 import type { WriteReceiver } from '../../log/write-receiver.js';
 import { RequestMetrics } from '../../observe/metrics-requests.js';
 import { SlowLog } from '../../observe/slow-log.js';
 import { ClientResources } from '../client-resources.js';
+import type { RespCache } from './cache.js';
 import { RespConnection } from './connection.js';
 import { respServerOf } from './resp.js';
 
 /** A client of a connection to a fake cache. The test decides when reads end. */
-function visit({ valueBytes = 1, resources = new ClientResources(), clock = systemClock } = {}) {
+function visit({
+  valueBytes = 1,
+  resources = new ClientResources(),
+  clock = systemClock,
+  views = undefined as RespCache['views'] | undefined,
+} = {}) {
   const waiting: (() => void)[] = [];
   const found: Found = { value: new Uint8Array(valueBytes), revision: 1, expiresAtMs: 0, flags: 0 };
   const written: string[] = [];
@@ -34,8 +40,8 @@ function visit({ valueBytes = 1, resources = new ClientResources(), clock = syst
       return look(() => found);
     },
     findNow: () => undefined,
-    viewNow: () => undefined,
-    nowMs: () => 0,
+    views: () => views?.(),
+    nowMs: () => 5,
     store: { stats: () => ({ entries: 1 }) },
     listen: () => () => {},
     eviction: 'none',
@@ -327,4 +333,71 @@ test('after a protocol error, the connection ends even if the client goes on sen
   assert.ok(one.socket.writableEnded && !one.socket.destroyed, 'the client can read the error');
   for (let i = 0; i < 20; i++) await one.tell('x'.repeat(100_000));
   assert.ok(one.socket.destroyed);
+});
+
+const getCommand = (key: string): string => `*2\r\n$3\r\nGET\r\n$1\r\n${key}\r\n`;
+/** The reply of the general path. */
+const general = '$1\r\n\0\r\n';
+
+/** A client whose GETs wait for a barrier. Behind it, each value is its key, and the entry `e` has expired. */
+function visitWithBarrier() {
+  const barriers: { pass(): void; fail(): void }[] = [];
+  const find: FindView = (key) => ({
+    bytes: key,
+    at: 0,
+    length: 1,
+    flags: 0,
+    expiresAtMs: key[0] === 0x65 ? 5 : 6,
+    revision: 1,
+  });
+  const views = (): Promise<FindView> =>
+    new Promise((resolve, reject) =>
+      barriers.push({ pass: () => resolve(find), fail: () => reject(new Error('no leader')) }),
+    );
+  const one = visit({ views });
+  const end = async (how: 'pass' | 'fail'): Promise<void> => {
+    for (const barrier of barriers.splice(0)) barrier[how]();
+    await turn(10);
+    while ((await one.answer()) > 0);
+  };
+  return { one, end };
+}
+
+test('linearizable GETs are answered together behind one barrier', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(`${getCommand('a')}${getCommand('b')}PING\r\n`);
+  assert.deepEqual([one.said, one.connection.isAnswered], ['', false]);
+  await end('pass');
+  assert.deepEqual([one.said, one.connection.isAnswered], ['$1\r\na\r\n$1\r\nb\r\n+PONG\r\n', true]);
+});
+
+test('the general path answers from an entry on that has expired only by the clock', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a') + getCommand('e') + getCommand('b'));
+  await end('pass');
+  assert.equal(one.said, `$1\r\na\r\n${general}${general}`);
+});
+
+test('the general path answers GETs whose barrier has failed', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'));
+  await end('fail');
+  assert.equal(one.said, general);
+});
+
+test('a GET that arrives later does not use the barrier of an earlier one, and keeps its place', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'));
+  await one.tell(`PING\r\n${getCommand('b')}`);
+  await end('pass');
+  assert.equal(one.said, `${general}+PONG\r\n${general}`);
+});
+
+test('a client that ends its side while its GET waits gets the reply', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'));
+  one.socket.push(null);
+  await turn(10);
+  await end('pass');
+  assert.deepEqual([one.said, one.socket.writableEnded], [general, true]);
 });

@@ -29,6 +29,7 @@ import { requestReader, tooLarge } from './sizes.js';
 import { fullName } from './subcommands.js';
 import { commands } from './table.js';
 import { addToTransaction, refusedIn } from './transaction-queue.js';
+import { runWithFaults } from './with-faults.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
 const mostUnreadBytes = 1_048_576;
@@ -134,7 +135,7 @@ export class RespConnection implements QuickConnection {
 
   /** Whether the socket has the replies to all commands, and the connection goes on. */
   get isAnswered(): boolean {
-    return this.isIdle && this.#output.waitingBytes === 0 && !this.#quick.isWriting && !this.#isEnding;
+    return this.isIdle && this.#output.waitingBytes === 0 && !this.#quick.isRunning && !this.#isEnding;
   }
 
   /** Whether the queue of replies is empty and the client may send more. */
@@ -147,6 +148,11 @@ export class RespConnection implements QuickConnection {
   /** Sends replies without the queue. Only allowed while it is empty. */
   send(replies: Uint8Array): void {
     this.#output.write([replies]);
+  }
+
+  giveBack(bytes: Uint8Array): void {
+    this.#reader.push(bytes);
+    this.#pipeline.schedule();
   }
 
   /** Adds a command that runs already to the queue. Returns a function for its result. */
@@ -341,23 +347,13 @@ export class RespConnection implements QuickConnection {
 
   #run(command: RespCommand | undefined, args: Arguments): RespReply | Promise<RespReply> {
     const { client } = this;
-    const { faults } = client.server;
-    // Clients send the commands of this group by themselves when they connect.
-    if (!faults || command?.group === 'connection') return this.#runChecked(command, args);
-    let hasRun = false;
-    try {
-      return faults.run(
-        command?.name ?? '',
-        () => {
-          hasRun = true;
-          return this.#runChecked(command, args);
-        },
-        () => this.#socket.destroy(),
-      );
-    } catch (error) {
-      // Otherwise, the same happens as if the server had refused the command.
-      throw hasRun || !client.transaction ? error : refusedIn(client, command, error);
-    }
+    if (!client.server.faults) return this.#runChecked(command, args);
+    return runWithFaults(
+      command,
+      client,
+      () => this.#runChecked(command, args),
+      () => this.destroy(),
+    );
   }
 
   #runChecked(command: RespCommand | undefined, args: Arguments): RespReply | Promise<RespReply> {

@@ -64,6 +64,8 @@ export interface Entries {
   readonly noteRead?: (() => void) | undefined;
   /** A script with the flag `allow-oom` calls it. Then a full cache does not refuse its writes. */
   readonly exceed?: (() => void) | undefined;
+  /** The approximate size of all commands that `apply` has received in this transaction. */
+  readonly written: { readonly bytes: number };
   readonly maxValueBytes: number;
   readonly server: RespServer;
   /** Calls `run` once, after the writes are in the log. */

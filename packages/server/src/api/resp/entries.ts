@@ -2,6 +2,8 @@ import { hasExpired } from '@dcache/store';
 import type { Find } from '../../group/router.js';
 import type { Entries, RespServer } from './definition.js';
 
+const nothing = { bytes: 0 };
+
 /** The entries of the cache, for commands that only read. */
 export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'> {
   const { cache, limits } = server;
@@ -17,6 +19,13 @@ export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'
     nowMs: cache.nowMs(),
     maxValueBytes: limits.maxValueBytes,
     server,
+    written: nothing,
     later: (run) => run(),
   };
+}
+
+/** `base` with other functions, for a part of a transaction. All results have one shape, which those of a spread have not. */
+export function forPart(base: Entries, later: Entries['later'], exceed: Entries['exceed']): Entries {
+  const { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, written } = base;
+  return { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, written, later, exceed };
 }

@@ -24,6 +24,7 @@ function run(...jobs: readonly ((entries: Entries) => unknown)[]): {
     find: overlay.find,
     apply: (command: Command) => overlay.apply(command),
     later: (effect: () => void) => effect(),
+    written: { bytes: 0 },
   } as Entries;
   const clock = { monotonicMs: () => 0 } as Clock;
   const outcomes = runTogether(

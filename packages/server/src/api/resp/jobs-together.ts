@@ -1,8 +1,8 @@
 import type { Clock } from '@dcache/base';
-import { commandBytes, toDcacheError } from '@dcache/protocol/commands';
-import { limited } from '../../group/read-limit.js';
+import { toDcacheError } from '@dcache/protocol/commands';
 import type { RespCache } from './cache.js';
 import type { Entries } from './definition.js';
+import { forPart } from './entries.js';
 import type { Overlay } from './overlay.js';
 
 /** Limits for the jobs of one log entry: the time for which they block the event loop, and the bytes that they write. */
@@ -51,23 +51,14 @@ export function runTogether(
   if (jobs.length === 1) return [{ result: jobs[0]!.run(entries) }];
   const untilMs = clock.monotonicMs() + mostMs;
   const outcomes: Outcome[] = [];
-  let bytes = 0;
-  const apply: Entries['apply'] = (command) => {
-    bytes += commandBytes(command);
-    return entries.apply(command);
-  };
-  for (const [place, { run }] of jobs.entries()) {
-    const later: (() => void)[] = [];
+  let later: (() => void)[] = [];
+  // If a script may exceed the limit of the cache, it does so alone, after a refusal of all.
+  const own = forPart(entries, (effect) => void later.push(effect), undefined);
+  for (let place = 0; place < jobs.length; place++) {
+    later = [];
     const part = overlay.begin();
     try {
-      const result = run({
-        ...entries,
-        find: limited(entries.find),
-        apply,
-        later: (effect) => void later.push(effect),
-        // If a script may exceed the limit of the cache, it does so alone, after a refusal of all.
-        exceed: undefined,
-      });
+      const result = jobs[place]!.run(own);
       for (const effect of later) entries.later(effect);
       outcomes.push({ names: part.names, result });
     } catch (error) {
@@ -76,7 +67,7 @@ export function runTogether(
       if (outcomes.length > 0 && toDcacheError(error).code === 'too-large') break;
       outcomes.push({ names: [], error });
     }
-    if (bytes > mostBytes || clock.monotonicMs() > untilMs) break;
+    if (entries.written.bytes > mostBytes || clock.monotonicMs() > untilMs) break;
   }
   return outcomes;
 }

@@ -20,7 +20,7 @@ function make() {
   const joint = {
     async run(run: (entries: Entries) => unknown, { remote }: { remote: RemoteJob }): Promise<unknown> {
       jobs.push(remote.commands.length);
-      return run({ server: { clock, cache: {}, notifications: {} } } as unknown as Entries);
+      return run({ server: { clock, cache: {}, notifications: {} }, written: { bytes: 0 } } as unknown as Entries);
     },
   };
   const room = { read: (read: (admit: () => void) => unknown) => read(() => {}) };

@@ -1,5 +1,6 @@
 import { CollectionType, type Item } from '@dcache/base';
 import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@dcache/protocol/commands';
+import { put } from './collections.js';
 
 /** Limit for the members and values of one write, in bytes. A cache makes room for all of them at once. */
 const mostBytes = 8_192;
@@ -17,7 +18,8 @@ export class JoinedPuts {
   private constructor(update: ItemsUpdate, items: readonly Item[]) {
     this.#items = items.slice();
     this.#bytes = bytesOf(items);
-    this.update = { ...update, operation: { type: ItemsOperationType.put, items: this.#items, rules: 0 } };
+    const { type, collection, event } = update;
+    this.update = { type, collection, event, operation: put(this.#items), replaces: false };
   }
 
   /** Undefined if no other update can be joined with this one. */

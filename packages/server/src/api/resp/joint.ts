@@ -49,7 +49,9 @@ export class Joint {
     if (isBusy) this.#busyUntilMs = Number.POSITIVE_INFINITY;
     if (!link) return;
     const barrier = (): Promise<unknown> => server().cache.look({ level: 'linearizable' }, () => undefined);
-    const sent = new SentJobs<Job>({ link, barrier, clock }, (jobs) => this.#add(jobs.map(withoutRemote)));
+    const sent = new SentJobs<Job>({ link, barrier, clock }, (jobs) => {
+      for (const job of jobs) this.#add(withoutRemote(job));
+    });
     const guests = new GuestJobs(server, link);
     link.onRequest = (payload, answer) => guests.receive(payload, answer);
     link.onResults = (payload) => sent.receive(payload);
@@ -70,17 +72,17 @@ export class Joint {
         settle: (outcome) => {
           if (isUnknownScript(outcome)) {
             tellScripts(place.remote!, this.#server());
-            this.#add([withoutRemote(job)]);
+            this.#add(withoutRemote(job));
           } else if (outcome instanceof Error) reject(outcome);
           else job.resolve(place.remote!.kind === 'single' ? outcome[0] : outcome);
         },
       };
-      this.#add([job]);
+      this.#add(job);
     });
   }
 
-  #add(jobs: readonly Job[]): void {
-    this.#jobs.push(...jobs);
+  #add(job: Job): void {
+    this.#jobs.push(job);
     if (this.#isWorking) return;
     this.#isWorking = true;
     // Waits for the other jobs of this turn.
@@ -108,7 +110,7 @@ export class Joint {
           },
           // The work of other nodes must end with the leadership of this one, because they run it again then.
           (command) => (hasGuests ? cache.jobs!.append(command) : writeTo(cache, command)),
-          () => receiptsOf(jobs, outcomes),
+          () => (hasGuests ? receiptsOf(jobs, outcomes) : []),
         );
         if (done!.failures > 0) this.#busyUntilMs = Math.max(this.#busyUntilMs, clock.monotonicMs() + busyMs);
         if (done!.isRefused && jobs.length > 1) {
@@ -116,8 +118,8 @@ export class Joint {
           this.#again(jobs, new Array(jobs.length).fill(1));
           continue;
         }
-        this.#jobs = [...jobs.slice(outcomes.length), ...this.#jobs];
-        for (const [at, outcome] of outcomes.entries()) settle(jobs[at]!, outcome, done!.refused);
+        if (outcomes.length < jobs.length) this.#jobs = [...jobs.slice(outcomes.length), ...this.#jobs];
+        for (let at = 0; at < outcomes.length; at++) settle(jobs[at]!, outcomes[at]!, done!.refused);
       } catch (error) {
         this.#failed(jobs, error, hasGuests);
       }
@@ -176,7 +178,7 @@ function receiptsOf(jobs: readonly Job[], outcomes: readonly Outcome[]): readonl
 function settle(job: Job, { names, result, error }: Outcome, refused: ReadonlyMap<string, Reply>): void {
   try {
     if (error !== undefined) throw error;
-    for (const [name, reply] of refused) if (!names || names.includes(name)) checkRefused(reply);
+    if (refused.size > 0) for (const [name, reply] of refused) if (!names || names.includes(name)) checkRefused(reply);
     job.resolve(result);
   } catch (fault) {
     job.reject(fault);

@@ -5,6 +5,8 @@ import type { Claim } from './key-claims.js';
 const mostMembers = 256;
 const mostBytes = 1_048_576;
 
+const none: readonly never[] = [];
+
 /** The pipelined commands of one turn that are joined, because they change the same key. Each has a member in its group. */
 export class KeyGroups<Member> {
   readonly #isJoined: (command: RespCommand | undefined, args: Arguments) => boolean;
@@ -59,7 +61,7 @@ export class KeyGroups<Member> {
 
   /** Removes and returns all groups. */
   takeAll(): readonly (readonly Member[])[] {
-    if (this.#groups.size === 0) return [];
+    if (this.#groups.size === 0) return none;
     const groups = [...this.#groups.values()];
     this.#groups.clear();
     this.#bytes = 0;

@@ -49,7 +49,9 @@ function hasDatabase(key: Uint8Array): boolean {
 export function withStoredKeys(command: Description, args: Arguments, database: number): Arguments {
   if (database !== 0) return withKeys(command, args, (key) => keyIn(database, key));
   // Hardly any argument looks so, and finding the keys costs more than looking at all arguments.
-  if (!args.some(hasDatabase)) return args;
+  let first = 1;
+  while (first < args.length && !hasDatabase(args[first]!)) first++;
+  if (first >= args.length) return args;
   forEachKey(command, args, (at) => {
     if (hasDatabase(args[at]!))
       throw new RespError('ERR the key begins like those of the databases 1 to 15; use SELECT to reach them');

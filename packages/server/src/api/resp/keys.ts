@@ -75,6 +75,7 @@ const onlyWords: Readonly<Record<string, ExpireOnly>> = {
 };
 
 function onlyOf(args: Arguments): ExpireOnly {
+  if (args.length === 3) return ExpireOnly.always;
   const given = args.slice(3).map((one) => {
     if (!Object.hasOwn(onlyWords, word(one))) throw new RespError(`ERR Unsupported option ${textOf(one)}`);
     return word(one);
@@ -107,6 +108,7 @@ function expiring(name: string, time: string, summary: string, unit: 'EX' | 'PX'
     toCommand,
     toReply: (reply) => reply!.count ?? 0,
     insteadFor: (args) => {
+      if (args.length < 5) return undefined;
       const options = new Set(args.slice(3).map(word));
       return options.has('XX') && options.has('LT') ? expireSome : undefined;
     },

@@ -1,4 +1,4 @@
-import { CollectionType } from '@dcache/base';
+import { CollectionType, noBytes } from '@dcache/base';
 import {
   ConditionType,
   type ItemRange,
@@ -94,7 +94,7 @@ export function moving(
   const operation = {
     type: ItemsOperationType.transfer,
     to,
-    member: new Uint8Array(),
+    member: noBytes,
     from: sides[0],
     at: sides[1],
   } as const;

@@ -94,6 +94,8 @@ export class Overlay {
   /** By the names of the keys. */
   readonly #keys = new Map<string, KeyState>();
   readonly #checks: Check[] = [];
+  #lastKey: Uint8Array | undefined;
+  #last: KeyState | undefined;
   #isChanged = false;
   readonly #log: PendingWrites;
   readonly #isNamed: boolean;
@@ -281,7 +283,11 @@ export class Overlay {
     const moved = isList ? collection.at(from === 0 ? 0 : collection.size - 1) : collection.find(member);
     if (!moved) return missing;
     const change = (one: KeyState, event: ItemsUpdate['event'], operation: OwnOperation): Reply =>
-      this.#changeItems(one, { ...update, replaces: false, event, operation }, operation);
+      this.#changeItems(
+        one,
+        { type: UpdateType.items, collection: type, event, operation, replaces: false },
+        operation,
+      );
     if (isList) {
       change(source, from === 0 ? 'lpop' : 'rpop', cut({ by: 'rank', from, to: from }, { most: 1 }));
       change(target, at === 0 ? 'lpush' : 'rpush', { type: ItemsOperationType.insert, at, elements: [moved.value] });
@@ -335,8 +341,15 @@ export class Overlay {
     }
   }
 
-  /** The first read of a key adds its check, unless its database was cleared. */
   #read(key: Uint8Array): KeyState {
+    // A command often uses its key several times.
+    if (key !== this.#lastKey) this.#last = this.#stateOf(key);
+    this.#lastKey = key;
+    return this.#last!;
+  }
+
+  /** The first read of a key adds its check, unless its database was cleared. */
+  #stateOf(key: Uint8Array): KeyState {
     const name = nameOf(key);
     const known = this.#keys.get(name);
     if (known) return known;

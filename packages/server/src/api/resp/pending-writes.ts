@@ -21,7 +21,7 @@ const mostTold = 65_536;
 
 /** The writes of one key. A later write of the whole key makes them superfluous. */
 interface KeyWrites {
-  readonly places: number[];
+  places: number[];
   /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
   isWhole: boolean;
   /** The last write, if later items can become a part of it. */
@@ -78,18 +78,20 @@ export class PendingWrites {
   }
 
   delete(name: string, key: Uint8Array): void {
-    this.#replace(name, [{ type: CommandType.delete, key }]);
+    this.#add(this.#renewed(name), { type: CommandType.delete, key });
   }
 
   /** `event` is the name of the command that has computed the value, if it is no SET. */
   set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: Written, event?: ValueEvent): void {
     if (event && this.#isNamed) {
       const update = { type: UpdateType.replace, value, flags, expiry: atTime(expiresAtMs), event };
-      return this.#replace(name, [{ type: CommandType.update, key, update }]);
+      return this.#add(this.#renewed(name), { type: CommandType.update, key, update });
     }
-    const write: TransactionWrite = { type: CommandType.set, key, value, ttlMs: 0, flags };
+    const own = this.#renewed(name);
+    this.#add(own, { type: CommandType.set, key, value, ttlMs: 0, flags });
+    if (expiresAtMs === 0) return;
     const update = { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always };
-    this.#replace(name, expiresAtMs === 0 ? [write] : [write, { type: CommandType.update, key, update }]);
+    this.#add(own, { type: CommandType.update, key, update });
   }
 
   /** Adds a change of a part of a value. `result` is the whole value after it, which can need fewer writes. */
@@ -105,17 +107,17 @@ export class PendingWrites {
     if (own.puts?.takes(named)) return;
     own.puts = this.#tellsEach ? undefined : JoinedPuts.of(named);
     const update = own.puts?.update ?? (this.#isNamed ? named : withoutEvent(named));
-    own.places.push(this.#writes.push({ type: CommandType.update, key, update }) - 1);
+    this.#add(own, { type: CommandType.update, key, update });
   }
 
   /** Adds a change that does not depend on the old content of the key. */
   renew(name: string, key: Uint8Array, update: Update): void {
-    this.#replace(name, [{ type: CommandType.update, key, update }]);
+    this.#add(this.#renewed(name), { type: CommandType.update, key, update });
   }
 
   /** Moves or copies an entry. Later writes of one of the keys do not make this superfluous. */
   move(name: string, key: Uint8Array, toName: string, update: MoveUpdate): void {
-    this.#replace(toName, []);
+    this.#renewed(toName);
     this.#writes.push({ type: CommandType.update, key, update });
     this.#own.delete(name);
     this.#own.delete(toName);
@@ -125,22 +127,30 @@ export class PendingWrites {
   clear(database: number | undefined): void {
     for (const name of this.#own.keys()) {
       const key = Buffer.from(name, 'latin1');
-      if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#replace(name, []);
+      if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#renewed(name);
     }
     this.#writes.push(database === undefined ? { type: CommandType.clear } : { type: CommandType.flush, database });
   }
 
-  #replace(name: string, writes: readonly TransactionWrite[]): void {
-    for (const place of this.#own.get(name)?.places ?? []) {
+  #add(own: KeyWrites, write: TransactionWrite): void {
+    const place = this.#writes.push(write) - 1;
+    // An array that grows begins with room for 17 items, and most keys have one write.
+    if (own.places.length === 0) own.places = [place];
+    else own.places.push(place);
+  }
+
+  /** Removes the writes of a key, because the next one replaces it. */
+  #renewed(name: string): KeyWrites {
+    const own = this.#ownOf(name);
+    for (const place of own.places) {
       const bytes = this.#toldBytes === 0 ? 0 : commandBytes(this.#writes[place]!);
       if (bytes < this.#toldBytes) this.#toldBytes -= bytes;
       else this.#writes[place] = undefined;
     }
-    this.#own.set(name, {
-      places: writes.map((write) => this.#writes.push(write) - 1),
-      isWhole: true,
-      puts: undefined,
-    });
+    own.places = [];
+    own.isWhole = true;
+    own.puts = undefined;
+    return own;
   }
 
   #ownOf(name: string): KeyWrites {

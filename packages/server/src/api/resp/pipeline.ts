@@ -118,9 +118,13 @@ export class Pipeline {
   readonly schedule = (): void => {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    process.nextTick(() => {
-      this.#isScheduled = false;
-      this.#guard.run('client', this.#onTurn, () => this.#socket.destroy());
-    });
+    process.nextTick(this.#turn);
   };
+
+  readonly #turn = (): void => {
+    this.#isScheduled = false;
+    this.#guard.run('client', this.#onTurn, this.#destroy);
+  };
+
+  readonly #destroy = (): void => void this.#socket.destroy();
 }

@@ -1,9 +1,13 @@
+import { noBytes } from '@dcache/base';
 import { type Reply, ReplyType, type SetCommand } from '@dcache/protocol/commands';
+import { hasExpired, type StoredValue } from '@dcache/store';
 import type { FindView } from '../../group/router.js';
 import type { WriteReceiver } from '../../log/write-receiver.js';
-import type { Arguments, RespClient, RespCommand, RespServer } from './definition.js';
+import type { RespCache } from './cache.js';
+import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { toError } from './errors.js';
-import type { EndCommand } from './pipeline.js';
+import { beginsWithGet } from './get-fast-path.js';
+import { type EndCommand, mostAheadBytes } from './pipeline.js';
 import { plainSet } from './set-fast-path.js';
 import { commands } from './table.js';
 
@@ -19,6 +23,8 @@ export interface QuickConnection {
   readonly isIdle: boolean;
   /** Sends replies at once. Only allowed while the connection is idle. */
   send(replies: Uint8Array): void;
+  /** Gives received bytes to the general path, which reads them in a later turn. */
+  giveBack(bytes: Uint8Array): void;
   /** Gives a running command its place in the order of the replies. */
   enqueue(command: RespCommand, args: Arguments, startMs: number): EndCommand;
 }
@@ -31,25 +37,34 @@ export class QuickCommands {
   readonly #connection: QuickConnection;
   /** The SET that runs outside of the queue. */
   #set: QuickSet | undefined;
+  /** Bytes that begin with a GET, and wait for the read barrier. */
+  #held: Uint8Array | undefined;
 
   constructor(connection: QuickConnection) {
     this.#connection = connection;
   }
 
-  /** Whether a SET runs outside of the queue. */
-  get isWriting(): boolean {
-    return this.#set !== undefined;
+  /** Whether a command runs outside of the queue. */
+  get isRunning(): boolean {
+    return this.#set !== undefined || this.#held !== undefined;
   }
 
   /** Runs quick commands at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
   run(chunk: Uint8Array): number {
-    const { client, isIdle } = this.#connection;
-    if (this.#set || !isIdle || !isPlain(client) || client.server.metrics.tellsEach) return 0;
-    return chunk[1] === three ? this.#runSet(chunk) : this.#answerGets(chunk);
+    if (!this.isRunning && this.#isAllowed()) return chunk[1] === three ? this.#runSet(chunk) : this.#runGets(chunk);
+    this.release();
+    return 0;
   }
 
-  /** Moves a running SET into the queue. Call it before anything else is added there. */
+  #isAllowed(): boolean {
+    const { client, isIdle } = this.#connection;
+    return isIdle && isPlain(client) && !client.server.metrics.tellsEach;
+  }
+
+  /** Moves what runs here to the general path. Call it before anything else is added to the queue. */
   release(): void {
+    if (this.#held) this.#connection.giveBack(this.#held);
+    this.#held = undefined;
     const set = this.#set;
     if (!set) return;
     this.#set = undefined;
@@ -100,12 +115,37 @@ export class QuickCommands {
     return chunk.length;
   }
 
-  #answerGets(chunk: Uint8Array): number {
+  #runGets(chunk: Uint8Array): number {
+    if (!beginsWithGet(chunk)) return 0;
+    const { client } = this.#connection;
+    const views = client.server.cache.views();
+    if (!(views instanceof Promise)) return views ? this.#answerGets(chunk, views, performance.now()) : 0;
+    // The general path counts the memory of more bytes.
+    if (chunk.length > mostAheadBytes) return 0;
+    this.#held = chunk;
+    const startMs = performance.now();
+    const end = (find?: FindView): void =>
+      client.server.guard.run(
+        'client',
+        () => this.#answerHeld(chunk, find, startMs),
+        () => client.end(),
+      );
+    // The general path waits for a leader, or reports the error.
+    views.then(end, () => end());
+    return chunk.length;
+  }
+
+  #answerHeld(chunk: Uint8Array, find: FindView | undefined, startMs: number): void {
+    if (this.#held !== chunk) return;
+    this.#held = undefined;
+    const { cache } = this.#connection.client.server;
+    const at = find && this.#isAllowed() ? this.#answerGets(chunk, untilDue(find, cache), startMs) : 0;
+    if (at < chunk.length) this.#connection.giveBack(chunk.subarray(at));
+  }
+
+  #answerGets(chunk: Uint8Array, find: FindView, startMs: number): number {
     const { client } = this.#connection;
     const { server, writer } = client;
-    const find = viewOf(server);
-    if (!find) return 0;
-    const startMs = performance.now();
     const { gets, accounting } = server;
     const at = gets.run(chunk, find, writer.version);
     if (gets.count === 0) return 0;
@@ -159,11 +199,20 @@ export function isPlain(client: RespClient): boolean {
   );
 }
 
-/** Also undefined if this node has no data yet. The general path returns the error. */
-function viewOf({ cache }: RespServer): FindView | undefined {
-  try {
-    return cache.viewNow();
-  } catch {
-    return undefined;
-  }
+/** Ends the fast path, like a value that is too large for it. */
+const due: StoredValue = {
+  bytes: noBytes,
+  at: 0,
+  length: Number.POSITIVE_INFINITY,
+  flags: 0,
+  expiresAtMs: 0,
+  revision: 0,
+};
+
+/** Behind a barrier, only the log may expire an entry. The general path waits for that. */
+function untilDue(find: FindView, cache: Pick<RespCache, 'nowMs'>): FindView {
+  return (key) => {
+    const found = find(key);
+    return found && found.expiresAtMs !== 0 && hasExpired(found.expiresAtMs, cache.nowMs()) ? due : found;
+  };
 }

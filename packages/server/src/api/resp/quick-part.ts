@@ -1,6 +1,7 @@
-import { commandBytes, DcacheError, type RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
+import { DcacheError, type RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
 import { smallBytes } from '../answer-room.js';
 import type { Entries } from './definition.js';
+import { forPart } from './entries.js';
 import { failureOf } from './errors.js';
 import { isOverfull } from './jobs-together.js';
 import { bytesOf } from './reply-bytes.js';
@@ -32,31 +33,27 @@ export function runQuickPart<One, Reply extends RespReply>(
   const lastWritten = notifications.isOn ? mostTold : mostWritten;
   const isAlone = all.length === 1 || isOverfull(cache);
   let bytes = 0;
-  let written = 0;
+  const firstWritten = entries.written.bytes;
   let hasEffect = false;
-  const own: Entries = {
-    ...entries,
-    apply: (command) => {
-      hasEffect = true;
-      if (all.length > 1) written += commandBytes(command);
-      return entries.apply(command);
-    },
-    later: (effect) => {
-      hasEffect = true;
-      entries.later(effect);
-    },
-    // A script that may exceed the limit of the cache does so alone.
-    exceed: all.length === 1 ? entries.exceed : undefined,
+  const later: Entries['later'] = (effect) => {
+    hasEffect = true;
+    entries.later(effect);
   };
+  // A script that may exceed the limit of the cache does so alone.
+  const own = forPart(entries, later, all.length === 1 ? entries.exceed : undefined);
   for (const one of all) {
+    const before = entries.written.bytes;
     hasEffect = false;
     try {
       replies.push(run(one, own));
     } catch (error) {
+      hasEffect ||= entries.written.bytes > before;
       if (replies.length > 0 && !hasEffect && toDcacheError(error).code === 'too-large') break;
       replies.push(failureOf(error));
     }
-    if (written > mostShared) throw new DcacheError('too-large', 'the command needs a transaction of its own');
+    const written = entries.written.bytes - firstWritten;
+    if (written > mostShared && all.length > 1)
+      throw new DcacheError('too-large', 'the command needs a transaction of its own');
     bytes += bytesOf(replies.at(-1));
     if (isAlone || bytes > mostBytes || written > lastWritten || clock.monotonicMs() >= endMs) break;
   }

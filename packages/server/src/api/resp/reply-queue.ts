@@ -99,7 +99,8 @@ export class ReplyQueue {
       this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
       this.lastBytes = bytes;
     }
-    if (count > 0) this.#slots.splice(0, count);
+    if (count === 1) this.#slots.shift();
+    else if (count > 0) this.#slots.splice(0, count);
   }
 }
 

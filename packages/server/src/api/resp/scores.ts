@@ -5,6 +5,7 @@ import {
   type ItemRange,
   parseAnyDouble,
   parseDouble,
+  parseInteger,
   RespDouble,
   RespError,
   RespPairs,
@@ -15,6 +16,9 @@ import { textOf } from './arguments.js';
 
 /** A score. Throws a `RespError` with the message. */
 export function scoreOf(argument: Uint8Array | undefined, message = 'ERR value is not a valid float'): number {
+  // Most scores are times or counts.
+  const whole = argument && parseInteger(argument);
+  if (whole !== undefined) return Number(whole);
   const score = parseDouble(argument ? textOf(argument) : '');
   if (score === undefined) throw new RespError(message);
   return score;

@@ -21,7 +21,7 @@ test('a SET has the same key and value as in the general path', () => {
       reader.push(chunk);
       const [, sameKey, sameValue] = reader.next()!;
       const command = plainSet(chunk, limits)!;
-      assert.deepEqual([command.key, command.value], [sameKey, sameValue]);
+      assert.deepEqual([new Uint8Array(command.key), new Uint8Array(command.value)], [sameKey, sameValue]);
       for (let end = 0; end < chunk.length; end++) assert.equal(plainSet(chunk.subarray(0, end), limits), undefined);
     }),
     { numRuns: 50 },

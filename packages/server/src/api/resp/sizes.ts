@@ -35,20 +35,19 @@ export function checkSizes(command: Command, limits: Limits): void {
 
 /** A member or an element has the limit of a value. */
 function checkItems(operation: ItemsOperation, limits: Limits): void {
-  const check = (bytes: Uint8Array): void => refuse(valueSizeFault(bytes.length, limits));
   switch (operation.type) {
     case ItemsOperationType.put:
       for (const { member, value } of operation.items) {
-        check(member);
-        check(value);
+        checkItem(member, limits);
+        checkItem(value, limits);
       }
       return;
     case ItemsOperationType.insert:
-      for (const element of operation.elements) check(element);
+      for (const element of operation.elements) checkItem(element, limits);
       return;
     case ItemsOperationType.beside:
     case ItemsOperationType.replace:
-      check(operation.element);
+      checkItem(operation.element, limits);
       return;
     case ItemsOperationType.transfer:
       refuse(keySizeFault(operation.to.length, limits));
@@ -60,6 +59,10 @@ function checkItems(operation: ItemsOperation, limits: Limits): void {
     case ItemsOperationType.sort:
       refuse(keySizeFault(operation.from.length, limits));
   }
+}
+
+function checkItem({ length }: Uint8Array, limits: Limits): void {
+  refuse(valueSizeFault(length, limits));
 }
 
 function refuse(fault: string | undefined): void {

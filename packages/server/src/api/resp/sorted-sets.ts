@@ -50,7 +50,7 @@ function additions(args: Arguments): { readonly items: readonly Item[]; readonly
   const has = (rule: number): boolean => (rules & rule) !== 0;
   const { absent, present, greater, less, add } = PutRule;
   if (has(absent) && has(present)) throw new RespError('ERR XX and NX options at the same time are not compatible');
-  if ([absent, greater, less].filter(has).length > 1)
+  if (Number(has(absent)) + Number(has(greater)) + Number(has(less)) > 1)
     throw new RespError('ERR GT, LT, and/or NX options at the same time are not compatible');
   if (has(add) && pairs > 1) throw new RespError('ERR INCR option supports a single increment-element pair');
   const items = times(pairs, (i) => item(args[at + 2 * i + 1]!, undefined, scoreOf(args[at + 2 * i])));

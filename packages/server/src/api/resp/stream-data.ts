@@ -226,14 +226,16 @@ export class Stream {
   /** Writes the changes, and reports one event. */
   save(entries: Pick<Entries, 'apply'>, key: Uint8Array, event: ItemsEvent): void {
     const items = this.about === this.#oldAbout ? this.#puts : [aboutItem(this.about), ...this.#puts];
-    const puts = items.length > 0 ? [put(items)] : [];
-    const removals = [...this.#cuts, ...(this.#removed.length > 0 ? [remove(this.#removed)] : [])];
+    const operations = this.#cuts.slice();
+    if (this.#removed.length > 0) operations.push(remove(this.#removed));
     // New entries can be among those that are removed, so removals follow them. Without new entries, removals are first, because a
     // full cache refuses a transaction that begins with a `put`.
-    const operations = this.#puts.length > 0 ? [...puts, ...removals] : [...removals, ...puts];
+    if (this.#puts.length > 0) operations.unshift(put(items));
+    else if (items.length > 0) operations.push(put(items));
     // The last operation always changes something. Otherwise, there would be no event.
+    const last = operations.at(-1);
     for (const operation of operations)
-      checkRefused(entries.apply(changeOf(key, stream, operation === operations.at(-1) ? event : 'quiet', operation)));
+      checkRefused(entries.apply(changeOf(key, stream, operation === last ? event : 'quiet', operation)));
   }
 
   #count(from: Uint8Array, to: Uint8Array, orEqual = false): number {
@@ -328,5 +330,7 @@ function emptyScratch(): ByteWriter {
 }
 
 function takeScratch(): Uint8Array {
-  return copies.take(scratch.finish(), 0, scratch.length);
+  const copy = copies.allocate(scratch.length);
+  scratch.copyTo(copy, 0);
+  return copy;
 }

@@ -58,7 +58,8 @@ function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; t
     throw new RespError('ERR syntax error, LIMIT cannot be used without the special ~ option');
   if (!trimmed) return { at, isCareful };
   const most = !trimmed.isRough || limit === 0 ? Number.POSITIVE_INFINITY : (limit ?? 100 * blockEntries);
-  return { at, trimmed: { ...trimmed, most }, isCareful };
+  const { by, length, minId, isRough } = trimmed;
+  return { at, trimmed: { by, length, minId, isRough, most }, isCareful };
 }
 
 function trimOfXtrim(args: Arguments): Trim {
@@ -123,10 +124,10 @@ function add(args: Arguments, entries: Entries): RespReply {
   const found = Stream.find(entries, args[1]!);
   if (!found && isCareful) return undefined;
   const stream = found ?? new Stream(undefined);
-  const { about } = stream;
-  const next = newId(id, about.lastId, entries.nowMs);
+  const { lastId: last, highestDeletedId, added, nextGroup } = stream.about;
+  const next = newId(id, last, entries.nowMs);
   stream.putEntry(next, fields);
-  stream.about = { ...about, lastId: next, added: about.added + 1 };
+  stream.about = { lastId: next, highestDeletedId, added: added + 1, nextGroup };
   stream.save(entries, args[1]!, 'xadd');
   if (trimmed) trim(entries, args[1]!, trimmed);
   return utf8(idText(next));

@@ -20,7 +20,8 @@ export function checkSubcommand({ name, subcommands }: Description, args: Argume
 const mostNameBytes = 32;
 
 /** The name of a command with its subcommand, such as `client|list`. */
-export function fullName({ name, subcommands }: Description, [, first]: Arguments): string {
+export function fullName({ name, subcommands }: Description, args: Arguments): string {
+  const first = args[1];
   if (!subcommands || !first || first.length > mostNameBytes) return name;
   const asked = textOf(first).toLowerCase();
   return subcommands.has(asked) ? `${name}|${asked}` : name;

@@ -63,6 +63,8 @@ export interface TrackedClient extends Subscriber {
   readonly writer: { readonly version: RespVersion };
 }
 
+const ignore = (): void => {};
+
 /** Notifies clients when keys that they may have cached change, on any node. */
 export class Tracking {
   readonly #clients: ReadonlyMap<number, TrackedClient>;
@@ -138,13 +140,16 @@ export class Tracking {
       tracking &&
       !tracking.isBroadcast &&
       (tracking.reads === 'all' || tracking.caching === 'yes' || (tracking.reads === 'optout' && !tracking.caching));
-    return counts ? (names) => this.#remember(id, names) : () => {};
+    return counts ? (names) => this.#remember(id, names) : ignore;
   }
 
   /** Writes for a client that may use NOLOOP, which excludes its own changes. */
-  async write(client: TrackedClient, command: Command): Promise<Reply> {
-    const { tracking } = client;
-    if (!tracking?.isNoLoop) return writeTo(this.#cache, command);
+  write(client: TrackedClient, command: Command): Promise<Reply> {
+    return client.tracking?.isNoLoop ? this.#writeOwn(client, command) : writeTo(this.#cache, command);
+  }
+
+  async #writeOwn(client: TrackedClient, command: Command): Promise<Reply> {
+    const tracking = client.tracking!;
     tracking.writing++;
     try {
       const reply = await writeTo(this.#cache, command);

@@ -3,6 +3,7 @@ import {
   type Command,
   CommandType,
   ConditionType,
+  commandBytes,
   nullArray,
   type Reply,
   ReplyType,
@@ -89,7 +90,7 @@ export async function transact<Result>(
       let isWholeRefused = false;
       if (overlay.isChanged) {
         const { writes } = overlay;
-        const checks = [...watched, ...overlay.checks, ...receipts()];
+        const checks = watched.concat(overlay.checks, receipts());
         // It reads nothing if it deletes all keys first.
         if (mayExceed || checks.length === 0) checks.push(mayExceed ? exceedingCheck : wholeCheck);
         const reply = await write({ type: CommandType.transaction, checks, writes });
@@ -121,19 +122,23 @@ function entriesOn(
   later: Entries['later'],
   exceed: () => void,
 ): Entries {
+  const written = { bytes: 0 };
   return {
     server: base.server,
     nowMs: base.nowMs,
     maxValueBytes: base.maxValueBytes,
-    exceed,
+    scan: (place, limit, database) => overlay.scan(base.scan(place, limit, database), place, database),
+    sizeOf: (database) => overlay.size(database, base.sizeOf(database)),
+    noteRead: undefined,
     find: limited(overlay.find),
-    later,
     apply: (command) => {
+      written.bytes += commandBytes(command);
       checkSizes(command, base.server.limits);
       return overlay.apply(command);
     },
-    scan: (place, limit, database) => overlay.scan(base.scan(place, limit, database), place, database),
-    sizeOf: (database) => overlay.size(database, base.sizeOf(database)),
+    written,
+    later,
+    exceed,
   };
 }
 

@@ -5,15 +5,13 @@ import type { RespCache } from './cache.js';
  * Writes a command. During an upgrade, earlier nodes cannot read FLUSHDB. Only database 0 has entries then, so the
  * command deletes everything.
  */
-export async function writeTo(cache: Pick<RespCache, 'write'>, command: Command): Promise<Reply> {
+export function writeTo(cache: Pick<RespCache, 'write'>, command: Command): Promise<Reply> {
   const earlier = forEarlierNodes(command);
   if (!earlier) return cache.write(command);
-  try {
-    return await cache.write(command);
-  } catch (error) {
+  return cache.write(command).catch((error: unknown) => {
     if (!(error instanceof DcacheError) || (error.code !== 'unsupported' && error.code !== 'not-ready')) throw error;
     return cache.write(earlier);
-  }
+  });
 }
 
 /** Converts a command for nodes without databases. Undefined if they cannot execute it. */

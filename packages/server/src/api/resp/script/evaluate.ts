@@ -39,7 +39,7 @@ export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: T
   }
   const { kind } = command;
   if (!hasArity(command.arity, args)) throw new RespError('ERR Wrong number of args calling Redis command from script');
-  checkSubcommand(command, args);
+  if (command.subcommands) checkSubcommand(command, args);
   const mayWrite = !isReadOnly && canWrite(entries);
   const isSelect = command.name === 'select';
   if (isSelect) {

@@ -6,6 +6,7 @@ import { textOf } from '../arguments.js';
 import { LuaImage } from './lua-image.js';
 import { LuaWriter, readResult } from './lua-values.js';
 import { prelude } from './prelude.js';
+import { RecentStrings } from './recent-strings.js';
 
 /** The functions of `lua/host.c`. Pointers are addresses in the memory. */
 interface LuaModule {
@@ -94,6 +95,11 @@ function loadModule(): WebAssembly.Module {
   return compiled;
 }
 
+/** The address of the first variable, which `scripts/build-lua.mjs` has noted. */
+function variablesOf(module: WebAssembly.Module): number {
+  return Number(Buffer.from(WebAssembly.Module.customSections(module, 'variables')[0]!).toString());
+}
+
 /**
  * Lua 5.1, the version of Redis, in WebAssembly. Before each script, the memory is restored to the same state. So no
  * script sees data of another one, and an interrupted script leaves nothing behind.
@@ -103,6 +109,7 @@ export class LuaMachine {
   readonly #image: LuaImage;
   readonly #writer = new LuaWriter();
   readonly #copies = new Copies();
+  readonly #strings = new RecentStrings();
   /** The functions that Lua calls in protected mode, by their address. */
   readonly #protected: ((state: number, data: number) => void)[] = [];
   readonly #stackTop: number;
@@ -110,7 +117,7 @@ export class LuaMachine {
   /** The address of `shared`, in words. */
   readonly #shared: number;
   #bytes = new Uint8Array();
-  #words = new Uint32Array();
+  #words = new Int32Array();
   #host: LuaHost | undefined;
   #look: () => void = () => {};
   /** The host has thrown an exception. A script cannot catch it. */
@@ -150,7 +157,7 @@ export class LuaMachine {
     const lua = exports as unknown as LuaModule;
     this.#lua = lua;
     lua.__wasm_call_ctors();
-    // The stack lies before the variables and the heap, and is not restored.
+    // The stack and the constants lie before the variables and the heap, and are not restored.
     const stackEnd = lua.__stack_pointer.value;
     this.#stackTop = stackEnd - exchangeBytes;
     lua.__stack_pointer.value = this.#stackTop;
@@ -158,7 +165,7 @@ export class LuaMachine {
     if (lua.prepare(this.#pass(Buffer.from(prelude))) !== 0) throw new Error(this.#fault());
     this.#view();
     this.#firstBytes = this.#bytes.length;
-    this.#image = new LuaImage(this.#bytes, stackEnd, this.#top());
+    this.#image = new LuaImage(this.#bytes, variablesOf(loadModule()), this.#top());
   }
 
   /** Whether a script has enlarged the memory. WebAssembly cannot reduce it, so a new interpreter is needed. */
@@ -268,9 +275,11 @@ export class LuaMachine {
   /** Handles a call from a script. */
   #answer(count: number, isCommand: number): number {
     this.#view();
-    const args: Uint8Array[] = [];
-    let at = this.#words[this.#shared + shared.given]! >>> 2;
-    for (let n = 0; n < count; n++, at += 2) args.push(this.#copy(at));
+    const words = this.#words;
+    const args = new Array<Uint8Array>(count);
+    let at = words[this.#shared + shared.given]! >>> 2;
+    for (let n = 0; n < count; n++, at += 3)
+      args[n] = this.#strings.take(this.#bytes, words, words[at]!, words[at + 1]!, words[at + 2]!);
     const result = this.#writer.begin();
     let isError = false;
     if (isCommand) isError = this.#host!.call(args, result);
@@ -295,7 +304,7 @@ export class LuaMachine {
     if (this.#bytes.length > 0) return;
     const { buffer } = this.#lua.memory;
     this.#bytes = new Uint8Array(buffer);
-    this.#words = new Uint32Array(buffer);
+    this.#words = new Int32Array(buffer);
   }
 
   #top(): number {
@@ -310,11 +319,7 @@ export class LuaMachine {
 
   #given(): Uint8Array {
     this.#view();
-    return this.#copy(this.#words[this.#shared + shared.given]! >>> 2);
-  }
-
-  /** Copies the string whose address and length are at this place. */
-  #copy(at: number): Uint8Array {
+    const at = this.#words[this.#shared + shared.given]! >>> 2;
     const start = this.#words[at]!;
     return this.#copies.take(this.#bytes, start, start + this.#words[at + 1]!);
   }

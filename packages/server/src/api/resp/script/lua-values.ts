@@ -1,8 +1,9 @@
-import { flatten, times, utf8 } from '@dcache/base';
+import { putBytes, times, utf8 } from '@dcache/base';
 import {
   formatDouble,
   noReply,
   nullArray,
+  ok,
   RespBigNumber,
   RespDouble,
   RespEncoded,
@@ -36,6 +37,7 @@ const kinds = {
   null: 0x30, // 0
 } as const;
 
+const okBytes = utf8(ok.text);
 const firstBytes = 65_536;
 /** A larger buffer is released after its use. */
 const mostKeptBytes = 1_048_576;
@@ -71,7 +73,7 @@ export class LuaWriter {
   /** Adds values that were encoded earlier. */
   encoded(bytes: Uint8Array): this {
     this.#ensure(bytes.length);
-    this.#buffer.set(bytes, this.#at);
+    putBytes(this.#buffer, this.#at, bytes);
     this.#at += bytes.length;
     return this;
   }
@@ -95,7 +97,7 @@ export class LuaWriter {
     if (reply instanceof RespVerbatim) return this.#text(kinds.string, reply.text);
     if (reply instanceof RespBigNumber) return this.#text(kinds.string, reply.digits);
     if (reply instanceof RespMap && reply.isNested) return this.#replies(reply.pairs);
-    if (reply instanceof RespMap || reply instanceof RespPairs) return this.#replies(flatten(reply.pairs));
+    if (reply instanceof RespMap || reply instanceof RespPairs) return this.#pairs(reply.pairs);
     // Only replies to clients are encoded in steps.
     if (reply instanceof RespEncoded) throw new Error('a script received an encoded reply');
     if (reply instanceof RespReplies) return this.#replies(reply.all);
@@ -133,6 +135,12 @@ export class LuaWriter {
     return this.#head(kinds.map, 1).#text(kinds.string, name);
   }
 
+  #pairs(pairs: RespMap['pairs']): this {
+    this.#head(kinds.list, 2 * pairs.length);
+    for (const pair of pairs) this.reply(pair[0]).reply(pair[1]);
+    return this;
+  }
+
   #replies(all: readonly RespReply[]): this {
     this.#head(kinds.list, all.length);
     for (const one of all) this.reply(one);
@@ -146,7 +154,11 @@ export class LuaWriter {
   }
 
   #head(kind: number, count: number): this {
-    return this.#kind(kind).word(count);
+    this.#ensure(5);
+    this.#buffer[this.#at] = kind;
+    this.#view.setUint32(this.#at + 1, count, true);
+    this.#at += 5;
+    return this;
   }
 
   #number(value: number): this {
@@ -158,13 +170,13 @@ export class LuaWriter {
 
   #bytes(kind: number, bytes: Uint8Array): this {
     this.#head(kind, bytes.length).#ensure(bytes.length);
-    this.#buffer.set(bytes, this.#at);
+    putBytes(this.#buffer, this.#at, bytes);
     this.#at += bytes.length;
     return this;
   }
 
   #text(kind: number, text: string): this {
-    return this.#bytes(kind, utf8(text));
+    return this.#bytes(kind, text === ok.text ? okBytes : utf8(text));
   }
 
   #ensure(bytes: number): void {
@@ -186,14 +198,14 @@ export function readResult(bytes: Uint8Array): RespReply {
   return new ResultReader(bytes).next();
 }
 
-const float = new DataView(new ArrayBuffer(8));
-
 class ResultReader {
   readonly #bytes: Uint8Array;
+  readonly #view: DataView;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   next(): RespReply {
@@ -230,14 +242,13 @@ class ResultReader {
   }
 
   #count(): number {
-    let count = 0;
-    for (let shift = 0; shift < 32; shift += 8) count |= this.#bytes[this.#at++]! << shift;
-    return count;
+    this.#at += 4;
+    return this.#view.getUint32(this.#at - 4, true);
   }
 
   #number(): number {
-    for (let at = 0; at < 8; at++) float.setUint8(at, this.#bytes[this.#at++]!);
-    return float.getFloat64(0, true);
+    this.#at += 8;
+    return this.#view.getFloat64(this.#at - 8, true);
   }
 
   #string(): Uint8Array {
