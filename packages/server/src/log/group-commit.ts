@@ -8,16 +8,9 @@ import {
   type Reply,
 } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from './batches.js';
-import { Crowd } from './crowd.js';
+import { Gathering } from './crowd.js';
 import type { LogTime } from './log-time.js';
 import { replyOf, type WaitingWrite } from './write-receiver.js';
-
-/**
- * A small batch waits for more commands at most for so many turns of the event loop, and for this time in milliseconds. On an idle
- * node, ten turns take about 50 µs.
- */
-const mostTurns = 10;
-const mostWaitMs = 0.5;
 
 /** Appends an entry. Resolves with the replies of its commands when it is applied. */
 export type Propose = (data: Uint8Array) => Promise<readonly Reply[]>;
@@ -74,13 +67,11 @@ export class GroupCommit {
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
   #scheduled = false;
-  readonly #crowd = new Crowd();
-  /** The number of turns for which the current batch has waited, and when it began to. */
-  #turns = 0;
-  #sinceMs = 0;
+  readonly #gathering: Gathering;
 
   constructor(propose: Propose, time: LogTime, maxWaitingBytes: number, parts: GroupCommitParts = {}) {
     this.#parts = { ...defaultParts, ...parts };
+    this.#gathering = new Gathering(this.#parts.clock);
     this.#propose = propose;
     this.#time = time;
     this.#maxWaitingBytes = maxWaitingBytes;
@@ -146,29 +137,13 @@ export class GroupCommit {
   }
 
   readonly #flush = (): void => {
-    if (this.#expectsMore()) return this.#parts.defer(this.#flush);
+    if (this.#gathering.expectsMore(this.#waiting.length)) return this.#parts.defer(this.#flush);
     this.#scheduled = false;
     const waiting = this.#waiting;
     this.#waiting = [];
     this.#waitingBytes = 0;
     for (const batch of cutBatches(waiting, maxBatchBytes)) this.#commit(batch);
   };
-
-  /**
-   * Whether to wait for more commands, because the batch is much smaller than recent ones. Each batch wakes every follower, which
-   * costs as much as dozens of commands.
-   */
-  #expectsMore(): boolean {
-    const { length } = this.#waiting;
-    if (this.#crowd.isMoreThan(length) && this.#turns < mostTurns) {
-      const nowMs = this.#parts.clock.monotonicMs();
-      if (this.#turns++ === 0) this.#sinceMs = nowMs;
-      if (nowMs - this.#sinceMs < mostWaitMs) return true;
-    }
-    this.#turns = 0;
-    this.#crowd.note(length);
-    return false;
-  }
 
   /** Must settle every command of the batch, even after an exception. */
   #commit(batch: readonly WaitingWrite[]): void {

@@ -1,5 +1,6 @@
 import type { Clock } from '@dcache/base';
 import { type Check, type Reply, toDcacheError } from '@dcache/protocol/commands';
+import { Gathering } from '../../log/crowd.js';
 import { NotAppendedError } from '../../log/replicated-log.js';
 import type { JobOutcome, RemoteJob } from '../../peers/job-codec.js';
 import type { JobLink } from '../../peers/job-link.js';
@@ -19,6 +20,8 @@ const mostTogether = 256;
 /** Time for which jobs go to the leader after a failure here, in milliseconds. */
 const busyMs = 2_000;
 
+const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
 interface Job extends JobPlace {
   readonly run: (entries: Entries) => unknown;
   readonly resolve: (result: unknown) => void;
@@ -36,6 +39,9 @@ export class Joint {
   readonly #sent: SentJobs<Job> | undefined;
   #jobs: Job[] = [];
   #isWorking = false;
+  readonly #gathering: Gathering;
+  /** Whether the last jobs have changed anything. */
+  #hasWritten = false;
   /** The numbers of jobs in the next log entries, because some cannot be together with others. */
   #sizes: number[] = [];
   /** Until then, other nodes probably write the same keys. */
@@ -46,6 +52,7 @@ export class Joint {
    */
   constructor(server: () => RespServer, link: JobLink | undefined, clock: Clock, isBusy = false) {
     this.#server = server;
+    this.#gathering = new Gathering(clock);
     if (isBusy) this.#busyUntilMs = Number.POSITIVE_INFINITY;
     if (!link) return;
     const barrier = (): Promise<unknown> => server().cache.look({ level: 'linearizable' }, () => undefined);
@@ -97,6 +104,9 @@ export class Joint {
         this.#jobs.splice(0, sent);
         continue;
       }
+      // The log sees these jobs as one command, so it cannot wait for more of them. Jobs that only read do not use it.
+      while (this.#hasWritten && this.#sizes.length === 0 && this.#gathering.expectsMore(this.#jobs.length))
+        await nextTurn();
       const most = this.#sizes.shift() ?? mostTogether;
       const jobs = this.#jobs.splice(0, this.#jobs.length > 1 && isOverfull(cache) ? 1 : most);
       const hasGuests = jobs.some(({ guest }) => guest);
@@ -107,6 +117,7 @@ export class Joint {
           [],
           (entries, overlay) => {
             outcomes = runTogether(jobs, entries, overlay, clock);
+            this.#hasWritten = overlay.isChanged;
           },
           // The work of other nodes must end with the leadership of this one, because they run it again then.
           (command) => (hasGuests ? cache.jobs!.append(command) : writeTo(cache, command)),

@@ -198,14 +198,14 @@ export function readResult(bytes: Uint8Array): RespReply {
   return new ResultReader(bytes).next();
 }
 
+const float = new DataView(new ArrayBuffer(8));
+
 class ResultReader {
   readonly #bytes: Uint8Array;
-  readonly #view: DataView;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   next(): RespReply {
@@ -242,13 +242,16 @@ class ResultReader {
   }
 
   #count(): number {
+    const bytes = this.#bytes;
+    const at = this.#at;
     this.#at += 4;
-    return this.#view.getUint32(this.#at - 4, true);
+    return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
   }
 
   #number(): number {
-    this.#at += 8;
-    return this.#view.getFloat64(this.#at - 8, true);
+    float.setInt32(0, this.#count(), true);
+    float.setInt32(4, this.#count(), true);
+    return float.getFloat64(0, true);
   }
 
   #string(): Uint8Array {
