@@ -15,7 +15,16 @@ const archiveDigest = '2640fc56a795f29d28ef15e13c34a47e223960b0240e8cb0a82d9b073
 const unused = ['loslib.c', 'liolib.c', 'loadlib.c', 'linit.c', 'lua.c', 'luac.c', 'print.c'];
 
 const flags = [
-  ...['--target=wasm32-wasi', '-O3', '-mbulk-memory', '-ftls-model=local-exec', '-mthread-model', 'single', '-w'],
+  ...[
+    '--target=wasm32-wasi',
+    '-O3',
+    '-flto',
+    '-mbulk-memory',
+    '-ftls-model=local-exec',
+    '-mthread-model',
+    'single',
+    '-w',
+  ],
   // string.format uses integers of 64 bits.
   '-DLUA_USELONGLONG',
   // See numbers.c.

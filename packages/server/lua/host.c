@@ -31,8 +31,8 @@ static struct {
   lua_State *state;
   char *room;
   size_t room_bytes;
-  /* The arguments of a call, or one string without a hash. */
-  struct { const char *text; size_t bytes; unsigned hash; } *given;
+  /* The arguments of a call, or one string: addresses and lengths. */
+  struct { const char *text; size_t bytes; } *given;
   /* The end of the highest allocation so far. Each script starts with the same one. */
   size_t top;
 } shared;
@@ -257,10 +257,7 @@ static int ask(lua_State *L, int is_command) {
       lua_pushlstring(L, text, (size_t)format_number(text, lua_tonumber(L, i), 17));
       lua_replace(L, i);
     } else if (type != LUA_TSTRING) return refuse(L, "ERR Lua redis lib command arguments must be strings or integers");
-    const TString *text = rawtsvalue(L->base + i - 1);
-    shared.given[i - 1].text = getstr(text);
-    shared.given[i - 1].bytes = text->tsv.len;
-    shared.given[i - 1].hash = text->tsv.hash;
+    shared.given[i - 1].text = lua_tolstring(L, i, &shared.given[i - 1].bytes);
   }
   int is_error = host_answer(count, is_command);
   spend_call();

@@ -121,11 +121,13 @@ export class Relay {
 
   #flush(): void {
     if (this.#queue.length === 0) return;
-    const frame = encodeRelayMessages(this.#queue);
+    const messages = this.#queue;
     this.#queue = [];
     this.#queuedBytes = 0;
     const others = this.#peers.others();
     for (const id of this.#waiting.keys()) if (!others.includes(id)) this.#waiting.delete(id);
+    if (others.length === 0) return;
+    const frame = encodeRelayMessages(messages);
     for (const id of others) {
       // Keeps the order: waiting frames are sent first.
       if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#wait(id, frame);

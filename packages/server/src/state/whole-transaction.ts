@@ -60,9 +60,13 @@ export function applyWhole(
   if (!mayExceed && liveBytes > maxBytes && writes[0] && mayGrow(writes[0])) return writes.map(() => full);
   const before = host.revision;
   const results: Reply[] = [];
+  let isLimited = true;
   try {
     for (const write of writes) {
-      if (mayExceed || host.revision !== before) store.setMaxBytes(Number.MAX_SAFE_INTEGER);
+      if (isLimited && (mayExceed || host.revision !== before)) {
+        store.setMaxBytes(Number.MAX_SAFE_INTEGER);
+        isLimited = false;
+      }
       const reply = apply(write);
       if (hasNoRoom(reply) && host.revision === before) return writes.map(() => reply);
       results.push(reply);

@@ -6,7 +6,6 @@ import { textOf } from '../arguments.js';
 import { LuaImage } from './lua-image.js';
 import { LuaWriter, readResult } from './lua-values.js';
 import { prelude } from './prelude.js';
-import { RecentStrings } from './recent-strings.js';
 
 /** The functions of `lua/host.c`. Pointers are addresses in the memory. */
 interface LuaModule {
@@ -109,7 +108,6 @@ export class LuaMachine {
   readonly #image: LuaImage;
   readonly #writer = new LuaWriter();
   readonly #copies = new Copies();
-  readonly #strings = new RecentStrings();
   /** The functions that Lua calls in protected mode, by their address. */
   readonly #protected: ((state: number, data: number) => void)[] = [];
   readonly #stackTop: number;
@@ -117,7 +115,7 @@ export class LuaMachine {
   /** The address of `shared`, in words. */
   readonly #shared: number;
   #bytes = new Uint8Array();
-  #words = new Int32Array();
+  #words = new Uint32Array();
   #host: LuaHost | undefined;
   #look: () => void = () => {};
   /** The host has thrown an exception. A script cannot catch it. */
@@ -275,11 +273,9 @@ export class LuaMachine {
   /** Handles a call from a script. */
   #answer(count: number, isCommand: number): number {
     this.#view();
-    const words = this.#words;
     const args = new Array<Uint8Array>(count);
-    let at = words[this.#shared + shared.given]! >>> 2;
-    for (let n = 0; n < count; n++, at += 3)
-      args[n] = this.#strings.take(this.#bytes, words, words[at]!, words[at + 1]!, words[at + 2]!);
+    const first = this.#words[this.#shared + shared.given]! >>> 2;
+    for (let n = 0; n < count; n++) args[n] = this.#copy(first + 2 * n);
     const result = this.#writer.begin();
     let isError = false;
     if (isCommand) isError = this.#host!.call(args, result);
@@ -304,7 +300,7 @@ export class LuaMachine {
     if (this.#bytes.length > 0) return;
     const { buffer } = this.#lua.memory;
     this.#bytes = new Uint8Array(buffer);
-    this.#words = new Int32Array(buffer);
+    this.#words = new Uint32Array(buffer);
   }
 
   #top(): number {
@@ -319,7 +315,11 @@ export class LuaMachine {
 
   #given(): Uint8Array {
     this.#view();
-    const at = this.#words[this.#shared + shared.given]! >>> 2;
+    return this.#copy(this.#words[this.#shared + shared.given]! >>> 2);
+  }
+
+  /** Copies the string whose address and length are at this place. */
+  #copy(at: number): Uint8Array {
     const start = this.#words[at]!;
     return this.#copies.take(this.#bytes, start, start + this.#words[at + 1]!);
   }
