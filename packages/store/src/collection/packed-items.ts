@@ -37,6 +37,8 @@ export class PackedItems implements Items {
   #isOwn = false;
   /** The number of items, or -1 if they were not counted yet. */
   #size = -1;
+  /** The position of the last item, if it is known from counting them. Otherwise -1. */
+  #lastAt = -1;
   /** The item that was read last. */
   #memberAt = 0;
   #memberBytes = 0;
@@ -61,13 +63,17 @@ export class PackedItems implements Items {
     this.#isOwn = false;
     const shared = new PackedItems(this.type, this.#bytes, this.#start, this.#end);
     shared.#size = this.#size;
+    shared.#lastAt = this.#lastAt;
     return shared;
   }
 
   get size(): number {
     if (this.#size < 0) {
       this.#size = 0;
-      for (let at = this.#start; at < this.#end; at = this.#read(at)) this.#size++;
+      for (let at = this.#start; at < this.#end; at = this.#skip(at)) {
+        this.#size++;
+        this.#lastAt = at;
+      }
     }
     return this.#size;
   }
@@ -239,9 +245,16 @@ export class PackedItems implements Items {
   /** The position of the item with this rank, or the end. */
   #atRank(rank: number): number {
     if (rank === this.#size) return this.#end;
+    if (rank === this.#size - 1 && this.#lastAt >= 0) return this.#lastAt;
     let at = this.#start;
-    for (; rank > 0; rank--) at = this.#read(at);
+    for (; rank > 0; rank--) at = this.#skip(at);
     return at;
+  }
+
+  /** The position after the item at `at`. Queues have many short elements, which need no call. */
+  #skip(at: number): number {
+    const length = this.#bytes[at]!;
+    return this.type === CollectionType.list && length < 0x80 ? at + 1 + length : this.#read(at);
   }
 
   #rankAt(found: number): number {
@@ -296,6 +309,7 @@ export class PackedItems implements Items {
     if (one) writer.copyTo(this.#bytes, from);
     this.#end = end;
     this.#size = size;
+    this.#lastAt = -1;
   }
 }
 

@@ -346,7 +346,7 @@ export class TreeItems implements Items {
     const key = memberKey(one.member);
     const head = this.#headOf(one.member);
     const exists = tree.seek(this.#ordered, head, key, key.length);
-    if (exists) countItem(this.header, this.type, memberItem(this.#tree, this.type, one.member), -1);
+    if (exists) countSelected(this.header, this.type, tree, -1);
     const value = withMember(one.member, one.value);
     if (exists && !tree.isLong && tree.valueBytes === value.length)
       this.#ordered = tree.overwrite(this.#ordered, value);

@@ -74,9 +74,9 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     syntax: 'hmget key field ...',
     flags: 'readonly fast',
     summary: 'Returns the values of several fields.',
-    read: ([, key, ...fields], entries) => {
-      const found = hashOf(entries, key);
-      return fields.map((field) => found?.find(field)?.value);
+    read: (args, entries) => {
+      const found = hashOf(entries, args[1]);
+      return times(args.length - 2, (at) => found?.find(args[at + 2]!)?.value);
     },
   },
   listingAll('hgetall', 'Returns all fields with their values.', 'map', withValue),

@@ -3,9 +3,14 @@ import { test } from 'node:test';
 import { CollectionType, type Item, item, utf8 } from '@dcache/base';
 import { CommandType, collectionsLevel, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
+import fc from 'fast-check';
+import { CacheContent } from '../../state/cache-content.js';
 import { changeOf, put, remove } from './collections.js';
+import type { Entries } from './definition.js';
 import { Overlay } from './overlay.js';
+import { runOn } from './run.js';
 import { updateCommand } from './strings.js';
+import { commands } from './table.js';
 
 test('after a change of a part of a value, the log contains only this part', () => {
   const value = new Uint8Array(1_000_000);
@@ -83,6 +88,40 @@ test('consecutive items for one collection become one write, unless clients are 
   assert.equal(written(true).length, fields.length);
   assert.equal(written(false).length, 3, 'one write has a limited size');
   assert.deepEqual(written(false).flat(), fields);
+});
+
+test('the joined writes of lists have the effect of the single commands', () => {
+  const key = fc.constantFrom('a', 'b');
+  const element = fc.nat(9).map(String);
+  const end = fc.constantFrom('LEFT', 'RIGHT');
+  const words = fc.oneof(
+    fc.tuple(fc.constantFrom('lpush', 'rpush'), key, element, element),
+    fc.tuple(fc.constantFrom('lpop', 'rpop'), key, fc.constantFrom('1', '3')),
+    fc.tuple(fc.constant('lmove'), key, key, end, end),
+    fc.tuple(fc.constantFrom('copy', 'rpoplpush'), key, key),
+    fc.tuple(fc.constant('ltrim'), key, fc.constantFrom('0', '1'), fc.constantFrom('-1', '-2')),
+  );
+  const run = (all: readonly (readonly string[])[], tellsEach: boolean) => {
+    const content = new CacheContent({});
+    const overlay = new Overlay(() => undefined, 1_000, content.store, collectionsLevel, tellsEach);
+    const entries = { find: overlay.find, apply: (command) => overlay.apply(command) } as Entries;
+    content.store.attempt(() => {
+      for (const one of all)
+        if (one[0] !== 'copy' || one[1] !== one[2]) runOn(commands.get(one[0]!) as never, one.map(utf8), entries, 0);
+    });
+    const { writes } = overlay;
+    content.apply({ type: CommandType.transaction, checks: [], writes });
+    const lists = ['a', 'b'].map((name) => content.store.get(utf8(name))?.collection?.range(0, 1_000));
+    return { lists, count: writes.length };
+  };
+  fc.assert(
+    fc.property(fc.array(words, { maxLength: 40, size: 'max' }), (all) => {
+      assert.deepEqual(run(all, false).lists, run(all, true).lists);
+    }),
+    { numRuns: 300 },
+  );
+  const queue = [...'12345'].map((id) => ['lpush', 'a', id]).concat([...'123'].map(() => ['rpoplpush', 'a', 'b']));
+  assert.equal(run(queue, false).count, 3);
 });
 
 test('items are not joined with those before another change of their key', () => {

@@ -289,7 +289,11 @@ export class Overlay {
         operation,
       );
     if (isList) {
-      change(source, from === 0 ? 'lpop' : 'rpop', cut({ by: 'rank', from, to: from }, { most: 1 }));
+      change(
+        source,
+        from === 0 ? 'lpop' : 'rpop',
+        cut({ by: 'rank', from: 0, to: -1 }, { most: 1, isReverse: from !== 0 }),
+      );
       change(target, at === 0 ? 'lpush' : 'rpush', { type: ItemsOperationType.insert, at, elements: [moved.value] });
     } else {
       change(source, 'srem', { type: ItemsOperationType.remove, members: [member] });

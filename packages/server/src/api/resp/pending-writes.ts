@@ -12,6 +12,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Written } from '../../state/updates.js';
 import { atTime } from './expiry-arguments.js';
+import { joinedAtEnd } from './joined-ends.js';
 import { JoinedPuts } from './joined-puts.js';
 
 /** If a value has more partial changes, the log gets the whole value. */
@@ -104,7 +105,7 @@ export class PendingWrites {
   /** Adds a change that has no shorter form. */
   update(name: string, key: Uint8Array, named: Update): void {
     const own = this.#ownOf(name);
-    if (own.puts?.takes(named)) return;
+    if (own.puts?.takes(named) || (!this.#tellsEach && this.#joinsLast(own, named))) return;
     own.puts = this.#tellsEach ? undefined : JoinedPuts.of(named);
     const update = own.puts?.update ?? (this.#isNamed ? named : withoutEvent(named));
     this.#add(own, { type: CommandType.update, key, update });
@@ -130,6 +131,16 @@ export class PendingWrites {
       if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#renewed(name);
     }
     this.#writes.push(database === undefined ? { type: CommandType.clear } : { type: CommandType.flush, database });
+  }
+
+  /** Makes an update a part of the last write of its key, if that is possible. */
+  #joinsLast({ places }: KeyWrites, next: Update): boolean {
+    const place = places.at(-1);
+    const last = place === undefined ? undefined : this.#writes[place];
+    if (last?.type !== CommandType.update) return false;
+    const update = joinedAtEnd(last.update, next);
+    if (update) this.#writes[place!] = { type: CommandType.update, key: last.key, update };
+    return update !== undefined;
   }
 
   #add(own: KeyWrites, write: TransactionWrite): void {

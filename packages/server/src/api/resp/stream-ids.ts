@@ -6,6 +6,7 @@ import { textOf } from './arguments.js';
 export type StreamId = bigint;
 
 const half = 64n;
+const mostExact = BigInt(Number.MAX_SAFE_INTEGER);
 export const lastSequence: bigint = 2n ** half - 1n;
 /** The highest id. */
 export const lastId: StreamId = 2n ** 128n - 1n;
@@ -25,7 +26,9 @@ export function sequenceOf(id: StreamId): bigint {
 }
 
 export function idText(id: StreamId): string {
-  return `${msOf(id)}-${sequenceOf(id)}`;
+  // Numbers become text faster than big integers.
+  const [ms, sequence] = [msOf(id), sequenceOf(id)];
+  return ms <= mostExact && sequence <= mostExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
 }
 
 /** An id as `ms-sequence`, or `ms` alone with the given sequence number. Throws a `RespError`. */
