@@ -401,3 +401,12 @@ test('a client that ends its side while its GET waits gets the reply', async () 
   await end('pass');
   assert.deepEqual([one.said, one.socket.writableEnded], [general, true]);
 });
+
+test('a connection that the node ends while its GET waits gets the reply, and that of the commands behind it', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(`${getCommand('a')}SET b 1\r\n`);
+  one.connection.client.end();
+  await turn(10);
+  await end('pass');
+  assert.deepEqual([one.said, one.socket.writableEnded], [`${general}+OK\r\n`, true]);
+});

@@ -436,6 +436,8 @@ export class RespConnection implements QuickConnection {
   }
 
   #end(): void {
+    // Commands that wait for the read barrier count as started, so they get their replies.
+    if (this.#quick.isReading) this.#pump();
     this.#isEnding = true;
     this.#next = undefined;
     this.client.waiting?.leave();

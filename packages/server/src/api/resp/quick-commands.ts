@@ -46,7 +46,12 @@ export class QuickCommands {
 
   /** Whether a command runs outside of the queue. */
   get isRunning(): boolean {
-    return this.#set !== undefined || this.#held !== undefined;
+    return this.#set !== undefined || this.isReading;
+  }
+
+  /** Whether a GET waits for the read barrier. */
+  get isReading(): boolean {
+    return this.#held !== undefined;
   }
 
   /** Runs quick commands at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
