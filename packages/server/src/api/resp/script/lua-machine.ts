@@ -61,6 +61,8 @@ export interface LuaInput {
 
 /** Memory for the arguments and replies of calls. It is a part of the stack that the interpreter does not use. */
 const exchangeBytes = 262_144;
+/** Limit for the arguments of one call. Each is copied, and thousands of them can be the same long string. */
+const mostArgumentBytes = 67_108_864;
 /** The allocator writes a header behind the highest allocation. */
 const headerBytes = 64;
 /** The fields of `shared` in `lua/host.c`, in words. */
@@ -118,7 +120,7 @@ export class LuaMachine {
   #words = new Uint32Array();
   #host: LuaHost | undefined;
   #look: () => void = () => {};
-  /** The host has thrown an exception. A script cannot catch it. */
+  /** The host has thrown an exception, which `run` passes on unchanged. */
   #hasFailed = false;
 
   constructor() {
@@ -263,8 +265,8 @@ export class LuaMachine {
       this.#protected[run]!(state, data);
       return 0;
     } catch (error) {
-      // A script may catch errors of Lua and a full stack, but none of the host.
-      if (this.#hasFailed || (error !== luaError && !(error instanceof RangeError))) throw error;
+      // A script may catch only errors of Lua. A full stack can interrupt the allocator or the collector, and leave the heap invalid.
+      if (error !== luaError) throw error;
       stack.value = top;
       return 1;
     }
@@ -275,7 +277,11 @@ export class LuaMachine {
     this.#view();
     const args = new Array<Uint8Array>(count);
     const first = this.#words[this.#shared + shared.given]! >>> 2;
-    for (let n = 0; n < count; n++) args[n] = this.#copy(first + 2 * n);
+    for (let n = 0, bytes = 0; n < count; n++) {
+      bytes += this.#words[first + 2 * n + 1]!;
+      if (bytes > mostArgumentBytes) throw tooMuchMemory();
+      args[n] = this.#copy(first + 2 * n);
+    }
     const result = this.#writer.begin();
     let isError = false;
     if (isCommand) isError = this.#host!.call(args, result);

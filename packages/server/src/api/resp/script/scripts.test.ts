@@ -51,6 +51,9 @@ describe('a script that', () => {
     'doubles a string for ever': "local s = 'a' while true do s = s .. s end",
     'encodes more than its memory holds': "local s = ('a'):rep(8e6) return cjson.encode({s, s, s, s, s, s, s, s})",
     'returns more than its memory holds': "local s = ('a'):rep(8e6) return {s, s, s, s, s, s, s, s}",
+    'gives a command more than its memory holds':
+      "local s = ('a'):rep(8e6) pcall(redis.call, 'exists', s, s, s, s, s, s, s, s, s)",
+    'catches the overflow of the stack in a library': "local s = ('a'):rep(1e6) pcall(string.find, s, ('a?'):rep(#s))",
   };
   for (const [what, source] of Object.entries(greedy))
     test(`${what} is ended, so that it has no effect`, () => {
@@ -60,8 +63,6 @@ describe('a script that', () => {
 
   const large = {
     'unpacks a list that is nested without end': "return cmsgpack.unpack(('\\145'):rep(1e6))",
-    'encodes a table that holds itself':
-      "cjson.encode_max_depth(1e9) local t = {} t[1] = t return select(2, pcall(cjson.encode, t)) and error('too large')",
     'calls itself for ever': 'local function f() return 1 + f() end return f()',
     'returns a table that holds itself': 'local t = {} t[1] = t return t',
   };
@@ -70,6 +71,14 @@ describe('a script that', () => {
       assert.match(fault(source), /memory|too large|overflow|stack limit/);
       assert.equal(run('return 1'), 1);
     });
+
+  test('encodes a table that holds itself fails, and the next script runs', () => {
+    // The version of Node.js decides whether its stack is full before that of Lua.
+    assert.throws(() => {
+      throw run('cjson.encode_max_depth(1e9) local t = {} t[1] = t return cjson.encode(t)');
+    }, /too much memory|excessive depth/);
+    assert.equal(run('return 1'), 1);
+  });
 });
 
 test('a script is not ended because other processes use the processor', () => {
