@@ -36,7 +36,6 @@ export const absentFields: Readonly<Record<string, Readonly<Record<string, strin
   Stats: {
     total_net_repl_input_bytes: 0,
     total_net_repl_output_bytes: 0,
-    sync_full: 0,
     sync_partial_ok: 0,
     sync_partial_err: 0,
     expired_time_cap_reached_count: 0,

@@ -5,6 +5,7 @@ import type { Arguments, RespClient, RespServer } from './definition.js';
 import { policyOf } from './hot-keys.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
+import { copiesOf } from './sync/commands.js';
 import { places } from './topology.js';
 import { redisVersion } from './version.js';
 
@@ -137,6 +138,7 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
         rejected_connections: server.refusedClients?.() ?? 0,
         total_commands_processed: server.commands,
         total_error_replies: [...accounting.errors.values()].reduce((sum, count) => sum + count, 0),
+        sync_full: copiesOf(server),
         expired_keys: expirations,
         evicted_keys: evictions,
         keyspace_hits: metrics.hits,

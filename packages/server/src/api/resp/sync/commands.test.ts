@@ -25,6 +25,7 @@ for (const ioThreads of [0, 1])
       fullLooks = isFull ? fullLooks + 1 : 0;
       return fullLooks === 20;
     });
+    assert.match(await wire.send(command('INFO', 'stats')), /sync_full:1\r/);
     wire.close();
 
     // The node would close the remaining connections after its time limit.

@@ -11,6 +11,12 @@ const mostCopies = 2;
 
 const asked = new WeakMap<RespClient, CopyOptions>();
 const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
+const begun = new WeakMap<RespServer, number>();
+
+/** The number of copies that a node has begun to send. */
+export function copiesOf(server: RespServer): number {
+  return begun.get(server) ?? 0;
+}
 
 /** Whether the client gets a copy, and has not read all that was sent. */
 export function isBehindWithCopy(client: RespClient): boolean {
@@ -52,6 +58,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
     throw new RespError(`ERR this node sends ${mostCopies} copies already; ask another node, or try again later`);
   const copy = new Copy(client, { ...options });
   copies.set(client, copy);
+  begun.set(server, copiesOf(server) + 1);
   void copy
     .send()
     .catch((error: unknown) => {
