@@ -10,7 +10,7 @@ const lineBytes = 32;
 /** The number of arguments that are shown of a command. */
 const mostShown = 10;
 
-/** The source of a script with its breakpoints, and the settings of the person who debugs it. */
+/** The source of a script, its breakpoints, and the settings of the debugging session. */
 export class View {
   readonly lines: readonly string[];
   readonly breakpoints: Set<number> = new Set();
