@@ -113,7 +113,7 @@ export {
   maxBatchBytes,
 } from './log-entry.js';
 export { parseReadLevel } from './read-level.js';
-export { formatDouble, parseAnyDouble, parseDouble } from './resp/double.js';
+export { formatDouble, numberPartOf, parseAnyDouble, parseDouble, withoutZeros } from './resp/double.js';
 export {
   encodeRespReply,
   noReply,

@@ -1,22 +1,69 @@
-// Numbers as texts, as Redis reads and writes them.
+// Numbers as texts, as Redis reads and writes them. Reading takes linear time.
 
-/** A number as `strtod` of C reads it, also if it is beyond the range of doubles. Undefined for anything else. */
+const decimal = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+const hexadecimal = /^[+-]?0x([\da-f]+(?:\.[\da-f]*)?|\.[\da-f]+)(?:p([+-]?\d+))?$/i;
+const infinite = /^[+-]?inf(?:inity)?$/i;
+
+/** Size of the significand of a double, in bits. */
+const significandBits = 53;
+/** The smallest positive double is 2 to the power of this number. */
+const minExponent = -1_074;
+/** A double is less than 2 to the power of this number. */
+const maxExponent = 1_024;
+/** Hexadecimal digits that are enough for a significand and its rounding. */
+const keptDigits = 16;
+
+/** A number as `strtod` of C reads it, also if it is beyond the range of doubles. Undefined for anything else. Never NaN. */
 export function parseAnyDouble(text: string): number | undefined {
-  if (/^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text)) return Number(text);
-  const infinite = /^([+-]?)inf(?:inity)?$/i.exec(text);
-  if (infinite) return infinite[1] === '-' ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
-  const [, sign, whole = '', behind = '', power = '0'] =
-    /^([+-]?)0x([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d+))?$/i.exec(text) ?? [];
-  if (sign === undefined || whole.length + behind.length === 0) return undefined;
-  const value = Number(BigInt(`0x${whole}${behind}`)) * 2 ** (Number(power) - 4 * behind.length);
-  return sign === '-' ? -value : value;
+  if (decimal.test(text)) return Number(text);
+  const sign = text.startsWith('-') ? -1 : 1;
+  if (infinite.test(text)) return sign * Number.POSITIVE_INFINITY;
+  const [, digits, power = '0'] = hexadecimal.exec(text) ?? [];
+  return digits === undefined ? undefined : sign * fromHexadecimal(digits, Number(power));
 }
 
-/** The same, but undefined for a number that a double cannot express. */
+/** The same, but undefined for a number that is too large for a double, or so small that it would become 0. */
 export function parseDouble(text: string): number | undefined {
   const value = parseAnyDouble(text);
-  if (value === undefined || (!Number.isFinite(value) && !/inf/i.test(text))) return undefined;
-  return value === 0 && text.length > 1 && /[1-9a-f]/i.test(text.replace(/[ep].*/i, '')) ? undefined : value;
+  if (value === undefined || (value !== 0 && Number.isFinite(value))) return value;
+  const [, digits = ''] = decimal.exec(text) ?? hexadecimal.exec(text) ?? [];
+  return /[^0.]/.test(digits) ? undefined : value;
+}
+
+/** The part of a text that `strtod` sees in a string of C: after the leading white space, and before the first zero byte. */
+export function numberPartOf(text: string): string {
+  const end = text.indexOf('\0');
+  const whole = end === -1 ? text : text.slice(0, end);
+  const start = whole.search(/[^\t-\r ]/);
+  return start === -1 ? whole : whole.slice(start);
+}
+
+/** The nearest double to `text` * 2^`power`, and the even one if two are equally near. */
+function fromHexadecimal(text: string, power: number): number {
+  const [whole = '', fraction = ''] = text.split('.');
+  const all = whole + fraction;
+  const first = all.search(/[^0]/);
+  if (first === -1) return 0;
+  // One more bit stands for all other digits: it tells whether the number is above the kept ones.
+  const kept = BigInt(`0x${all.slice(first, first + keptDigits).padEnd(keptDigits, '0')}`);
+  const digits = 2n * kept + (/[^0]/.test(all.slice(first + keptDigits)) ? 1n : 0n);
+  const exponent = power + 4 * (whole.length - first - keptDigits) - 1;
+  const top = exponent + digits.toString(2).length;
+  if (top > maxExponent) return Number.POSITIVE_INFINITY;
+  if (top < minExponent) return 0;
+  const unit = Math.max(top - significandBits, minExponent);
+  const dropped = BigInt(unit - exponent);
+  const belowHalf = (1n << (dropped - 1n)) - 1n;
+  const rounded = (digits + belowHalf + ((digits >> dropped) & 1n)) >> dropped;
+  return scaled(Number(rounded), unit);
+}
+
+/** `value` * 2^`exponent`, if a double can express that exactly. */
+function scaled(value: number, exponent: number): number {
+  // `**` is not exact in all versions of V8.
+  const half = Math.trunc(Math.abs(exponent) / 2);
+  const [one, other] = [Number(1n << BigInt(half)), Number(1n << BigInt(Math.abs(exponent) - half))];
+  return exponent < 0 ? value / one / other : value * one * other;
 }
 
 /** Formats a number as Redis 7.0 does, with 17 significant digits: as `%.17g` in C. So 3.1 becomes 3.1000000000000001. */
@@ -29,6 +76,10 @@ export function formatDouble(value: number): string {
   return `${withoutZeros(digits)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`;
 }
 
-function withoutZeros(text: string): string {
-  return text.includes('.') ? text.replace(/\.?0+$/, '') : text;
+/** Removes the zeros at the end of a fraction, and the decimal point if nothing follows it. */
+export function withoutZeros(text: string): string {
+  if (!text.includes('.')) return text;
+  let end = text.length;
+  while (text[end - 1] === '0') end--;
+  return text.slice(0, text[end - 1] === '.' ? end - 1 : end);
 }

@@ -15,6 +15,9 @@ export interface Sorting {
 /** What decides the place of an element. Undefined if it has no such value. */
 type Weigh = (element: Uint8Array) => Uint8Array | undefined;
 
+/** Reads a weight as a number. Undefined if it is none. */
+type ToNumber = (text: string) => number | undefined;
+
 /** Elements that are read in one step. */
 const stepItems = 1_000;
 
@@ -28,6 +31,7 @@ export const sortableTypes: readonly unknown[] = [CollectionType.list, Collectio
 export function* sortingElements(
   collection: Collection | undefined,
   sorting: Sorting,
+  toNumber: ToNumber,
   weigh?: Weigh,
 ): Steps<readonly Uint8Array[] | undefined> {
   const { order, isDescending, offset, most } = sorting;
@@ -35,7 +39,7 @@ export function* sortingElements(
     collection,
     order === 'none' && isDescending,
   );
-  if (order !== 'none') elements = yield* ordering(elements, sorting, weigh);
+  if (order !== 'none') elements = yield* ordering(elements, sorting, toNumber, weigh);
   else if (collection?.type === CollectionType.set) elements = yield* mergeSort(elements, compareBytes);
   const start = Math.max(0, offset);
   return elements?.slice(start, most < 0 ? undefined : start + most);
@@ -59,6 +63,7 @@ function* readingElements(collection: Collection | undefined, isReverse: boolean
 function* ordering(
   elements: readonly Uint8Array[],
   { order, isDescending }: Sorting,
+  toNumber: ToNumber,
   weigh: Weigh | undefined,
 ): Steps<readonly Uint8Array[] | undefined> {
   const direction = isDescending ? -1 : 1;
@@ -76,7 +81,8 @@ function* ordering(
   }
   const scores = new Float64Array(elements.length);
   for (let at = 0; at < elements.length; at++) {
-    const score = numberOf(weigh ? weigh(elements[at]!) : elements[at]);
+    const weight = weigh ? weigh(elements[at]!) : elements[at];
+    const score = weight?.length ? toNumber(Buffer.from(weight).toString('latin1')) : 0;
     if (score === undefined) return undefined;
     scores[at] = score;
     if (at % stepItems === 0) yield;
@@ -93,7 +99,16 @@ function* ordering(
   return ordered;
 }
 
-/** As in C, spaces before the number are skipped, and nothing is 0. */
-function numberOf(text: Uint8Array | undefined): number | undefined {
-  return text === undefined || text.length === 0 ? 0 : parseDouble(Buffer.from(text).toString('latin1').trimStart());
+/**
+ * How the operation `sort` of the log reads a number. Stored entries must keep their results, so this must not change. Unlike
+ * Redis, it refuses zero bytes, and hexadecimal numbers whose digits or power alone are beyond the range of doubles.
+ */
+export function numberInLog(element: string): number | undefined {
+  const text = element.trimStart();
+  const [, sign, whole = '', fraction = '', power = '0'] =
+    /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];
+  if (whole.length + fraction.length === 0) return parseDouble(text);
+  const value = Number(BigInt(`0x${whole}${fraction}`)) * 2 ** (Number(power) - 4 * fraction.length);
+  if (!Number.isFinite(value) || (value === 0 && /^0*[1-9a-df]/i.test(whole + fraction))) return undefined;
+  return sign === '-' ? -value : value;
 }

@@ -1,4 +1,4 @@
-import { RespError } from '@dcache/protocol/commands';
+import { RespError, withoutZeros } from '@dcache/protocol/commands';
 import { textOf } from './arguments.js';
 
 /** Number of digits after the decimal point in a sum. */
@@ -97,6 +97,5 @@ function print({ digits, exponent }: Float): string {
   if (units === 0n) return '0';
   const text = String(units < 0n ? -units : units).padStart(mostFraction + 1, '0');
   const cut = text.length - mostFraction;
-  const behind = text.slice(cut).replace(/0+$/, '');
-  return `${units < 0n ? '-' : ''}${text.slice(0, cut)}${behind === '' ? '' : `.${behind}`}`;
+  return withoutZeros(`${units < 0n ? '-' : ''}${text.slice(0, cut)}.${text.slice(cut)}`);
 }

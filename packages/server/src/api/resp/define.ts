@@ -90,7 +90,7 @@ function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'right' | 'f
 
 function complete(group: Description['group'], definition: Definition): RespCommand {
   const { subcommands } = definition;
-  const [, name = '', given = ''] = /^(\S+) ?(.*)$/.exec(definition.syntax) ?? [];
+  const [, name = '', given = ''] = /^(\S+)(?: (.*))?$/.exec(definition.syntax) ?? [];
   const syntax = subcommands && given === '' ? 'subcommand [argument ...]' : given;
   const parts = parseSyntax(syntax);
   const command = {

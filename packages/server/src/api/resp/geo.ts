@@ -1,5 +1,12 @@
 import { type Collection, CollectionType, finish, item } from '@dcache/base';
-import { type ItemsEvent, nullArray, PutRule, RespDouble, type RespReply } from '@dcache/protocol/commands';
+import {
+  type ItemsEvent,
+  nullArray,
+  PutRule,
+  RespDouble,
+  type RespReply,
+  withoutZeros,
+} from '@dcache/protocol/commands';
 import { checkRefused, syntaxError, word } from './arguments.js';
 import { changeOf, collectionOf, put } from './collections.js';
 import { type Definition, define } from './define.js';
@@ -41,7 +48,7 @@ function additions(args: Arguments): ReturnType<typeof put> {
 
 /** As in Redis, coordinates have up to 17 decimals. */
 function coordinates({ longitude, latitude }: Place): RespReply {
-  return [longitude, latitude].map((one) => new RespDouble(one, one.toFixed(17).replace(/\.?0+$/, '')));
+  return [longitude, latitude].map((one) => new RespDouble(one, withoutZeros(one.toFixed(17))));
 }
 
 function reply(found: readonly Found[], { shown, unit: meters }: Search): RespReply {

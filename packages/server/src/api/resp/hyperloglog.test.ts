@@ -9,7 +9,7 @@ test('the estimate is near the number of different elements, in both encodings',
     value.add(utf8(`element ${count}`));
     value.add(utf8(`element ${Math.ceil(count / 2)}`));
     if (![1, 10, 1_000, 10_000, 100_000].includes(count)) continue;
-    assert.ok(Math.abs(value.count - count) <= count * 0.03, `${value.count} instead of ${count}`);
+    assert.ok(Math.abs(Number(value.count) - count) <= count * 0.03, `${value.count} instead of ${count}`);
     const encoded = value.encode();
     assert.equal(encoded[4], count <= 1_000 ? 1 : 0);
     assert.deepEqual(HyperLogLog.read(encoded).registers, value.registers);
@@ -24,4 +24,12 @@ test('other values and damaged ones are refused', () => {
   const dense = new Uint8Array(100);
   dense.set(sparse.subarray(0, 4));
   assert.throws(() => HyperLogLog.read(dense), /WRONGTYPE/);
+});
+
+test('the estimate of a damaged value is an integer of 64 bits', () => {
+  const full = new HyperLogLog();
+  full.registers.fill(63);
+  assert.equal(full.count, -(2n ** 63n));
+  full.registers.fill(45);
+  assert.equal(typeof full.count, 'bigint');
 });

@@ -65,13 +65,16 @@ export class HyperLogLog {
   }
 
   /** The estimated number of different elements. */
-  get count(): number {
+  get count(): number | bigint {
     const counts = new Float64Array(64);
     for (const value of this.registers) counts[value]!++;
     let sum = registerCount * tau((registerCount - counts[valueBits + 1]!) / registerCount);
     for (let value = valueBits; value >= 1; value--) sum = 0.5 * (sum + counts[value]!);
     sum += registerCount * sigma(counts[0]! / registerCount);
-    return Math.round((registerCount * registerCount) / (2 * Math.LN2 * sum));
+    const estimate = Math.round((registerCount * registerCount) / (2 * Math.LN2 * sum));
+    if (Number.isSafeInteger(estimate)) return estimate;
+    // Only a damaged value has such an estimate. Above 63 bits, Redis on x86-64 answers the lowest integer.
+    return estimate < 2 ** 63 ? BigInt(estimate) : -(2n ** 63n);
   }
 
   encode(): Uint8Array {

@@ -3,6 +3,7 @@ import {
   type Bound,
   formatDouble,
   type ItemRange,
+  numberPartOf,
   parseAnyDouble,
   parseDouble,
   parseInteger,
@@ -32,7 +33,7 @@ export function scoreRange(min: Uint8Array, max: Uint8Array): ItemRange {
     const text = textOf(argument);
     const isOpen = text.startsWith('(');
     // As in C, spaces before the number are skipped, and nothing is 0.
-    const number = (isOpen ? text.slice(1) : text).trimStart();
+    const number = numberPartOf(isOpen ? text.slice(1) : text);
     const value = number === '' ? 0 : parseAnyDouble(number);
     if (value === undefined) throw new RespError('ERR min or max is not a float');
     return { value, isOpen };

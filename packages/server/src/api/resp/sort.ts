@@ -1,5 +1,12 @@
 import { type Collection, CollectionType, finish, noBytes } from '@dcache/base';
-import { databaseOf, ItemsOperationType, keyIn, type RespReply } from '@dcache/protocol/commands';
+import {
+  databaseOf,
+  ItemsOperationType,
+  keyIn,
+  numberPartOf,
+  parseDouble,
+  type RespReply,
+} from '@dcache/protocol/commands';
 import { limited } from '../../group/read-limit.js';
 import { type Sorting, sortableTypes, sortingElements } from '../../state/sorted-elements.js';
 import { checkRefused, count, notDouble, syntaxError, word, wrongType } from './arguments.js';
@@ -87,6 +94,11 @@ function sortingOf({ by, isText, isDescending, offset, most }: SortOptions): Sor
   return { order, isDescending, offset, most };
 }
 
+/** As in C, spaces before the number are skipped, and nothing is 0. */
+function numberOf(text: string): number | undefined {
+  return parseDouble(numberPartOf(text) || '0');
+}
+
 /** `wanted` returns what a pattern means for an element. */
 function* sort(
   collection: Collection | undefined,
@@ -95,7 +107,7 @@ function* sort(
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
   const { by, shown } = options;
   const weigh = by?.includes(star) ? (one: Uint8Array) => wanted(by, one) : undefined;
-  const selected = yield* sortingElements(collection, sortingOf(options), weigh);
+  const selected = yield* sortingElements(collection, sortingOf(options), numberOf, weigh);
   if (!selected) throw notDouble();
   if (shown.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
