@@ -55,7 +55,7 @@ const unitBytes: Readonly<Record<string, number>> = { b: 1, kb: 1024, mb: 1024 *
  * if it is invalid.
  */
 export function toBytes(size: number | string, option: string): number {
-  const parts = typeof size === 'string' ? /^\s*(\d+(?:\.\d+)?)\s*(b|kb|mb|gb)?\s*$/i.exec(size) : null;
+  const parts = typeof size === 'string' ? /^(\d+(?:\.\d+)?)\s*(b|kb|mb|gb)?$/i.exec(size.trim()) : null;
   const exact = parts === null ? size : Number(parts[1]) * unitBytes[(parts[2] ?? 'b').toLowerCase()]!;
   const bytes = typeof exact === 'number' ? Math.floor(exact) : 0;
   if (!Number.isSafeInteger(bytes) || bytes < 1)

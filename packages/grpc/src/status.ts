@@ -57,7 +57,12 @@ export function metadataHeaders({ metadata }: StatusError): readonly string[] {
   const headers: string[] = [];
   for (const [name, value] of Object.entries(metadata?.getMap() ?? {})) {
     if (reserved.test(name)) continue;
-    const bytes = typeof value === 'string' ? undefined : Buffer.from(value).toString('base64').replace(/=+$/, '');
+    const bytes =
+      typeof value === 'string'
+        ? undefined
+        : Buffer.from(value)
+            .toString('base64')
+            .replace(/={1,2}$/, '');
     headers.push(name.toLowerCase(), bytes ?? String(value).replace(/[^\x20-\x7e]/g, '?'));
   }
   return headers;

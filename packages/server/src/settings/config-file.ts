@@ -32,7 +32,7 @@ const parsers: Readonly<Record<string, Parser>> = {
 
 /** Converts the numbers in JSON to strings. Otherwise `1.10` would lose its zero, and long numbers would be rounded. */
 function quoteNumbers(text: string): string {
-  return text.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g, (part) => (part.startsWith('"') ? part : `"${part}"`));
+  return text.replace(/"(?:[^"\\]|\\.)*"?|-?\d[\d.eE+-]*/g, (part) => (part.startsWith('"') ? part : `"${part}"`));
 }
 
 /** The same for YAML, where `id: 01` is also a number. */
@@ -201,9 +201,10 @@ function withoutComments(text: string): string {
  * Extracts the position from an error of the HCL parser: `file:line,column-line,column: ` or without the second line.
  */
 function explainHcl(error: Error): never {
-  const found = /\[[^\]]*?:(\d+),(\d+)-[\d,]+: (.*)\]$/s.exec(error.message);
-  if (!found) throw error;
-  throw Object.assign(new SyntaxError(found[3]), { line: Number(found[1]), column: Number(found[2]) });
+  const found = /:(\d+),(\d+)-[\d,]+: /.exec(error.message);
+  if (!found || !error.message.endsWith(']')) throw error;
+  const message = error.message.slice(found.index + found[0].length, -1);
+  throw Object.assign(new SyntaxError(message), { line: Number(found[1]), column: Number(found[2]) });
 }
 
 /** The position in the errors of the parsers: `line` and `column` for TOML, `linePos` for YAML. */

@@ -18,7 +18,7 @@ function isOfOthers(variable: string): boolean {
  * these, but a mistake for `DCACHE_RPC_PORT`.
  */
 function isServiceLink(variable: string, value: string): boolean {
-  if (/^DCACHE_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP)_\w+)$/.test(variable)) return true;
+  if (/^DCACHE_(\w+_)?(SERVICE_HOST$|SERVICE_PORT($|_\w)|PORT_\d+_(TCP|UDP)_\w)/.test(variable)) return true;
   return /^DCACHE_(\w+_)?PORT(_\d+_(TCP|UDP))?$/.test(variable) && /^(tcp|udp):\/\//.test(value);
 }
 

@@ -266,7 +266,7 @@ function address(option: string, text: string): Address {
   const parsed = parseAddress(text);
   if (parsed) return parsed;
   // It would be unclear which colon precedes the port.
-  const isBareV6 = /^[\da-f:.%]*:[\da-f:.%]*:[\da-f:.%]*$/i.test(text);
+  const isBareV6 = /^[\da-f.%]*:[\da-f.%]*:[\da-f:.%]*$/i.test(text);
   const takes = isBareV6
     ? 'an IPv6 address takes brackets, such as [::1]:9000'
     : 'it takes host:port, such as 127.0.0.1:9000';

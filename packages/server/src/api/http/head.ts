@@ -24,7 +24,7 @@ export function isHost(text: string): boolean {
 }
 
 /** The absolute form of a target, as clients send it to proxies: scheme, host, path and query. (RFC 9112 §3.2.2) */
-const absoluteForm = /^https?:\/\/([^/?#]*)(.*)$/i;
+const absoluteForm = /^https?:\/\/([^/?#]*)((?:[/?#].*)?)$/i;
 
 /**
  * Returns the host and the path of a target in absolute form. The host replaces the `Host` header. Undefined for other
