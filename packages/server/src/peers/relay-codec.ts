@@ -18,6 +18,7 @@ export const RelayTopic = {
   ask: 4,
   answer: 5,
   notify: 6,
+  readerScript: 7,
 } as const;
 
 export interface RelayMessage {

@@ -47,5 +47,6 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
+  if (command.kind === 'read' && !client.server.engine) command.onAdmit?.(args, client);
   return command;
 }

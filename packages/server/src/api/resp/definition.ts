@@ -85,6 +85,8 @@ export interface ReadCommand extends Description {
   readonly kind: 'read';
   readonly right: 'read' | RightOf;
   readonly run: (args: Arguments, entries: Omit<Entries, 'apply'>, database: number) => RespReply;
+  /** Called when a client has sent the command and may run it, before it runs or is queued. */
+  readonly onAdmit?: (args: Arguments, client: RespClient) => void;
   /** The command can take milliseconds, so only some of them run in one turn of the event loop. */
   readonly isLong?: boolean;
   /** As for a `ChangeCommand`. Returns undefined if the command does not wait with these arguments. */
@@ -285,6 +287,8 @@ export class RespClient implements TrackedClient {
   readonly moved: () => Moved;
   /** The permission of its token. Undefined before authentication. Only `grant` changes it. */
   access: Access | undefined;
+  /** The token that has given it. */
+  authorization: string | undefined;
   /** Stops waiting for the revocation of the token. */
   releaseToken: () => void = () => {};
   name = '';
@@ -350,6 +354,7 @@ export class RespClient implements TrackedClient {
   grant(access: Access | undefined, authorization?: string): void {
     this.releaseToken();
     this.access = access;
+    this.authorization = authorization;
     const hold = access && authorization !== undefined ? this.server.hold : undefined;
     this.releaseToken = hold?.(authorization, access!, () => this.end()) ?? (() => {});
   }

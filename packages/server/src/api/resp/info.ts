@@ -117,7 +117,7 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
       maxmemory: maxBytes,
       maxmemory_human: human(maxBytes),
       maxmemory_policy: policyOf(server),
-      number_of_cached_scripts: scripts.count,
+      number_of_cached_scripts: scripts.cache.count,
       number_of_functions: libraries.functionCount,
       number_of_libraries: libraries.all.length,
     }),

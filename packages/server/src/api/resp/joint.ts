@@ -4,12 +4,12 @@ import { Gathering } from '../../log/crowd.js';
 import { NotAppendedError } from '../../log/replicated-log.js';
 import type { JobOutcome, RemoteJob } from '../../peers/job-codec.js';
 import type { JobLink } from '../../peers/job-link.js';
-import { RelayTopic } from '../../peers/relay-codec.js';
 import { checkRefused, textOf } from './arguments.js';
 import type { Entries, RespServer } from './definition.js';
 import { Declined, GuestJobs, isUnknownScript, receiptsFor } from './guest-jobs.js';
 import type { JobPlace } from './job-place.js';
 import { isOverfull, type Outcome, runTogether, UndoneError } from './jobs-together.js';
+import { resend } from './script/sharing.js';
 import { SentJobs } from './sent-jobs.js';
 import { transact } from './transact.js';
 import { writeTo } from './write.js';
@@ -165,10 +165,10 @@ export class Joint {
 }
 
 /** Sends the scripts of a job to the other nodes. The leader does not know one of them, because it has restarted. */
-function tellScripts({ commands }: RemoteJob, { relay, scripts }: RespServer): void {
+function tellScripts({ commands }: RemoteJob, server: RespServer): void {
   for (const { args } of commands) {
-    const script = args[1] && scripts.get(textOf(args[1]).toLowerCase());
-    if (script) relay.send({ topic: RelayTopic.script, parts: [script.text] });
+    const script = args[1] && server.scripts.get(textOf(args[1]));
+    if (script) resend(script, server);
   }
 }
 

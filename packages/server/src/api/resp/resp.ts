@@ -18,6 +18,7 @@ import { Notifications } from './notifications.js';
 import { Pause } from './pause.js';
 import { answerPubsub } from './pubsub.js';
 import { Scripts } from './script/scripts.js';
+import { receive } from './script/sharing.js';
 import { Subscriptions } from './subscriptions.js';
 import { isBehindWithCopy } from './sync/commands.js';
 import { Tracking } from './tracking.js';
@@ -91,9 +92,10 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
 function hear({ notifications, scripts, subscriptions }: RespServer, { topic, parts }: RelayMessage): void {
   // Copied, because the memory of the frame is reused.
   const [first, second] = parts.map((part) => new Uint8Array(part));
-  if (topic === RelayTopic.forgetScripts) scripts.clear();
+  if (topic === RelayTopic.forgetScripts) scripts.cache.clear();
   else if (topic === RelayTopic.notify && first) notifications.flags = textOf(first);
-  else if (topic === RelayTopic.script && first) scripts.add(first);
+  else if (topic === RelayTopic.script && first) receive(first, undefined, scripts);
+  else if (topic === RelayTopic.readerScript && first && second?.length) receive(first, second, scripts);
   else if (topic === RelayTopic.publish && first && second) subscriptions.deliver('channel', first, second);
   else if (topic === RelayTopic.publishShard && first && second) subscriptions.deliver('shard', first, second);
 }

@@ -6,26 +6,28 @@ import type { Arguments, RespClient, RespCommand, RespServer } from '../definiti
 import { readsOnly } from '../rights.js';
 import { setDebugMode } from './debug/mode.js';
 import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
+import { writers } from './script-cache.js';
 import { type Script, withoutFlags } from './scripts.js';
-
-/** Stores a script on all nodes, because the client may send its digest to another one next. */
-function learn(text: Uint8Array, { scripts, relay }: RespServer): Script {
-  const known = scripts.find(text);
-  if (known) return known;
-  // Throws for an invalid first line before other nodes receive the script.
-  const script = scripts.add(text);
-  relay.send({ topic: RelayTopic.script, parts: [new Uint8Array(text)] });
-  return script;
-}
+import { learn, ownerOf, share } from './sharing.js';
 
 /** EVAL and EVALSHA. They differ in how they identify the script. */
 function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): Definition {
   const find = (args: Arguments, { server }: Seen): Script => {
-    if (name === 'eval') return learn(args[1]!, server);
-    const digest = textOf(args[1]!);
-    const script = server.scripts.get(digest) ?? server.scripts.get(digest.toLowerCase());
+    const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
-    return script;
+    // Only writers can send the other commands.
+    return isReadOnly ? script : share(script, writers, server);
+  };
+  // The client is not known later, because the leader can run the transactions of other nodes.
+  const onAdmit = ([, given]: Arguments, client: RespClient): void => {
+    const { server } = client;
+    try {
+      const script = name === 'eval' ? server.scripts.scriptOf(given!) : server.scripts.get(textOf(given!));
+      if (script) share(script, ownerOf(client), server);
+    } catch (error) {
+      // The command reports an invalid first line when it runs.
+      if (!(error instanceof RespError)) throw error;
+    }
   };
   const described = {
     syntax: `${name}${isReadOnly ? '_ro' : ''} ${name === 'eval' ? 'script' : 'sha1'} numkeys [key ...] [arg ...]`,
@@ -41,7 +43,7 @@ function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
     return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, all);
   };
   const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
-    if (name === 'evalsha') return scripts.get(textOf(script!).toLowerCase())?.flags?.includes('no-writes') ?? false;
+    if (name === 'evalsha') return scripts.get(textOf(script!))?.flags?.includes('no-writes') ?? false;
     try {
       return withoutFlags(script!).flags?.includes('no-writes') ?? false;
     } catch {
@@ -49,7 +51,7 @@ function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
       return true;
     }
   };
-  return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
+  return isReadOnly ? { ...described, read: run, onAdmit } : { ...described, change: run, declaresNoWrites };
 }
 
 function script(args: Arguments, client: RespClient, all: Table): RespReply {
@@ -58,17 +60,22 @@ function script(args: Arguments, client: RespClient, all: Table): RespReply {
   const what = word(args[1]);
   switch (what) {
     case 'LOAD': {
-      if (!scripts.find(args[2]!)) scripts.check(scripts.parse(args[2]!));
-      return learn(args[2]!, server).sha;
+      if (!scripts.cache.find(args[2]!)) scripts.check(scripts.scriptOf(args[2]!));
+      return learn(args[2]!, ownerOf(client), server).sha;
     }
     case 'EXISTS':
-      return args.slice(2).map((sha) => Number(scripts.get(textOf(sha).toLowerCase()) !== undefined));
+      return args.slice(2).map((digest) => {
+        const found = scripts.get(textOf(digest));
+        // The client relies on the script from now on.
+        if (found) share(found, ownerOf(client), server);
+        return Number(found !== undefined);
+      });
     case 'DEBUG':
       return setDebugMode(args, client, all);
     case 'FLUSH':
       if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2]))))
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
-      scripts.clear();
+      scripts.cache.clear();
       server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
       return ok;
     default:

@@ -41,7 +41,7 @@ function run(scripts: Scripts, source: string): string {
   const text = (reply: RespReply): string =>
     reply instanceof Uint8Array ? Buffer.from(reply).toString() : String(reply);
   try {
-    return text(scripts.run(scripts.add(utf8(source)), [utf8('key')], [new Uint8Array(200_000)], host));
+    return text(scripts.run(scripts.scriptOf(utf8(source)), [utf8('key')], [new Uint8Array(200_000)], host));
   } catch (error) {
     return String(error);
   }
@@ -67,11 +67,11 @@ test('a script gives the same result whatever ran before, and how often', () => 
 test('a script that was only checked for errors runs afterwards', () => {
   const scripts = newScripts();
   for (let count = 0; count < 3; count++) {
-    const script = scripts.add(utf8(`return 'checked'`));
+    const script = scripts.scriptOf(utf8(`return 'checked'`));
     scripts.check(script);
     assert.equal(run(scripts, `return 'checked'`), 'checked');
   }
-  assert.throws(() => scripts.check(scripts.parse(utf8('return return'))), /Error compiling script/);
+  assert.throws(() => scripts.check(scripts.scriptOf(utf8('return return'))), /Error compiling script/);
 });
 
 test('JSON that is nested too deep is refused', () => {

@@ -16,7 +16,7 @@ const host: LuaHost = {
   ask: (_, __, result) => void result.reply(undefined),
 };
 const run = (source: string, scripts = timeless): RespReply => {
-  const reply = scripts.run(scripts.add(utf8(source)), [], [], host);
+  const reply = scripts.run(scripts.scriptOf(utf8(source)), [], [], host);
   return reply instanceof Uint8Array ? Buffer.from(reply).toString() : reply;
 };
 const fault = (source: string): string => {

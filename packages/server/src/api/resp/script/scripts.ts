@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
-import { nameOf } from '../../../state/key-name.js';
 import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-libraries.js';
 import { type LuaHost, LuaMachine, type LuaSource } from './lua-machine.js';
+import { ScriptCache } from './script-cache.js';
 
 /**
  * Limit for the processor time of a script, in milliseconds. It blocks the node, including the heartbeats of Raft. Time
@@ -11,8 +11,6 @@ import { type LuaHost, LuaMachine, type LuaSource } from './lua-machine.js';
 const maxScriptMs = 200;
 /** The processor time of a script counts from this time on, in milliseconds. */
 const shortScriptMs = 1;
-/** Memory for all scripts that can be run by their digest, in bytes. Above it, the oldest are deleted. */
-const maxSourceBytes = 16_777_216;
 
 export interface Script extends LuaSource {
   /** The whole script. The source has no first line with flags. */
@@ -23,14 +21,9 @@ export interface Script extends LuaSource {
 
 /** The scripts that this node knows, and the interpreter, which is created for the first one. */
 export class Scripts {
+  readonly cache: ScriptCache<Script> = new ScriptCache();
   readonly #monotonicMs: () => number;
   readonly #processorMs: () => number;
-  readonly #known = new Map<string, Script>();
-  /** The same scripts by their text, because the digest of a text takes longer than a short script. */
-  readonly #texts = new Map<string, Script>();
-  /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
-  readonly #lengths = new Map<number, Script>();
-  #bytes = 0;
   #machine: LuaMachine | undefined;
   /** The libraries that were decoded last, and their bytes. */
   #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
@@ -41,57 +34,23 @@ export class Scripts {
     this.#processorMs = processorMs;
   }
 
-  get count(): number {
-    return this.#known.size;
-  }
-
   /** The memory of the texts of the scripts, and that of the interpreter with the compiled ones. */
   get bytes(): { readonly texts: number; readonly interpreter: number } {
-    return { texts: this.#bytes, interpreter: this.#machine?.bytes ?? 0 };
+    return { texts: this.cache.bytes, interpreter: this.#machine?.bytes ?? 0 };
   }
 
-  get(sha: string): Script | undefined {
-    return this.#known.get(sha);
+  /** The script with this digest, in any case. */
+  get(digest: string): Script | undefined {
+    return this.cache.get(digest) ?? this.cache.get(digest.toLowerCase());
   }
 
-  /** The script with this text. */
-  find(text: Uint8Array): Script | undefined {
-    const last = this.#lengths.get(text.length);
-    if (last && Buffer.compare(last.text, text) === 0) return last;
-    const found = this.#texts.get(nameOf(text));
-    if (found) this.#lengths.set(text.length, found);
-    return found;
-  }
-
-  /** Stores a script. Throws a `RespError` for unknown flags. */
-  add(text: Uint8Array): Script {
-    const known = this.find(text);
+  /** The stored script with this text, or a new one that is not stored. Throws a `RespError` for unknown flags. */
+  scriptOf(given: Uint8Array): Script {
+    const known = this.cache.find(given);
     if (known) return known;
-    const script = this.parse(new Uint8Array(text));
-    this.#known.set(script.sha, script);
-    this.#texts.set(nameOf(text), script);
-    this.#bytes += 2 * text.length;
-    for (const oldest of this.#known.values()) {
-      if (this.#bytes <= maxSourceBytes || oldest === script) break;
-      this.#known.delete(oldest.sha);
-      this.#texts.delete(nameOf(oldest.text));
-      this.#lengths.delete(oldest.text.length);
-      this.#bytes -= 2 * oldest.text.length;
-    }
-    return script;
-  }
-
-  /** The same as `add`, without storing the script. */
-  parse(text: Uint8Array): Script {
+    const text = new Uint8Array(given);
     const sha = sha1(text);
     return { sha, name: sha, text, ...withoutFlags(text) };
-  }
-
-  clear(): void {
-    this.#known.clear();
-    this.#texts.clear();
-    this.#lengths.clear();
-    this.#bytes = 0;
   }
 
   /** Decodes the libraries of functions. Undefined means that there are none. */

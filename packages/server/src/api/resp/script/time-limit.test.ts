@@ -17,7 +17,7 @@ function hurried(): Scripts {
 }
 
 function run(source: string, argument: string, scripts = hurried()): RespReply {
-  return scripts.run(scripts.add(utf8(`local s = ARGV[1] ${source}`)), [], [utf8(argument)], host);
+  return scripts.run(scripts.scriptOf(utf8(`local s = ARGV[1] ${source}`)), [], [utf8(argument)], host);
 }
 
 const letters = 'a'.repeat(2_000_000);
@@ -59,8 +59,8 @@ for (const [what, [source, argument]] of Object.entries(long))
 
 test('the time limit ends the compilation of a script', () => {
   const scripts = hurried();
-  assert.throws(() => scripts.check(scripts.parse(utf8(`--${letters}`))), { code: 'timeout' });
-  scripts.check(scripts.parse(utf8('return 1')));
+  assert.throws(() => scripts.check(scripts.scriptOf(utf8(`--${letters}`))), { code: 'timeout' });
+  scripts.check(scripts.scriptOf(utf8('return 1')));
 });
 
 test('a short script reads the clock only at its start', () => {

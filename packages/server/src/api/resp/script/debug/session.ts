@@ -54,7 +54,7 @@ export class DebugSession {
       const end = 3 + keyCount(given);
       const recording = new Recording();
       const args = recording.keep(given);
-      const source = server.scripts.parse(args[1]!);
+      const source = server.scripts.scriptOf(args[1]!);
       const allowed = source.flags ? permissions(source.flags, isReadOnly) : { isReadOnly, mayExceed: false };
       const view = new View(source.text);
       recording.bytes += source.text.length + view.lines.length * lineBytes;
