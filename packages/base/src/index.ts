@@ -53,6 +53,7 @@ export { fromLatin1, fromShortAscii } from './latin1.js';
 export { flatten, times } from './lists.js';
 export { type Logger, silentLogger } from './logger.js';
 export { mergeSort } from './merge-sort.js';
+export { currentMeter, type Meter, objectBytes, spend, withMeter } from './meter.js';
 export { Pulse } from './pulse.js';
 export { type Random, SeededRandom, systemRandom } from './random.js';
 export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.js';

@@ -145,3 +145,18 @@ test('a closed share frees its memory, and its pending requests are refused', as
   clock.pass(2_000);
   assert.equal(clock.pendingTimers, 0);
 });
+
+test('a client that gives its room back and holds it again at once makes no room beyond the limit', () => {
+  const clock = new StepClock();
+  const budget = new SharedBudget({ maxBytes: 100, clock });
+  const shares = Array.from({ length: 20 }, () => budget.open(() => {}));
+  for (const share of shares) void share.wait(100);
+  for (let round = 0; round < 20; round++) {
+    clock.pass(1);
+    for (const share of shares.filter(({ bytes }) => bytes > 0)) {
+      share.give(100);
+      share.hold(100);
+    }
+  }
+  assert.equal(budget.usedBytes, 300);
+});

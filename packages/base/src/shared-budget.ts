@@ -78,10 +78,7 @@ export class SharedBudget {
   changed(share: Share, bytes: number): void {
     this.#usedBytes += bytes;
     if (share.bytes > 0) this.#holders.add(share);
-    else {
-      this.#holders.delete(share);
-      this.#beyond.delete(share);
-    }
+    else this.#holders.delete(share);
     if (bytes < 0 && this.#waiting.size > 0) this.#admitSoon();
     if (this.#usedBytes * 2 > this.#maxBytes) this.#startTicks();
   }
@@ -109,6 +106,8 @@ export class SharedBudget {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
     if (this.#usedBytes <= this.#maxBytes) this.#beyond.clear();
+    // Not when a share becomes empty: a client gives the room for an answer back, and at once holds it again as unread bytes.
+    for (const share of this.#beyond) if (share.bytes === 0) this.#beyond.delete(share);
     for (const share of this.#waiting) {
       if (this.#usedBytes >= this.#maxBytes) break;
       while (share.next && this.fits(share, share.next.bytes)) share.admit();
@@ -202,6 +201,11 @@ export class Share {
     return this.#waiting.length === 0 && this.#budget.fits(this, bytes);
   }
 
+  /** Whether the budget would be empty without these bytes of this share. Then they may grow to any size. */
+  isOnly(bytes: number): boolean {
+    return this.#waiting.length === 0 && this.#budget.usedBytes === bytes;
+  }
+
   /** Reserves memory if there is enough. Returns whether it did. */
   take(bytes: number): boolean {
     if (!this.fits(bytes)) return false;
@@ -230,6 +234,15 @@ export class Share {
     this.#bytes -= bytes;
     this.moved();
     this.#budget.changed(this, -bytes);
+  }
+
+  /** Moves some bytes to a new share, for work that goes on if this one is closed. That share is never evicted. */
+  split(bytes: number): Share {
+    const other = this.#budget.open(() => {});
+    other.isPaused = true;
+    other.hold(bytes);
+    this.give(bytes);
+    return other;
   }
 
   /** The client has sent or accepted data. */

@@ -1,4 +1,4 @@
-import type { SharedBudget } from '@dcache/base';
+import type { Share, SharedBudget } from '@dcache/base';
 import { StreamCall, UnaryCall } from './call.js';
 import { cutOff, faultStatus, secondMessage, tooLate, unfinished } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
@@ -42,6 +42,8 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   #reader: MessageReader | undefined;
   /** The request, if the method expects a single one. */
   #request: Message | undefined;
+  /** The memory of a request that was compressed. The client has not sent these bytes, so flow control does not limit them. */
+  #unpacked: Share | undefined;
   /** The size of the request in the budget of its client. */
   #requestBytes = 0;
   /** A large request waits for the others of its client. Until then it gets no more flow control window. */
@@ -124,8 +126,10 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     if (this.#reader?.isInside || !this.#request) return this.end(cutOff);
     const { bytes: request, isCompressed } = this.#request;
     if (!isCompressed) return this.#dispatch(request);
-    decompress(request, this.encoding, this.#host.maxMessageBytes).then(
-      (unpacked) => this.#dispatch(unpacked),
+    const { budget, maxMessageBytes } = this.#host;
+    this.#unpacked = budget.open(() => this.fail(faultStatus('no-room', maxMessageBytes)));
+    decompress(request, this.encoding, maxMessageBytes, this.#unpacked).then(
+      (unpacked) => unpacked && this.#dispatch(unpacked),
       (error: StatusError) => this.end(error),
     );
   }
@@ -276,7 +280,11 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     const { method } = this.#route;
     const request = this.decode(bytes);
     if (request === undefined) return;
-    if (method.responseStream) return this.#startStreaming(request);
+    if (method.responseStream) {
+      this.#unpacked?.close();
+      return this.#startStreaming(request);
+    }
+    if (this.#unpacked) this.#unpacked.isPaused = true;
     const call = new UnaryCall(request, this.#metadata, this, this.deadlineMs);
     this.#unary = call;
     const { answers } = this.#host;
@@ -430,6 +438,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     this.#isOver = true;
     this.#requests?.close();
     this.#reader?.release();
+    this.#unpacked?.close();
     if (this.#requestBytes > 0) this.#host.requests.leave(this.#requestBytes);
     this.#host.callOver(this);
   }

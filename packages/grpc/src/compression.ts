@@ -1,11 +1,37 @@
 import { gunzip, inflate } from 'node:zlib';
+import type { Share } from '@dcache/base';
 import { type Fault, Status, type StatusError } from './status.js';
 
 /** Supported compressions of requests (gRPC over HTTP/2, "Message-Encoding"). Responses are not compressed. */
 export const acceptedEncodings = 'identity,deflate,gzip';
 
-/** Decompresses a message. Rejects with a `StatusError`, also if the result exceeds `maxBytes`. */
-export function decompress(bytes: Buffer, encoding: string | undefined, maxBytes: number): Promise<Buffer> {
+/** The highest ratio of DEFLATE: two bits for a match of 258 bytes (RFC 1951 §3.2.5). */
+const maxExpansion = 1_032;
+
+/**
+ * Decompresses a message when `share` has room for the result, and leaves its size reserved there. Resolves with undefined if
+ * the share is closed before. Rejects with a `StatusError`, also if the result exceeds `maxBytes`.
+ */
+export async function decompress(
+  bytes: Buffer,
+  encoding: string | undefined,
+  maxBytes: number,
+  share: Share,
+): Promise<Buffer | undefined> {
+  const reservedBytes = Math.min(maxBytes, bytes.length * maxExpansion);
+  if (!share.take(reservedBytes) && !(await share.wait(reservedBytes))) return undefined;
+  // The memory is in use until zlib has ended, even if the call ends before.
+  const working = share.split(reservedBytes);
+  try {
+    const unpacked = await expand(bytes, encoding, maxBytes);
+    share.hold(unpacked.length);
+    return unpacked;
+  } finally {
+    working.close();
+  }
+}
+
+function expand(bytes: Buffer, encoding: string | undefined, maxBytes: number): Promise<Buffer> {
   const unpack = encoding === 'gzip' ? gunzip : encoding === 'deflate' ? inflate : undefined;
   return new Promise((resolve, reject) => {
     const fail = (code: number, fault: Fault, details: string): void =>

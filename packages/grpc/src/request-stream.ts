@@ -113,11 +113,12 @@ export class RequestStream {
   #unpack(messages: readonly Message[], size: number): void {
     const { encoding, maxMessageBytes } = this.#host;
     const unpack = async (): Promise<void> => {
-      for (const [i, { bytes, isCompressed }] of messages.entries())
-        this.#hand(
-          isCompressed ? await decompress(bytes, encoding, maxMessageBytes) : bytes,
-          i === messages.length - 1 ? size : 0,
-        );
+      for (const [i, { bytes, isCompressed }] of messages.entries()) {
+        const unpacked = isCompressed ? await decompress(bytes, encoding, maxMessageBytes, this.#share) : bytes;
+        if (!unpacked) return;
+        if (isCompressed) this.#share.give(unpacked.length);
+        this.#hand(unpacked, i === messages.length - 1 ? size : 0);
+      }
     };
     this.#unpacking = unpack()
       .catch((error: StatusError) => this.#host.fail(error))

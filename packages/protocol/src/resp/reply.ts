@@ -185,7 +185,7 @@ export class RespReplyWriter {
 
   #append({ parts, bytes }: RespEncoded): void {
     this.#flushText();
-    this.#parts.push(...parts);
+    for (const part of parts) this.#parts.push(part);
     this.#bytes += bytes;
   }
 

@@ -32,7 +32,7 @@ export class AnswerRoom {
   fits(bytes: number): boolean {
     const more = bytes - this.#bytes;
     if (bytes <= smallBytes || more <= 0) return true;
-    if (!this.#share.fits(more)) return false;
+    if (!this.#share.fits(more) && !this.#share.isOnly(this.#bytes)) return false;
     this.hold(bytes);
     return true;
   }
@@ -52,12 +52,14 @@ export class AnswerRoom {
    */
   async read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result> {
     for (;;) {
+      const reservedBytes = this.#bytes;
       this.#isRunning = false;
       try {
         return await read(this.#admit);
       } catch (error) {
         if (!(error instanceof Postponed)) throw error;
-        await this.#wait(error.bytes);
+        // A read that grows learns its size piece by piece. Doubling limits how often it starts again.
+        await this.#wait(error.bytes > reservedBytes ? Math.max(error.bytes, 2 * reservedBytes) : error.bytes);
       }
     }
   }
@@ -75,6 +77,8 @@ export class AnswerRoom {
   async nextTurn(bytes?: number): Promise<void> {
     await this.#turns.next(bytes);
     if (this.#share.isClosed) throw gone();
+    // The client is not to blame for the memory of an answer that is not complete.
+    if (this.#share.bytes === this.#bytes) this.#share.moved();
   }
 
   /** Must be called when the client has accepted the answer. */

@@ -7,11 +7,13 @@ import {
   ConditionType,
   DcacheError,
   type Found,
+  type ReadOptions,
   type Reply,
   ReplyType,
   type ServerInfo,
   type TransactionWrite,
 } from '@dcache/protocol/commands';
+import { mostReadBytes, tooManyBytes } from '../group/read-limit.js';
 import type { RequestTarget } from '../group/request-gate.js';
 import { report, type WriteReceiver } from '../log/write-receiver.js';
 import { typeBeside } from './beside.js';
@@ -24,6 +26,9 @@ import type { EngineReply } from './wire/reply.js';
 /** How long the engine stores the replies to writes, in milliseconds. Clients retry for a shorter time. */
 const stampMs = 20_000;
 const idempotencyMs = 300_000;
+/** The values that a request for many keys may hold without a reservation, in bytes. */
+const unreservedBytes = 1_048_576;
+const keysAtOnce = 256;
 
 /**
  * Runs the commands of the protocols on an engine that holds the data. Each value is stored unchanged under its key, so
@@ -63,9 +68,28 @@ export class EngineCache implements CommandHandler, RequestTarget {
     return { value, revision, expiresAtMs, ...typeBeside(type, revision) };
   }
 
-  /** Reads each key separately: the shards of a cluster have no common snapshot. */
-  readMany(keys: readonly Uint8Array[]): Promise<readonly (Found | undefined)[]> {
-    return Promise.all(keys.map((key) => this.read(key)));
+  /**
+   * Reads each key separately: the shards of a cluster have no common snapshot. The engine does not tell the sizes before. So
+   * values without memory are only counted, and read again when `admit` has reserved it.
+   */
+  async readMany(keys: readonly Uint8Array[], { admit }: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
+    for (let reservedBytes = admit ? unreservedBytes : mostReadBytes; ; ) {
+      let found: (Found | undefined)[] | undefined = new Array(keys.length).fill(undefined);
+      let bytes = 0;
+      const read = async (key: Uint8Array, at: number): Promise<void> => {
+        const one = await this.read(key);
+        bytes += one?.value.length ?? 0;
+        if (bytes > reservedBytes) found = undefined;
+        if (found) found[at] = one;
+      };
+      for (let at = 0; at < keys.length && bytes <= mostReadBytes; at += keysAtOnce)
+        await Promise.all(keys.slice(at, at + keysAtOnce).map((key, i) => read(key, at + i)));
+      if (found) return found;
+      if (bytes > mostReadBytes) throw tooManyBytes();
+      admit?.(bytes);
+      // The values can grow meanwhile.
+      reservedBytes = Math.min(mostReadBytes, bytes + unreservedBytes);
+    }
   }
 
   get isWriting(): boolean {

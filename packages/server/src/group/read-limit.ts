@@ -12,9 +12,13 @@ export function limited(find: Find, mostBytes: number = mostReadBytes): Find {
     // Commands copy only parts of a collection.
     bytes += found && !found.collection ? found.value.length : 0;
     if (bytes <= mostBytes) return found;
-    throw new DcacheError(
-      'too-large',
-      `the values that this request reads take more than ${mostBytes} bytes; ask for fewer keys at once`,
-    );
+    throw tooManyBytes(mostBytes);
   };
+}
+
+export function tooManyBytes(maxBytes: number = mostReadBytes): DcacheError {
+  return new DcacheError(
+    'too-large',
+    `the values that this request reads take more than ${maxBytes} bytes; ask for fewer keys at once`,
+  );
 }

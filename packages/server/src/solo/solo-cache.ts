@@ -11,6 +11,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { RespCache } from '../api/resp/cache.js';
+import { limited } from '../group/read-limit.js';
 import type { Find, FindView } from '../group/router.js';
 import { report, type WriteReceiver } from '../log/write-receiver.js';
 import type { ChangeListener } from '../state/changes.js';
@@ -99,7 +100,7 @@ export class SoloCache implements RespCache, CommandHandler {
 
   async readMany(keys: readonly Uint8Array[], { admit }: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
     admit?.(keys.reduce((sum, key) => sum + (this.#view(key)?.length ?? 0), 0));
-    return keys.map(this.#find);
+    return keys.map(limited(this.#find));
   }
 
   readonly #nowMs = (): number => this.nowMs();

@@ -14,7 +14,7 @@ import {
   writeItem,
 } from '@dcache/base';
 import { equalAt } from '../record.js';
-import { allocate, copyOf } from './item-copy.js';
+import { allocate, copiedItem, copyOf } from './item-copy.js';
 import { type Items, removeSingly } from './items.js';
 import { memberHash, memberKey } from './member-key.js';
 import { floatAt } from './score-key.js';
@@ -284,8 +284,8 @@ export class PackedItems implements Items {
 
   #selected(): Item {
     const member = copyOf(this.#bytes, this.#memberAt, this.#valueAt);
-    if (this.type === CollectionType.sortedSet) return item(member, noBytes, this.#score());
-    return item(member, copyOf(this.#bytes, this.#valueAt, this.#valueAt + this.#valueBytes));
+    if (this.type === CollectionType.sortedSet) return copiedItem(member, noBytes, this.#score());
+    return copiedItem(member, copyOf(this.#bytes, this.#valueAt, this.#valueAt + this.#valueBytes));
   }
 
   /** Replaces the bytes of at most one item by another item. */

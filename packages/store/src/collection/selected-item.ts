@@ -1,5 +1,5 @@
-import { CollectionType, type Item, item, noBytes } from '@dcache/base';
-import { copyOf } from './item-copy.js';
+import { CollectionType, type Item, noBytes } from '@dcache/base';
+import { copiedItem, copyOf } from './item-copy.js';
 import { MOST_MEMBER_BYTES } from './member-key.js';
 import { readScore, SCORE_REST_BYTES, scoreOf } from './score-key.js';
 import type { Tree } from './tree.js';
@@ -14,14 +14,14 @@ const SCORE_BYTES = 8;
 export function orderedItem(tree: Tree, type: CollectionType): Item {
   switch (type) {
     case CollectionType.list:
-      return item(noBytes, tree.value());
+      return copiedItem(noBytes, tree.value());
     case CollectionType.sortedSet: {
       const score = scoreOf(tree.head, tree.bytes, tree.keyAt);
       const isLong = tree.keyBytes > SCORE_REST_BYTES + MOST_MEMBER_BYTES;
       const member = isLong
         ? splitMember(tree.value())[0]
         : copyOf(tree.bytes, tree.keyAt + SCORE_REST_BYTES, tree.valueAt);
-      return item(member, noBytes, score);
+      return copiedItem(member, noBytes, score);
     }
     default:
       return memberItem(tree, type);
@@ -33,10 +33,10 @@ export function memberItem(tree: Tree, type: CollectionType, known?: Uint8Array)
   const isLong = tree.keyBytes > MOST_MEMBER_BYTES;
   if (type === CollectionType.sortedSet) {
     const score = scoreIn(tree);
-    return item(isLong ? splitMember(tree.value())[0] : (known ?? shortMember(tree)), noBytes, score);
+    return copiedItem(isLong ? splitMember(tree.value())[0] : (known ?? shortMember(tree)), noBytes, score);
   }
-  if (isLong) return item(...splitMember(tree.value()));
-  return item(known ?? shortMember(tree), tree.value());
+  if (isLong) return copiedItem(...splitMember(tree.value()));
+  return copiedItem(known ?? shortMember(tree), tree.value());
 }
 
 /** The score of the selected member, which is at the end of its value. */

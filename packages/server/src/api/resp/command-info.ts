@@ -1,11 +1,13 @@
 import { RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
+import { Allowance } from './allowance.js';
 import { syntaxError, textOf, word } from './arguments.js';
 import { argumentsOf } from './command-syntax.js';
 import type { Definition } from './define.js';
-import type { Arguments, RespCommand } from './definition.js';
+import type { Arguments, RespClient, RespCommand } from './definition.js';
 import type { Group } from './description.js';
 import { matches } from './glob.js';
 import { flagSet, hasKeys, keySpecsOf, keyUses } from './key-specs.js';
+import { bytesOf, overheadBytes } from './reply-bytes.js';
 import { subcommandFlags } from './subcommand-flags.js';
 import { hasArity } from './subcommands.js';
 
@@ -119,8 +121,38 @@ function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyU
   throw new RespError('ERR Invalid arguments specified for command');
 }
 
+/** A reply that is created once for each command. */
+function cached<Reply extends RespReply>(toReply: (one: Described) => Reply): (one: Described) => Sized<Reply> {
+  const known = new WeakMap<Described, Sized<Reply>>();
+  return (one) => {
+    if (!known.has(one)) {
+      const reply = toReply(one);
+      known.set(one, { reply, bytes: bytesOf(reply) });
+    }
+    return known.get(one)!;
+  };
+}
+
+interface Sized<Reply> {
+  readonly reply: Reply;
+  readonly bytes: number;
+}
+
+const rowOf = cached(row);
+const docsOf = cached(docs);
+const unknown: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
+
+/** Waits until there is memory for these replies. A short name has a long reply, and a client can repeat it. */
+function admitted<Reply>(all: readonly Sized<Reply>[], client: RespClient): Promise<readonly Reply[]> {
+  return client.openRoom().read(async (admit) => {
+    new Allowance(admit).spend(all.reduce((sum, { bytes }) => sum + bytes, 0));
+    return all.map(({ reply }) => reply);
+  });
+}
+
 /** COMMAND. The argument returns all commands. */
 export function commandCommand(table: () => Table): Definition {
+  let described: readonly Described[] | undefined;
   return {
     syntax: 'command [subcommand [argument ...]]',
     subcommands: {
@@ -133,9 +165,10 @@ export function commandCommand(table: () => Table): Definition {
     summary: 'Returns the commands of this server.',
     group: 'server',
     right: 'read',
-    session: (args) => {
+    session: (args, client) => {
       const [, subcommand, ...rest] = args;
-      const commands = [...table().values()].map(describe);
+      described ??= [...table().values()].map(describe);
+      const commands = described;
       const all = commands.flatMap((one) => [one, ...one.subcommands]);
       const named = (): readonly (Described | undefined)[] => {
         if (rest.length === 0) return commands;
@@ -143,20 +176,20 @@ export function commandCommand(table: () => Table): Definition {
         return rest.map((name) => byName.get(textOf(name).toLowerCase()));
       };
       switch (word(subcommand)) {
-        case '':
-          return commands.map(row);
         case 'COUNT':
           return commands.length;
         case 'LIST':
           return list(rest, all);
+        case '':
         case 'INFO':
-          return named().map((one) => one && row(one));
-        case 'DOCS':
-          return new RespMap(
-            named()
-              .filter((one) => one !== undefined)
-              .map(docs),
+          return admitted<RespReply>(
+            named().map((one) => (one ? rowOf(one) : unknown)),
+            client,
           );
+        case 'DOCS': {
+          const known = named().filter((one) => one !== undefined);
+          return admitted(known.map(docsOf), client).then((pairs) => new RespMap(pairs));
+        }
         case 'GETKEYS':
           return keysOf(rest, table()).map(([key]) => key);
         case 'GETKEYSANDFLAGS':

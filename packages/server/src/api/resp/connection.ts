@@ -15,6 +15,7 @@ import { checked } from './admission.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { tellMonitors } from './databases.js';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from './definition.js';
+import { fromEngine } from './engine-replies.js';
 import { toError } from './errors.js';
 import { JoinedChanges } from './joined-changes.js';
 import { JoinedWrites } from './joined-writes.js';
@@ -381,7 +382,10 @@ export class RespConnection implements QuickConnection {
   #runNow(command: RespCommand, args: Arguments, stored: Arguments): RespReply | Promise<RespReply> {
     if (command.name !== 'exec') tellMonitors(command, args, this.client);
     const { engine } = this.client.server;
-    if (engine?.takes(command)) return engine.run(command, stored, this.client);
+    if (engine?.takes(command))
+      return fromEngine(this.client, command.kind === 'read' && !command.canWait, () =>
+        engine.run(command, stored, this.client),
+      );
     if (command.kind !== 'session') return runCommand(command, stored, this.client);
     const reply = command.run(stored, this.client);
     this.#reader.isStranger = this.client.access === undefined;

@@ -1,3 +1,4 @@
+import { spend } from '@dcache/base';
 import { hasExpired } from '@dcache/store';
 import type { Find } from '../../group/router.js';
 import type { Entries, RespServer } from './definition.js';
@@ -8,7 +9,12 @@ const nothing = { bytes: 0 };
 export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'> {
   const { cache, limits } = server;
   return {
-    find,
+    find(key) {
+      const found = find(key);
+      // The store counts the items of a collection.
+      if (found && !found.collection) spend(found.value.length);
+      return found;
+    },
     scan(place, limit, database) {
       const { entries, next } = cache.store.scanFrom(place, limit, database);
       const nowMs = cache.nowMs();

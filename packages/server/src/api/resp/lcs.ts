@@ -1,4 +1,6 @@
+import { spend } from '@dcache/base';
 import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
+import { Allowance } from './allowance.js';
 import { count, syntaxError, word } from './arguments.js';
 import type { Arguments, Entries } from './definition.js';
 
@@ -33,6 +35,9 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   const width = b.length + 1;
   if ((a.length + 1) * width > mostCells)
     throw new RespError('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len');
+  spend(2 * (a.length + 1) * width);
+  // A cell takes as long as copying many more bytes.
+  Allowance.current?.copy(16 * (a.length + 1) * width);
   const lengths = new Uint16Array((a.length + 1) * width);
   for (let i = 1; i <= a.length; i++)
     for (let j = 1; j <= b.length; j++)

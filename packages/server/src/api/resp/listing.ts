@@ -1,4 +1,13 @@
-import { ByteReader, type Collection, flatten, type Item, type KeptCollection, readItem, times } from '@dcache/base';
+import {
+  ByteReader,
+  type Collection,
+  flatten,
+  type Item,
+  type KeptCollection,
+  readItem,
+  spend,
+  times,
+} from '@dcache/base';
 import {
   type Reply,
   RespEncoded,
@@ -13,6 +22,7 @@ import {
 } from '@dcache/protocol/commands';
 import { mostReadBytes } from '../../group/read-limit.js';
 import { randomRanks } from '../../state/random-ranks.js';
+import { type Allowance, briefly } from './allowance.js';
 import type { Definition } from './define.js';
 import type { Listing, ReadCommand, Removal } from './definition.js';
 
@@ -97,6 +107,7 @@ async function encode(
   next: NextItems,
   version: RespVersion,
   nextTurn: () => Promise<void>,
+  allowance?: Allowance,
 ): Promise<RespReply> {
   const writer = new RespReplyWriter();
   writer.version = version;
@@ -104,10 +115,23 @@ async function encode(
   const parts: Uint8Array[] = [];
   for (let done = 0; done < total; done += stepItems) {
     if (done > 0) await nextTurn();
-    for (const elements of next(done, Math.min(stepItems, total - done))) writer.writeItem(shape, elements);
-    parts.push(...writer.take());
+    const step = (): void => encodeStep(writer, shape, parts, () => next(done, Math.min(stepItems, total - done)));
+    if (allowance) allowance.run(step);
+    else step();
   }
   return new RespEncoded(parts);
+}
+
+/** Encodes some items, and adds them to `parts`. Afterwards, only these bytes count for the request. */
+export function encodeStep(
+  writer: RespReplyWriter,
+  shape: RespShape,
+  parts: Uint8Array[],
+  read: () => ReturnType<NextItems>,
+): void {
+  for (const elements of briefly(read)) writer.writeItem(shape, elements);
+  spend(writer.length);
+  for (const part of writer.take()) parts.push(part);
 }
 
 /** Encodes items of a collection in steps. `collection` was kept, and is released. */
@@ -116,12 +140,13 @@ export async function encodeInSteps(
   collection: KeptCollection,
   version: RespVersion,
   nextTurn: () => Promise<void>,
+  allowance?: Allowance,
 ): Promise<RespReply> {
   const { shape, toElements, count } = listing;
   const kept = { ...listing, collection };
   const next: NextItems = (done, most) => itemsOf(kept, done, most).map(toElements);
   try {
-    return await encode(shape, count, next, version, nextTurn);
+    return await encode(shape, count, next, version, nextTurn, allowance);
   } finally {
     collection.release();
   }

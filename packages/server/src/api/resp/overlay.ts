@@ -1,4 +1,4 @@
-import { type CollectionDraft, CollectionType, collectionFlags, finish, noBytes } from '@dcache/base';
+import { type CollectionDraft, CollectionType, collectionFlags, finish, noBytes, objectBytes } from '@dcache/base';
 import {
   type Check,
   type Command,
@@ -33,6 +33,7 @@ import { applyItems, type Derivation, type OwnOperation, type Transfer } from '.
 import { nameOf } from '../../state/key-name.js';
 import { okWith } from '../../state/ok-with.js';
 import { applyUpdate, type Written } from '../../state/updates.js';
+import { Allowance } from './allowance.js';
 import type { ScannedPage } from './cache.js';
 import { cut } from './collections.js';
 import { atTime } from './expiry-arguments.js';
@@ -222,6 +223,7 @@ export class Overlay {
     if ('refusal' in outcome) return outcome.refusal;
     if ('write' in outcome) {
       const { write, said } = outcome;
+      Allowance.current?.copy(write.value.length);
       if (update.type !== UpdateType.setRange && update.type !== UpdateType.append)
         this.#set(state, write, eventOf(update));
       else if (this.#hold(state, write)) this.#log.change(name, key, update, write);
@@ -264,6 +266,7 @@ export class Overlay {
     };
     const derived = finish(derivingItems(this.#store, update.collection, derivation, read));
     if ('refusal' in derived) return derived.refusal;
+    Allowance.current?.keep(derived.bytes + derived.size * objectBytes);
     const items = derived.range(0, derived.size);
     const operation: OwnOperation =
       update.collection === CollectionType.list
@@ -368,6 +371,7 @@ export class Overlay {
       });
     }
     const held = found && stored(found);
+    Allowance.current?.keep(held?.value.length ?? 0);
     const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };
     this.#keys.set(name, state);
     return state;
@@ -376,6 +380,7 @@ export class Overlay {
   /** Changes what later commands see. Returns false if the key does not exist afterwards. */
   #hold(state: KeyState, written: Written | undefined, collection?: Held['collection']): boolean {
     const isThere = written !== undefined && !hasExpired(written.expiresAtMs, this.#nowMs);
+    Allowance.current?.keep((isThere ? written.value.length : 0) - (state.held?.value.length ?? 0));
     state.held = isThere
       ? { value: written.value, flags: written.flags, expiresAtMs: written.expiresAtMs, revision: pending, collection }
       : undefined;

@@ -1,12 +1,15 @@
 import { flatten } from '@dcache/base';
 import {
   RespEncoded,
+  RespError,
   RespMap,
   RespPairs,
   RespPush,
   RespReplies,
   type RespReply,
   RespSet,
+  RespSimple,
+  RespVerbatim,
 } from '@dcache/protocol/commands';
 
 /** The memory of a reply without its text, in bytes. */
@@ -16,6 +19,8 @@ export const overheadBytes = 64;
 export function bytesOf(reply: RespReply): number {
   if (reply instanceof Uint8Array) return reply.length + overheadBytes;
   if (typeof reply === 'string') return reply.length + overheadBytes;
+  if (reply instanceof RespVerbatim || reply instanceof RespSimple) return reply.text.length + overheadBytes;
+  if (reply instanceof RespError) return reply.message.length + overheadBytes;
   if (reply instanceof RespPush || reply instanceof RespSet) return sumOf(reply.items);
   if (reply instanceof RespEncoded) return reply.bytes + overheadBytes;
   if (reply instanceof RespReplies) return sumOf(reply.all);

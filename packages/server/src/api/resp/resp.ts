@@ -6,6 +6,7 @@ import { InputGuard } from '../../security/input-guard.js';
 import type { ApiOptions } from '../api-options.js';
 import { ClientResources } from '../client-resources.js';
 import { Accounting } from './accounting.js';
+import { withAllowances } from './allowance.js';
 import { textOf } from './arguments.js';
 import { RespConnection } from './connection.js';
 import type { RespClient, RespFaults, RespRelay, RespServer } from './definition.js';
@@ -51,6 +52,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
   let wasReady = false;
   const server: RespServer = {
     ...options,
+    cache: withAllowances(cache),
     get isLoading() {
       wasReady ||= options.status().isReady;
       return !wasReady;

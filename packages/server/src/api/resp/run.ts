@@ -1,15 +1,14 @@
 import { finish, type KeptCollection } from '@dcache/base';
 import { ReplyType, RespError, type RespReply } from '@dcache/protocol/commands';
-import { limited } from '../../group/read-limit.js';
 import type { Find } from '../../group/router.js';
 import { nameOf } from '../../state/key-name.js';
 import { smallBytes } from '../answer-room.js';
+import { Allowance, metered, replying } from './allowance.js';
 import type {
   Arguments,
   ChangeCommand,
   Combination,
   Entries,
-  Listing,
   ReadCommand,
   RespClient,
   RespCommand,
@@ -20,7 +19,7 @@ import type {
 import { entriesOf } from './entries.js';
 import { keysIn } from './key-places.js';
 import { encodedIfLarge, encodedRemoval, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
-import { bytesOf, overheadBytes } from './reply-bytes.js';
+import { bytesOf } from './reply-bytes.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { checkSizes } from './sizes.js';
 import { change } from './transact.js';
@@ -37,6 +36,8 @@ const stepsMs = 5;
 const mostSteps = 50;
 /** Maximum size of an entry of the log beyond the largest value, in bytes. See `maxProposalBytes` in `group.ts`. */
 const entryBytes = 2_097_152;
+
+const later: unique symbol = Symbol('the reply is created in steps');
 
 type LongCommand = ReadCommand & Required<Pick<ReadCommand, 'runInSteps'>>;
 
@@ -56,7 +57,12 @@ export function runOn(
   entries: Entries,
   database: number,
 ): RespReply {
-  if (command.kind !== 'write') return command.run(args, entries, database);
+  return replying(() =>
+    command.kind === 'write' ? writeOn(command, args, entries, database) : command.run(args, entries, database),
+  );
+}
+
+function writeOn(command: WriteCommand, args: Arguments, entries: Entries, database: number): RespReply {
   const instead = command.insteadFor?.(args);
   if (instead) return instead(args, entries, database);
   const log = command.toCommand(args, entries, database);
@@ -80,7 +86,9 @@ function localEntriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'> 
   let entries = localEntries.get(find);
   if (!entries) {
     const { cache } = server;
-    entries = Object.defineProperty(entriesOf(server, counted(find, server)), 'nowMs', { get: () => cache.nowMs() });
+    entries = Object.defineProperty(entriesOf(server, counted(metered(find), server)), 'nowMs', {
+      get: () => cache.nowMs(),
+    });
     localEntries.set(find, entries);
   }
   return entries;
@@ -105,17 +113,16 @@ export function runCommand(asked: RespCommand, args: Arguments, client: RespClie
   if (command.kind !== 'read' || !find || isLong(command) || takesLong(command, args, client) || command.toPlan?.(args))
     return runLater(command, args, client);
   if (client.tracking) server.tracking.reader(client)(keyNamesOf(command, args) ?? []);
-  const isMany = args.length > 3;
-  const entries = isMany ? entriesOf(server, limited(counted(find, server))) : localEntriesOf(server, find);
-  const listing = command.list?.(args, entries);
-  const combination = command.combine?.(args, entries);
-  if ((listing && isLarge(listing)) || (combination && isLargeCombination(combination)))
-    return runLater(command, args, client);
-  const reply = listing
-    ? replyOf(listing)
-    : combination
-      ? finish(combination.toSteps(combination.collections, client.writer.version))
-      : command.run(args, entries, client.database);
+  const entries = localEntriesOf(server, find);
+  const reply = new Allowance().run(() => {
+    const listing = command.list?.(args, entries);
+    if (listing) return isLarge(listing) ? later : replyOf(listing);
+    const combination = command.combine?.(args, entries);
+    if (!combination) return command.run(args, entries, client.database);
+    if (isLargeCombination(combination)) return later;
+    return finish(combination.toSteps(combination.collections, client.writer.version));
+  });
+  if (reply === later) return runLater(command, args, client);
   const bytes = bytesOf(reply);
   // A large reply may have to wait for memory. Then the command runs again.
   return bytes <= smallBytes || client.openRoom().fits(bytes) ? reply : runLater(command, args, client);
@@ -127,8 +134,7 @@ async function runLater(command: RespCommand, args: Arguments, client: RespClien
   if (plan) return client.server.waits.wait(plan, client);
   switch (command.kind) {
     case 'read':
-      if (command.list) return list(command.list, command, args, client);
-      if (command.combine) return combine(command.combine, command, args, client);
+      if (command.list || command.combine) return readCollections(command, args, client);
       return takesLong(command, args, client) ? runInSteps(command, args, client) : read(command, args, client);
     case 'write': {
       const instead = command.insteadFor?.(args);
@@ -153,14 +159,13 @@ function read(command: ReadCommand, args: Arguments, client: RespClient): Promis
   const { database, server } = client;
   const remember = server.tracking.reader(client);
   const room = client.openRoom();
+  // A script must not be interrupted.
+  const isScript = command.group === 'scripting';
   return room.read((admit) =>
-    server.cache.look({}, (find) => {
+    server.cache.look(isScript ? {} : { admit }, (find) => {
       if (isLong(command)) room.begin();
-      // A script must not be interrupted.
-      const isScript = command.group === 'scripting';
       if (!isScript) remember(keyNamesOf(command, args) ?? []);
-      const seen = isScript ? limited(counted(find, server)) : admitted(limited(counted(find, server)), admit);
-      const entries = forScripts(entriesOf(server, seen), command, args, client, remember);
+      const entries = forScripts(entriesOf(server, counted(find, server)), command, args, client, remember);
       const reply = command.run(args, entries, database);
       admit(bytesOf(reply));
       return reply;
@@ -168,66 +173,68 @@ function read(command: ReadCommand, args: Arguments, client: RespClient): Promis
   );
 }
 
-/** Returns items of a collection. The reply to many items is created in steps, while the collection can change. */
-async function list(
-  select: NonNullable<ReadCommand['list']>,
-  command: ReadCommand,
-  args: Arguments,
-  client: RespClient,
-): Promise<RespReply> {
-  const { server, writer } = client;
-  const remember = server.tracking.reader(client);
-  const room = client.openRoom();
-  let kept: KeptCollection | undefined;
-  const found = await room.read((admit) =>
-    server.cache.look({}, (find): { readonly reply: RespReply; readonly listing?: Listing } => {
-      // The first result was not valid.
-      kept?.release();
-      kept = undefined;
-      remember(keyNamesOf(command, args) ?? []);
-      const listing = select(args, { find: counted(find, server) });
-      if (!listing) return { reply: command.run(args, entriesOf(server, counted(find, server)), client.database) };
-      admit(listingBytes(listing));
-      if (!isLarge(listing)) return { reply: replyOf(listing) };
-      kept = listing.collection!.keep();
-      return { reply: undefined, listing };
-    }),
-  );
-  if (!found.listing) return found.reply;
-  return encodeInSteps(found.listing, kept!, writer.version, () => room.nextTurn());
+/** The work on collections that follows a look at them. `kept` are their items at that moment. */
+class LaterWork {
+  readonly kept: readonly (KeptCollection | undefined)[];
+  readonly run: (kept: LaterWork['kept']) => Promise<RespReply>;
+
+  constructor(collections: Combination['collections'], run: LaterWork['run']) {
+    this.kept = collections.map((one) => one?.keep());
+    this.run = run;
+  }
+
+  release(): void {
+    for (const one of this.kept) one?.release();
+  }
 }
 
-/** Combines collections. Many items are combined in steps, while the collections can change. */
-async function combine(
-  prepare: NonNullable<ReadCommand['combine']>,
-  command: ReadCommand,
-  args: Arguments,
-  client: RespClient,
-): Promise<RespReply> {
-  const { server, writer } = client;
-  const { version } = writer;
+/**
+ * Reads collections. Much work is done in steps, while they can change. If there is no memory for a step, the command
+ * starts again later.
+ */
+function readCollections(command: ReadCommand, args: Arguments, client: RespClient): Promise<RespReply> {
+  const { database, server } = client;
+  const { version } = client.writer;
   const remember = server.tracking.reader(client);
   const room = client.openRoom();
-  let kept: readonly (KeptCollection | undefined)[] = [];
-  const found = await server.cache.look({}, (find): { readonly reply: RespReply; readonly work?: Combination } => {
-    // The first result was not valid.
-    for (const one of kept) one?.release();
-    kept = [];
-    remember(keyNamesOf(command, args) ?? []);
-    const work = prepare(args, { find: counted(find, server) });
-    if (!work) return { reply: command.run(args, entriesOf(server, limited(counted(find, server))), client.database) };
-    if (!isLargeCombination(work)) return { reply: finish(work.toSteps(work.collections, version)) };
-    kept = work.collections.map((one) => one?.keep());
-    return { reply: undefined, work };
-  });
-  if (!found.work) {
-    room.hold(bytesOf(found.reply));
-    return found.reply;
-  }
   const nextTurn = (): Promise<void> => room.nextTurn();
-  const reply = await encodedIfLarge(await combineInSteps(found.work, kept, version, nextTurn), version, nextTurn);
-  room.hold(bytesOf(reply));
-  return reply;
+  const begin = (find: Find, admit: (bytes: number) => void): RespReply | LaterWork => {
+    remember(keyNamesOf(command, args) ?? []);
+    const allowance = Allowance.current;
+    const entries = entriesOf(server, counted(find, server));
+    const listing = command.list?.(args, entries);
+    if (listing) {
+      admit(listingBytes(listing));
+      if (!isLarge(listing)) return replyOf(listing);
+      return new LaterWork([listing.collection], ([kept]) =>
+        encodeInSteps(listing, kept!, version, nextTurn, allowance),
+      );
+    }
+    const combination = command.combine?.(args, entries);
+    if (!combination) return command.run(args, entries, database);
+    if (!isLargeCombination(combination)) return finish(combination.toSteps(combination.collections, version));
+    room.begin();
+    return new LaterWork(combination.collections, async (kept) =>
+      encodedIfLarge(await combineInSteps(combination, kept, version, nextTurn, allowance), version, nextTurn),
+    );
+  };
+  return room.read(async (admit) => {
+    let work: LaterWork | undefined;
+    try {
+      const found = await server.cache.look({ admit }, (find) => {
+        // The first result was not valid.
+        work?.release();
+        const begun = begin(find, admit);
+        if (begun instanceof LaterWork) work = begun;
+        return begun;
+      });
+      const reply = found instanceof LaterWork ? await found.run(found.kept) : found;
+      room.hold(bytesOf(reply));
+      return reply;
+    } finally {
+      work?.release();
+    }
+  });
 }
 
 /** When a script reads, the keys of its command are tracked for its client. */
@@ -246,23 +253,6 @@ function isLong({ isLong = false, group }: ReadCommand): boolean {
   return isLong || group === 'scripting';
 }
 
-/**
- * Reserves memory while the values are read, so that a reply without memory is not created. Includes the overhead of the
- * reply. Otherwise, a read that has its memory would wait for these few bytes, behind later reads of the same client.
- */
-function admitted(find: Find, admit: (bytes: number) => void): Find {
-  let bytes = overheadBytes;
-  return (key) => {
-    const found = find(key);
-    // Of a collection, the size of the reply counts.
-    if (found && !found.collection) {
-      bytes += found.value.length + overheadBytes;
-      admit(bytes);
-    }
-    return found;
-  };
-}
-
 function takesLong(command: ReadCommand, args: Arguments, { server }: RespClient): command is LongCommand {
   if (!command.runInSteps) return false;
   return command.keys ? args.length > mostAtOnce : server.cache.store.stats().entries > mostEntries;
@@ -272,29 +262,36 @@ function takesLong(command: ReadCommand, args: Arguments, { server }: RespClient
  * Runs a command in steps. Each step sees the current entries, so the reply can contain changes that others made
  * meanwhile.
  */
-async function runInSteps(command: LongCommand, args: Arguments, client: RespClient): Promise<RespReply> {
+function runInSteps(command: LongCommand, args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
   const remember = server.tracking.reader(client);
   if (client.tracking) remember(keyNamesOf(command, args) ?? []);
   const room = client.openRoom();
-  let current: Find = () => undefined;
-  const find = limited(counted((key) => current(key), server));
-  const steps = command.runInSteps(args, entriesOf(server, find), client.database);
-  for (;;) {
-    const { done, value } = await server.cache.look({}, (seen) => {
-      current = seen;
+  return room.read(async (admit) => {
+    room.begin();
+    const allowance = new Allowance(admit);
+    let current: Find = () => undefined;
+    const find = counted((key) => current(key), server);
+    const steps = command.runInSteps(args, entriesOf(server, find), client.database);
+    const runSome = (): IteratorResult<undefined, RespReply> => {
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {
         const step = steps.next();
         if (step.done || count === mostSteps || performance.now() >= untilMs) return step;
       }
-    });
-    if (done) {
-      room.hold(bytesOf(value));
-      return value;
+    };
+    for (;;) {
+      const { done, value } = await server.cache.look({}, (seen) => {
+        current = seen;
+        return allowance.run(runSome);
+      });
+      if (done) {
+        room.hold(bytesOf(value));
+        return value;
+      }
+      await room.nextTurn();
     }
-    await room.nextTurn();
-  }
+  });
 }
 
 async function write(command: WriteCommand, args: Arguments, client: RespClient): Promise<RespReply> {

@@ -1,6 +1,7 @@
 import { type Collection, CollectionType, finish, type Item, item, type KeptCollection } from '@dcache/base';
 import { parseInteger, RespError, type RespReply, type RespVersion } from '@dcache/protocol/commands';
 import { nameOf } from '../../state/key-name.js';
+import { Allowance } from './allowance.js';
 import { syntaxError, word } from './arguments.js';
 import type { Definition } from './define.js';
 import type { Arguments, Combination, ReadCommand } from './definition.js';
@@ -125,10 +126,11 @@ export async function combineInSteps(
   collections: readonly (KeptCollection | undefined)[],
   version: RespVersion,
   nextTurn: () => Promise<void>,
+  allowance: Allowance = new Allowance(),
 ): Promise<RespReply> {
   try {
     for (const steps = toSteps(collections, version); ; ) {
-      const { done, value } = steps.next();
+      const { done, value } = allowance.run(() => steps.next());
       if (done) return value;
       await nextTurn();
     }

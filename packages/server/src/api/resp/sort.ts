@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, finish, noBytes } from '@dcache/base';
+import { type Collection, CollectionType, finish, noBytes, spend } from '@dcache/base';
 import {
   databaseOf,
   ItemsOperationType,
@@ -7,12 +7,13 @@ import {
   parseDouble,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { limited } from '../../group/read-limit.js';
 import { type Sorting, sortableTypes, sortingElements } from '../../state/sorted-elements.js';
+import { briefly } from './allowance.js';
 import { checkRefused, count, notDouble, syntaxError, word, wrongType } from './arguments.js';
 import { changeOf, countOf } from './collections.js';
 import type { Definition } from './define.js';
 import type { Arguments, Combination, Entries, Reading, WriteCommand } from './definition.js';
+import { overheadBytes } from './reply-bytes.js';
 
 type Seen = Pick<Entries, 'find'>;
 
@@ -111,10 +112,13 @@ function* sort(
   if (!selected) throw notDouble();
   if (shown.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
-  for (const [at, one] of selected.entries()) {
-    for (const pattern of shown) found.push(wanted(pattern, one));
-    if (at % stepItems === 0) yield;
-  }
+  for (const one of selected)
+    for (const pattern of shown) {
+      const value = briefly(() => wanted(pattern, one));
+      // Also a missing value, and the element itself, which nothing has copied.
+      spend((value?.length ?? 0) + overheadBytes);
+      if (found.push(value) % stepItems === 0) yield;
+    }
   return found;
 }
 
@@ -163,12 +167,11 @@ const described = {
 /** A large collection is sorted in steps. They see the elements at one moment, and the current values of other keys. */
 function combine(args: Arguments, entries: Seen): Combination {
   const options = optionsOf(args, false);
-  const seen = { find: limited(entries.find) };
   const database = databaseOf(args[1]!);
   return {
     collections: [sortable(entries, args[1]!)],
     toSteps: ([collection]) =>
-      sort(collection, options, (pattern, element) => lookUp(seen, pattern, element, database)),
+      sort(collection, options, (pattern, element) => lookUp(entries, pattern, element, database)),
   };
 }
 

@@ -7,6 +7,8 @@ import {
   concatBytes,
   type Item,
   item,
+  objectBytes,
+  spend,
 } from '@dcache/base';
 import type { ItemsEvent, ItemsOperation, RespReply } from '@dcache/protocol/commands';
 import { checkRefused } from './arguments.js';
@@ -66,6 +68,8 @@ const idBytes = 16;
 const aboutKey = Uint8Array.of(Key.about);
 const firstEntryKey = Uint8Array.of(Key.entry);
 const firstGroupKey = Uint8Array.of(Key.group);
+/** The approximate memory of a field without its content. */
+const fieldBytes = 64;
 const scratchBytes = 4_096;
 /** Encodes small values, because a new writer costs more than its work. */
 const scratch = new ByteWriter(scratchBytes);
@@ -177,6 +181,7 @@ export class Stream {
   putEntry(id: StreamId, fields: readonly Uint8Array[]): void {
     let bytes = 0;
     for (const field of fields) bytes += field.length + 5;
+    spend(bytes);
     const writer = bytes <= scratchBytes ? emptyScratch() : new ByteWriter(bytes);
     for (const field of fields) writer.bytes(field);
     this.#puts.push(item(entryKey(id), writer === scratch ? takeScratch() : writer.finish()));
@@ -195,6 +200,8 @@ export class Stream {
   }
 
   putPending({ number }: Group, { id, consumer, deliveredMs, deliveries }: Pending): void {
+    // Each pending entry contains the name of its consumer.
+    spend(consumer.length + objectBytes);
     const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(deliveries).copy();
     this.#puts.push(item(pendingKey(number, id), value));
   }
@@ -292,6 +299,7 @@ function readFields(value: Uint8Array): readonly Uint8Array[] {
   const reader = new ByteReader(value);
   const fields: Uint8Array[] = [];
   while (reader.remaining > 0) fields.push(reader.bytes());
+  spend(fields.length * fieldBytes);
   return fields;
 }
 

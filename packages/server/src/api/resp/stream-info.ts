@@ -1,10 +1,11 @@
 import { utf8 } from '@dcache/base';
 import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
+import { nameOf } from '../../state/key-name.js';
 import { integer, textOf, word } from './arguments.js';
 import { define } from './define.js';
 import type { Arguments, Entries, RespCommand } from './definition.js';
 import { type Group, type Pending, Stream } from './stream-data.js';
-import { hasGapAfter, nameOfKey, pendingOf, readUpTo } from './stream-groups.js';
+import { hasGapAfter, nameOfKey, readUpTo } from './stream-groups.js';
 import { idText, lastId, type StreamId } from './stream-ids.js';
 import { entryReply } from './streams.js';
 import { misused } from './subcommands.js';
@@ -39,10 +40,21 @@ function aboutStream(stream: Stream): [RespReply, RespReply][] {
   ];
 }
 
+/** Reads the pending entries of a group once, for all of its consumers. */
+function pendingByConsumer(stream: Stream, group: Group): (consumer: Uint8Array) => readonly Pending[] {
+  const owned = new Map<string, Pending[]>();
+  for (const one of stream.pending(group, 0n, lastId)) {
+    const name = nameOf(one.consumer);
+    if (!owned.get(name)?.push(one)) owned.set(name, [one]);
+  }
+  return (consumer) => owned.get(nameOf(consumer)) ?? [];
+}
+
 function aboutGroup(stream: Stream, group: Group, most: number): RespReply {
   const listed = most === 0 ? Number.POSITIVE_INFINITY : most;
   const times = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [idReply(id), deliveredMs, deliveries];
   const pending = stream.pending(group, 0n, lastId, listed);
+  const pendingOf = pendingByConsumer(stream, group);
   return new RespMap([
     ['name', group.name],
     ['last-delivered-id', idReply(group.lastId)],
@@ -53,7 +65,7 @@ function aboutGroup(stream: Stream, group: Group, most: number): RespReply {
     [
       'consumers',
       stream.consumers(group).map(({ name, seenMs }) => {
-        const own = pendingOf(stream, group, name);
+        const own = pendingOf(name);
         return new RespMap([
           ['name', name],
           ['seen-time', seenMs],
@@ -90,11 +102,12 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
     const group = stream.group(argument!);
     if (!group)
       throw new RespError(`NOGROUP No such consumer group '${textOf(argument!)}' for key name '${nameOfKey(key!)}'`);
+    const pendingOf = pendingByConsumer(stream, group);
     return stream.consumers(group).map(
       ({ name, seenMs }) =>
         new RespMap([
           ['name', name],
-          ['pending', pendingOf(stream, group, name).length],
+          ['pending', pendingOf(name).length],
           ['idle', Math.max(0, entries.nowMs - seenMs)],
         ]),
     );

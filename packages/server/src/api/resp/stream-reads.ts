@@ -22,7 +22,7 @@ import type {
   Steps,
   WaitPlan,
 } from './definition.js';
-import { itemsOf, replyOf } from './listing.js';
+import { encodeStep, itemsOf, replyOf } from './listing.js';
 import { type Group, Stream } from './stream-data.js';
 import { groupIn, hasGapAfter, pendingOf, readUpTo, saveConsumer } from './stream-groups.js';
 import { idText, lastId, parseId, type StreamId } from './stream-ids.js';
@@ -140,9 +140,8 @@ function* encode(found: readonly Found[], collections: Combination['collections'
     writer.write(key);
     writer.open('array', kept.count);
     for (let done = 0; done < kept.count; done += stepItems) {
-      const items = itemsOf(kept, done, Math.min(stepItems, kept.count - done));
-      for (const one of items) writer.writeItem('array', kept.toElements(one));
-      parts.push(...writer.take());
+      const count = Math.min(stepItems, kept.count - done);
+      encodeStep(writer, 'array', parts, () => itemsOf(kept, done, count).map(kept.toElements));
       yield;
     }
   }
@@ -168,10 +167,12 @@ function combine(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
 function readTracked(asked: Asked, client: RespClient): Promise<RespReply> {
   const { cache, tracking } = client.server;
   const remember = tracking.reader(client);
-  return cache.look({}, (find) => {
-    remember(asked.keys.map(nameOf));
-    return read(asked, { find });
-  });
+  return client.openRoom().read((admit) =>
+    cache.look({ admit }, (find) => {
+      remember(asked.keys.map(nameOf));
+      return read(asked, { find });
+    }),
+  );
 }
 
 const inReading = ' in XREADGROUP with GROUP option';

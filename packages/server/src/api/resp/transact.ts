@@ -9,6 +9,7 @@ import {
   ReplyType,
   RespError,
   type RespReply,
+  UpdateType,
 } from '@dcache/protocol/commands';
 import { limited } from '../../group/read-limit.js';
 import type { Find } from '../../group/router.js';
@@ -17,6 +18,7 @@ import type { Turn } from '../../peers/turn-taker.js';
 import { nameOf } from '../../state/key-name.js';
 import { isRefused } from '../../state/refused.js';
 import { exceedingCheck, wholeCheck } from '../../state/whole-transaction.js';
+import { Allowance } from './allowance.js';
 import { checkRefused } from './arguments.js';
 import type { Entries, RespClient, RespServer } from './definition.js';
 import { entriesOf } from './entries.js';
@@ -132,7 +134,11 @@ function entriesOn(
     noteRead: undefined,
     find: limited(overlay.find),
     apply: (command) => {
-      written.bytes += commandBytes(command);
+      const bytes = commandBytes(command);
+      written.bytes += bytes;
+      // The overlay counts values itself, because a later one replaces an earlier one.
+      if (command.type === CommandType.update && command.update.type === UpdateType.items)
+        Allowance.current?.keep(bytes);
       checkSizes(command, base.server.limits);
       return overlay.apply(command);
     },
@@ -165,7 +171,8 @@ export function change<Result>(
       watched,
       (entries) => {
         const result = run(entries);
-        admit(bytesOf(result as RespReply));
+        // Without WATCH, one transaction of the node runs at a time. With it, each client keeps its own values meanwhile.
+        admit(bytesOf(result as RespReply) + (watched.length > 0 ? (Allowance.current?.keptBytes ?? 0) : 0));
         return result;
       },
       remote,

@@ -1,12 +1,22 @@
-import { type Check, ConditionType, nullArray, ok, RespError, type RespReply } from '@dcache/protocol/commands';
-import { limited } from '../../group/read-limit.js';
+import {
+  type Check,
+  ConditionType,
+  nullArray,
+  ok,
+  RespError,
+  type RespReply,
+  toDcacheError,
+} from '@dcache/protocol/commands';
+import { mostReadBytes } from '../../group/read-limit.js';
 import { nameOf } from '../../state/key-name.js';
+import { smallBytes } from '../answer-room.js';
 import { writeBlindly } from './blind-writes.js';
 import { tellMonitors } from './databases.js';
 import { define } from './define.js';
 import type { Arguments, Entries, Queued, RespClient, RespCommand, RespEngine, SessionCommand } from './definition.js';
+import { fromEngine } from './engine-replies.js';
 import { entriesOf } from './entries.js';
-import { failureOf } from './errors.js';
+import { failureOf, toError } from './errors.js';
 import { bytesOf } from './reply-bytes.js';
 import { forScripts, keyNamesOf, runOn } from './run.js';
 import { change } from './transact.js';
@@ -24,12 +34,33 @@ function runQueued({ command, args, database }: Queued, entries: Entries): RespR
   }
 }
 
-async function runSession(command: SessionCommand, args: Arguments, client: RespClient): Promise<RespReply> {
-  try {
-    return await command.run(args, client);
-  } catch (error) {
-    return failureOf(error);
-  }
+/** Replies up to this size take no more memory than their commands. */
+const tinyBytes = 512;
+
+const dropped = new RespError(
+  'ERR the command has run, but there is no memory for its reply beside the others of the transaction; divide the transaction',
+);
+
+/** Runs the session commands of one transaction, after the others. They cannot be repeated, so a reply without memory is dropped. */
+function sessionsOf(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
+  const { turns } = client.server.resources;
+  const room = client.openRoom();
+  let heldBytes = 0;
+  return async (command, args) => {
+    let reply: RespReply;
+    try {
+      reply = await command.run(args, client);
+    } catch (error) {
+      // The other commands have run, so the transaction cannot fail any more.
+      return toDcacheError(error).code === 'too-large' ? toError(error) : failureOf(error);
+    }
+    const bytes = bytesOf(reply);
+    if (bytes <= tinyBytes) return reply;
+    if (heldBytes > smallBytes && !turns.hasTime) await turns.next();
+    if (heldBytes + bytes > mostReadBytes || (heldBytes > 0 && !room.fits(heldBytes + bytes))) return dropped;
+    heldBytes += bytes;
+    return reply;
+  };
 }
 
 async function exec(client: RespClient): Promise<RespReply> {
@@ -72,9 +103,10 @@ async function apply(
       ? await readTogether(client, run)
       : await change(client, checks, run, queue, 'transaction');
   if (results === nullArray) return nullArray;
+  const runSession = sessionsOf(client);
   const replies: RespReply[] = [];
   for (const [at, { command, args }] of queue.entries())
-    replies.push(command.kind === 'session' ? await runSession(command, args, client) : results[at]);
+    replies.push(command.kind === 'session' ? await runSession(command, args) : results[at]);
   return replies;
 }
 
@@ -86,7 +118,7 @@ function readTogether(
   const { server } = client;
   return client.openRoom().read((admit) =>
     server.cache.look({}, (find) => {
-      const entries = entriesOf(server, limited(find));
+      const entries = entriesOf(server, find);
       const results = run({ ...entries, apply: unreachable });
       admit(bytesOf(results));
       return results;
@@ -105,15 +137,15 @@ async function execOn(
   client: RespClient,
 ): Promise<RespReply> {
   const taken = queue.filter(({ command }) => engine.takes(command));
-  const results = await engine.transact(taken, checks, client.writer.version);
+  const isRead = taken.every(({ command }) => command.kind === 'read');
+  const results = await fromEngine(client, isRead, () => engine.transact(taken, checks, client.writer.version));
   if (results === nullArray) return nullArray;
   const told = (results as readonly RespReply[]).values();
+  const runSession = sessionsOf(client);
   const replies: RespReply[] = [];
   for (const { command, args } of queue)
     replies.push(
-      command.kind === 'session' && !engine.takes(command)
-        ? await runSession(command, args, client)
-        : told.next().value,
+      command.kind === 'session' && !engine.takes(command) ? await runSession(command, args) : told.next().value,
     );
   return replies;
 }

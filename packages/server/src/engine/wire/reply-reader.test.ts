@@ -52,3 +52,20 @@ test('keys have the slots of the Redis Cluster specification', () => {
   ] as const)
     assert.equal(slotOf(Buffer.from(key)), slot, key);
 });
+
+test('a reply above the limit becomes an error, and the next one is read', () => {
+  const long = `$300\r\n${'\n'.repeat(300)}\r\n`;
+  const bytes = Buffer.from(
+    `${long}:1\r\n*2\r\n%1\r\n+a\r\n${long}$1\r\nb\r\n:2\r\n*50\r\n${':7\r\n'.repeat(50)}:3\r\n`,
+  );
+  for (let size = 1; size <= bytes.length; size++) {
+    const reader = new ReplyReader(200);
+    const replies: unknown[] = [];
+    for (let at = 0; at < bytes.length; at += size) {
+      reader.push(bytes.subarray(at, at + size));
+      for (let reply = reader.next(); reply !== undefined; reply = reader.next())
+        replies.push(reply instanceof EngineError ? /more than 200 bytes/.test(reply.message) : reply);
+    }
+    assert.deepEqual(replies, [true, 1, true, 2, true, 3], `chunks of ${size} bytes`);
+  }
+});

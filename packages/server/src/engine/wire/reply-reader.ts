@@ -1,4 +1,5 @@
 import { nullArray, RespBigNumber, RespDouble, RespMap, RespSet, RespVerbatim } from '@dcache/protocol/commands';
+import { mostReadBytes } from '../../group/read-limit.js';
 import { EngineError, type EngineReply, toReply } from './reply.js';
 
 const lineFeed = 0x0a;
@@ -16,8 +17,12 @@ interface Open {
   missing: number;
 }
 
+/** The approximate memory of an element without its content, in bytes. */
+const elementBytes = 32;
+
 /**
  * Reads replies of RESP2 and RESP3 from chunks of any size, in linear time. Bulk strings are views of the received chunks.
+ * A reply above the limit is skipped, and an `EngineError` takes its place.
  */
 export class ReplyReader {
   #bytes: Buffer = noBytes;
@@ -27,6 +32,15 @@ export class ReplyReader {
   #heldBytes = 0;
   #neededBytes = 0;
   readonly #open: Open[] = [];
+  readonly #maxBytes: number;
+  /** The memory that the current reply needs so far. */
+  #replyBytes = 0;
+  /** The rest of a string that is skipped, in bytes. */
+  #skippedBytes = 0;
+
+  constructor(maxBytes: number = mostReadBytes) {
+    this.#maxBytes = maxBytes;
+  }
 
   push(chunk: Buffer): void {
     if (this.#heldBytes === 0) {
@@ -48,22 +62,47 @@ export class ReplyReader {
     for (;;) {
       const item = this.#element();
       if (item === undefined) return undefined;
+      const isTooLarge = this.#count(item instanceof Uint8Array ? item.length : 0);
       let value = item;
       let top = this.#open.at(-1);
       // An array that was just opened is not an element yet.
       if (top && value === top.items) continue;
       while (top) {
-        top.items.push(value);
+        if (isTooLarge) top.items.length = 0;
+        else top.items.push(value);
         if (--top.missing > 0) break;
         this.#open.pop();
         value = compound(top);
         top = this.#open.at(-1);
       }
-      if (!top) return value;
+      if (top) continue;
+      this.#replyBytes = 0;
+      return isTooLarge ? this.#tooLarge() : value;
     }
   }
 
+  /** Counts an element. Returns whether the reply exceeds the limit. */
+  #count(bytes: number): boolean {
+    this.#replyBytes += bytes + elementBytes;
+    return this.#replyBytes > this.#maxBytes;
+  }
+
+  #tooLarge(): EngineError {
+    return new EngineError(
+      `ERR the engine has run the command, but its reply takes more than ${this.#maxBytes} bytes; ask for fewer keys or items at once`,
+    );
+  }
+
+  /** Returns null when the string has ended. */
+  #skip(): null | undefined {
+    const count = Math.min(this.#skippedBytes, this.#bytes.length - this.#at);
+    this.#at += count;
+    this.#skippedBytes -= count;
+    return this.#skippedBytes === 0 ? null : this.#wait(0);
+  }
+
   #element(): EngineReply | undefined {
+    if (this.#skippedBytes > 0) return this.#skip();
     const [bytes, at] = [this.#bytes, this.#at];
     const end = at < bytes.length ? bytes.indexOf(lineFeed, at) : -1;
     if (end === -1) return this.#wait(0);
@@ -71,6 +110,11 @@ export class ReplyReader {
     if (kind === Kind.bulk || kind === Kind.verbatim) {
       const length = integerOf(bytes, at + 1, end - 1);
       const begin = end + 1;
+      if (length >= 0 && this.#replyBytes + length > this.#maxBytes) {
+        this.#count(length);
+        [this.#at, this.#skippedBytes] = [begin, length + 2];
+        return this.#skip();
+      }
       if (length >= 0 && begin + length + 2 > bytes.length) return this.#wait(begin - at + length + 2);
       this.#at = length < 0 ? begin : begin + length + 2;
       if (length < 0) return null;

@@ -1,5 +1,5 @@
 import { concatBytes, utf8 } from '@dcache/base';
-import { PayloadError, type PayloadReader } from './payload-reader.js';
+import { counted, PayloadError, type PayloadReader } from './payload-reader.js';
 
 /*
  * Redis packs small collections into one string. Each function returns the elements of such a string.
@@ -16,15 +16,19 @@ export function listpack(reader: PayloadReader): Uint8Array[] {
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== end; first = reader.u8()) {
     const [element, bytes] = listpackElement(reader, first);
-    elements.push(element);
-    reader.take(sizeBytes(bytes).length);
+    elements.push(counted(element));
+    reader.take(sizeLength(bytes));
   }
   return elements;
 }
 
+function sizeLength(size: number): number {
+  return size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : size < 268_435_455 ? 4 : 5;
+}
+
 /** The size of an element as it follows it, so that it can be read backwards. */
 function sizeBytes(size: number): Uint8Array {
-  const count = size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : size < 268_435_455 ? 4 : 5;
+  const count = sizeLength(size);
   return Uint8Array.from({ length: count }, (_, at) => {
     const part = Math.floor(size / 128 ** (count - 1 - at)) % 128;
     return at === 0 ? part : part | 128;
@@ -94,7 +98,7 @@ export function ziplist(reader: PayloadReader): Uint8Array[] {
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== end; first = reader.u8()) {
     if (first === 0xfe) reader.take(4);
-    elements.push(ziplistElement(reader, reader.u8()));
+    elements.push(counted(ziplistElement(reader, reader.u8())));
   }
   return elements;
 }
@@ -120,6 +124,6 @@ export function intset(reader: PayloadReader): Uint8Array[] {
   const size = reader.unsigned(4);
   if (size !== 2 && size !== 4 && size !== 8) throw new PayloadError(`a set of integers with ${size} bytes each`);
   const elements: Uint8Array[] = [];
-  for (let left = reader.unsigned(4); left > 0; left--) elements.push(decimal(reader.integer(size)));
+  for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(decimal(reader.integer(size))));
   return elements;
 }

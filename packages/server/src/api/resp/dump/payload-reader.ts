@@ -1,4 +1,4 @@
-import { utf8 } from '@dcache/base';
+import { objectBytes, spend, utf8 } from '@dcache/base';
 
 /** The bytes are not a value that Redis has dumped. */
 export class PayloadError extends Error {}
@@ -9,20 +9,26 @@ function exact(value: bigint): number {
   return Number(value);
 }
 
+/** Three bytes of LZF expand to at most 264. */
+const maxExpansion = 88;
+
+/** Counts an element of a collection, which takes far more memory than its one or two bytes in a dump. */
+export function counted<Element>(element: Element): Element {
+  spend(objectBytes);
+  return element;
+}
+
 const ends = (): PayloadError => new PayloadError('the value ends too early');
 
-/** Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`. */
+/** Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`, or the error of the current meter. */
 export class PayloadReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  readonly #budget: { bytes: number };
   #at = 0;
 
-  /** `mostBytes` limits the strings after their decompression. Readers of parts share it. */
-  constructor(bytes: Uint8Array, budget: { bytes: number }) {
+  constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    this.#budget = budget;
   }
 
   get isAtEnd(): boolean {
@@ -87,24 +93,26 @@ export class PayloadReader {
 
   string(): Uint8Array {
     const { length, encoding } = this.#head();
-    if (encoding === undefined) return this.#counted(this.take(length));
+    if (encoding === undefined) return this.take(length);
     if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
     if (encoding > 3) throw new PayloadError(`the string encoding ${encoding}`);
     const [packedBytes, bytes] = [this.length(), this.length()];
-    this.#spend(bytes);
-    return expand(this.take(packedBytes), bytes);
+    if (bytes > packedBytes * maxExpansion) throw ends();
+    const packed = this.take(packedBytes);
+    spend(bytes);
+    return expand(packed, bytes);
   }
 
   /** Reads a count, and as many elements. */
   many<Element>(read: () => Element): Element[] {
     const found: Element[] = [];
-    for (let left = this.length(); left > 0; left--) found.push(read());
+    for (let left = this.length(); left > 0; left--) found.push(counted(read()));
     return found;
   }
 
   /** Reads a string that contains a structure of its own. */
   part(): PayloadReader {
-    return new PayloadReader(this.string(), this.#budget);
+    return new PayloadReader(this.string());
   }
 
   /** Returns the position before these bytes. */
@@ -126,16 +134,6 @@ export class PayloadReader {
       default:
         return { length: 0, encoding: rest };
     }
-  }
-
-  #counted(bytes: Uint8Array): Uint8Array {
-    this.#spend(bytes.length);
-    return bytes;
-  }
-
-  #spend(bytes: number): void {
-    this.#budget.bytes -= bytes;
-    if (this.#budget.bytes < 0) throw new PayloadError('the value is too large');
   }
 }
 

@@ -16,8 +16,6 @@ import { type DumpedStream, dumpStream, readStream, streamTypes } from './stream
 
 /** The version of Redis 7.0, which has added functions and another form of streams. That of Redis 7.2 and later can contain types that do not exist here. */
 export const latest = 10;
-/** Limit for the strings of a value after their decompression. */
-const mostBytes = 134_217_728;
 
 // The types that this server writes. Redis reads them, although it packs small collections itself.
 const Type = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5 } as const;
@@ -92,7 +90,7 @@ export function opened(payload: Uint8Array): PayloadReader | undefined {
   const end = new DataView(payload.buffer, payload.byteOffset, payload.length);
   if (end.getUint16(body.length - 2, true) > latest || end.getBigUint64(body.length, true) !== crc64(body))
     return undefined;
-  return new PayloadReader(body.subarray(0, -2), { bytes: mostBytes });
+  return new PayloadReader(body.subarray(0, -2));
 }
 
 /** Reads what DUMP of this server or of Redis has returned. Undefined if the version or checksum is wrong. Throws a `PayloadError`. */

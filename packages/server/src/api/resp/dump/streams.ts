@@ -1,4 +1,6 @@
+import { spend } from '@dcache/base';
 import { nameOf } from '../../../state/key-name.js';
+import { briefly } from '../allowance.js';
 import type { About, Consumer, Group, Pending, Stream, StreamEntry } from '../stream-data.js';
 import { idOf, lastId, lastSequence, msOf, readId, type StreamId, sequenceOf, writeId } from '../stream-ids.js';
 import { listpack, packed } from './packed-lists.js';
@@ -65,11 +67,16 @@ function timeBytes(ms: number): Uint8Array {
 export function* dumpStream(stream: Stream): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const next = (from: StreamId): readonly StreamEntry[] =>
-    upTo(stream.entries(from, lastId, { most: nodeEntries }), nodeBytes);
-  for (let entries = next(0n); entries.length > 0; entries = nextOf(entries, next)) {
-    nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(nodeOf(entries)));
-    yield;
-  }
+    briefly(() => stream.entries(from, lastId, { most: nodeEntries }));
+  for (let read = next(0n); read.length > 0; read = nextOf(read, next))
+    for (let at = 0; at < read.length; ) {
+      const entries = upTo(read.slice(at), nodeBytes);
+      const node = nodeOf(entries);
+      spend(node.length);
+      nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
+      at += entries.length;
+      yield;
+    }
   const { about, length, groups } = stream;
   const [first] = stream.entries(0n, lastId, { most: 1 });
   const ids = [about.lastId, first?.id ?? 0n, about.highestDeletedId].flatMap(idParts);

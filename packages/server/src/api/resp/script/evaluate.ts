@@ -1,4 +1,5 @@
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
+import { briefly } from '../allowance.js';
 import { integer, textOf } from '../arguments.js';
 import type { CommandTable } from '../command-table.js';
 import { selectedBy } from '../databases.js';
@@ -111,7 +112,8 @@ export function evaluate(
     call: (given, result) => {
       let reply: RespReply;
       try {
-        reply = call(given, entries, isReadOnly, all, selected);
+        // The reply moves into the memory of the script, which has its own limit.
+        reply = briefly(() => call(given, entries, isReadOnly, all, selected));
       } catch (error) {
         reply = failureOf(error);
       }

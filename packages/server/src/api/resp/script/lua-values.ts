@@ -1,4 +1,4 @@
-import { putBytes, times, utf8 } from '@dcache/base';
+import { putBytes, spend, times, utf8 } from '@dcache/base';
 import {
   formatDouble,
   noReply,
@@ -18,6 +18,7 @@ import {
   RespVerbatim,
 } from '@dcache/protocol/commands';
 import { textOf } from '../arguments.js';
+import { overheadBytes } from '../reply-bytes.js';
 
 /* The values that scripts exchange with this process. `lua/host.c` describes the format. */
 
@@ -209,6 +210,7 @@ class ResultReader {
   }
 
   next(): RespReply {
+    spend(overheadBytes);
     switch (this.#bytes[this.#at++]) {
       case kinds.string:
         return this.#string();
