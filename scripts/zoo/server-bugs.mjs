@@ -149,7 +149,13 @@ export const serverBugs = [
     story: 'a new leader stamps entries before it has applied those of its predecessor',
     file: 'server/dist/log/group-commit.js',
     isSlow: true,
-    edits: [['if (settled)\n            await settled;', 'settled?.catch(() => {});']],
+    edits: [['if (settled)\n                await settled;', 'settled?.catch(() => {});']],
+  },
+  {
+    name: 'appends-jobs-of-an-earlier-term',
+    story: 'a leader that is elected again appends a script that its sender has given up and runs again',
+    file: 'server/dist/log/group-commit.js',
+    edits: [['one.term !== undefined && one.term !== term', 'false']],
   },
   {
     name: 'believes-gossip',

@@ -7,8 +7,9 @@ import { run } from './harness.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** The released states whose data this version opens, the last one first. All of them call themselves 0.1.0. */
+/** The released states whose data this version opens, the last one first. It is 0.2.0, and the others call themselves 0.1.0. */
 export const released = [
+  '695c53aa29e57dcd4ce150e86057f1d2df57ffb3',
   'bc238fc21d7feb3025ab0a8928dabe876e12dc0d',
   '3664d55eddc6188af7d8e5884a4eb9919cff095b',
   '3dff65445a00fff27eb025cd4c77a11e65010b36',

@@ -11,14 +11,6 @@ import { buildReleased, type Released, released, whyNotReleased } from './releas
 import { RespWire } from './resp-wire.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
-async function redis(node: Node, ...args: string[]): Promise<string> {
-  const wire = new RespWire(node.rpcPort);
-  try {
-    return await wire.send(...args);
-  } finally {
-    wire.close();
-  }
-}
 const folder = mkdtempSync(join(tmpdir(), 'dcache-upgrade-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -86,14 +78,23 @@ test('a cluster of the released version can be upgraded node by node under load,
 
     const load = new Load(nodes, 4);
     await using near = new Client({ address: nodes.map(addressOf), near: { maxBytes: 1_000_000, level: 'lease' } });
+    let count = 0;
+    /** Scripts, transactions and exchanges of databases have another form in the log of the released version. */
+    const countOnAll = async (): Promise<void> => {
+      for (const asked of nodes) {
+        const wire = new RespWire(asked.rpcPort);
+        const replies = await wire.pipeline([
+          ['EVAL', "return redis.call('HINCRBY', KEYS[1], 'n', 1)", '1', 'hash'],
+          ...[['MULTI'], ['RPUSH', 'list', 'x'], ['EXEC']],
+          ['SWAPDB', '1', '2'],
+        ]);
+        wire.close();
+        count++;
+        assert.deepEqual([replies[0], ...replies.slice(3)], [`:${count}\r\n`, `*1\r\n:${count}\r\n`, '+OK\r\n']);
+      }
+    };
     for (const node of nodes) {
-      // During the upgrade, new commands are refused on every node, whatever the version of the leader.
-      for (const asked of nodes)
-        for (const command of [
-          ['HSET', 'hash', 'field', 'value'],
-          ['FUNCTION', 'LOAD', '#!lua name=x\nredis.register_function("x", function() return 1 end)'],
-        ])
-          assert.match(await redis(asked, ...command), /^-ERR .*(earlier version|unknown (sub)?command)/);
+      await countOnAll();
       assert.equal(Buffer.from((await near.get('before'))!).toString(), 'kept');
       const before = load.acknowledged;
       assert.equal(await node.stop(), 0, node.output);
@@ -107,10 +108,7 @@ test('a cluster of the released version can be upgraded node by node under load,
         return (await node.status()).role === 'leader';
       });
     }
-    await eventually('all know each other', async () =>
-      (await redis(first, 'HSET', 'hash', 'field', 'value')).startsWith(':'),
-    );
-    assert.equal(await redis(rest[1]!, 'HGET', 'hash', 'field'), '$5\r\nvalue\r\n');
+    await countOnAll();
     await load.stop();
     await load.checkEveryRead(nodes);
     await cluster.converged();
@@ -120,50 +118,88 @@ test('a cluster of the released version can be upgraded node by node under load,
     first.bin = old.server;
     first.start();
     assert.notEqual(await first.exited(), 0);
-    assert.match(first.output, /unknown update type/);
+    assert.match(first.output, /has the bits \d+; this version takes/);
   } finally {
     await cluster.destroy();
   }
 });
 
-test('during the upgrade of six nodes all of them vote, whoever leads, and afterwards five', {
-  skip: whyNotReleased(),
-}, async () => {
-  const nodes = await Promise.all([1, 2, 3, 4, 5, 6].map((at) => Node.create(`node${at}`)));
-  const cluster = new Cluster(nodes);
-  const first = nodes[0]!;
-  const votersAt = async (node: Node): Promise<number> =>
-    (await node.status()).servers.filter(({ voteStatus }) => voteStatus === 'Voter').length;
-  try {
-    for (const node of nodes) {
+const prefix = '\xff\xfedb\xfe\xff';
+const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+for (const place of ['log', 'snapshot'])
+  test(`this version opens a ${place} that commands have damaged in the released version`, {
+    skip: whyNotReleased(),
+  }, async () => {
+    const node = await Node.create('node1', [
+      '--in-memory=false',
+      '--resp',
+      '--data-dir',
+      join(folder, `damaged-${place}`),
+    ]);
+    const long = 'k'.repeat(1_500_000);
+    let wire: RespWire | undefined;
+    const send = async (...commands: (string | Buffer)[][]): Promise<string[]> => {
+      wire = new RespWire(node.rpcPort);
+      const replies: string[] = [];
+      for (const command of commands) replies.push(await wire.send(...command));
+      wire.close();
+      return replies;
+    };
+    try {
       node.bin = (await builtRelease()).server;
-      node.start(...(node === first ? ['--bootstrap'] : ['--join', first.serfAddress]));
-    }
-    await cluster.formed(6);
-    const load = new Load(nodes, 2);
-    for (const node of nodes) {
-      assert.equal(await node.stop(), 0, node.output);
-      node.bin = dcacheBin;
-      node.start(
-        '--join',
-        nodes
-          .filter((other) => other !== node)
-          .map(({ serfAddress }) => serfAddress)
-          .join(),
+      node.start('--standalone');
+      await new Cluster([node]).formed(1);
+      await send(
+        ['SELECT', '2'],
+        ['SET', 'x', 'own'],
+        ['SELECT', '1'],
+        ['SET', bytes(`${prefix}\x00\x02x`), 'other'],
+        ['SWAPDB', '0', '1'],
       );
-      // The last node has no old members, so only five vote.
-      if (node !== nodes.at(-1)) await cluster.formed(6);
+      await send(
+        ['RPUSH', 'list', 'a', 'b'],
+        ['BLMOVE', 'list', long, 'LEFT', 'LEFT', '1'],
+        ['SET', bytes(`${prefix}\x02`), 'marker'],
+      );
+      if (place === 'snapshot') {
+        // A snapshot is due after 64 MiB.
+        await send(...Array.from({ length: 70 }, () => ['SET', 'filler', 'x'.repeat(1_000_000)]));
+        await eventually('there is a snapshot', async () =>
+          /^raft_snapshots_written_total [1-9]/m.test((await http(node.rpcPort, 'GET', '/-/metrics')).text),
+        );
+      }
+      // The script depends on the revision of the key, so every earlier entry must be applied as it was.
+      await send(['SET', 'last', '1'], ['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'last']);
+      await send(['ZREMRANGEBYSCORE', 'z', '0x0p2000', 'inf']);
+      assert.notEqual(await node.exited(), 0);
+
+      node.bin = dcacheBin;
+      node.start('--standalone');
+      await new Cluster([node]).formed(1);
+      const reads = [
+        ['GET', 'last'],
+        ['LPOP', 'list'],
+        ['LINDEX', long, '0'],
+        ['GET', bytes(`${prefix}\x02`)],
+        ['SELECT', '2'],
+        ['GET', 'x'],
+      ];
+      assert.deepEqual(
+        (await send(...reads)).map((reply) => reply.split('\r\n').at(-2)),
+        ['2', 'b', 'a', 'marker', '+OK', 'own'],
+      );
+      assert.deepEqual((await send(['MULTI'], ['SET', 'a', '1'], ['EXEC'], ['GET', 'a'], ['DEL', long])).slice(3), [
+        '$1\r\n1\r\n',
+        ':1\r\n',
+      ]);
+      assert.match(node.output, /left out a write of the key \\"z\\" in database 0 in log entry \d+/);
+      assert.match(node.output, /left out the entry with revision \d+ of the key \\"x\\" in database 2/);
+      if (place === 'snapshot') assert.match(node.output, /\(1500000 bytes\) in database 0 exceeds the limit/);
+    } finally {
+      await node.kill();
     }
-    await eventually('five vote', async () => {
-      for (const node of nodes) if (!(await node.status()).isReady || (await votersAt(node)) !== 5) return false;
-      return true;
-    });
-    await load.stop();
-    await load.checkEveryRead(nodes);
-  } finally {
-    await cluster.destroy();
-  }
-});
+  });
 
 test('tokens can be given to a running cluster node by node, and then each node must prove that it has one', async () => {
   const tokens = join(folder, 'tokens');
@@ -203,7 +239,7 @@ test('tokens can be given to a running cluster node by node, and then each node 
   }
 });
 
-test('an early build of 0.1.0 is refused with the way to upgrade it', {
+test('version 0.1.0 is refused with the way to upgrade it', {
   skip: whyNotReleased(),
 }, async () => {
   const cluster = await Cluster.start(1);
@@ -213,7 +249,7 @@ test('an early build of 0.1.0 is refused with the way to upgrade it', {
     old.bin = (await builtRelease(released[1])).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs an early build of 0\.1\.0; install the last build of 0\.1\.0 .* first/.test(first.output),
+      /old runs version 0\.1\.0; install version 0\.2\.0 on every node first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {

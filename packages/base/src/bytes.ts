@@ -267,6 +267,8 @@ export class ByteWriter {
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #at: number;
+  /** See `invalid`. The caller must then discard what it has read. */
+  onInvalid: ((fault: string) => void) | undefined = undefined;
 
   constructor(bytes: Uint8Array, at = 0) {
     this.#bytes = bytes;
@@ -355,6 +357,15 @@ export class ByteReader {
     const many: One[] = [];
     for (let i = 0; i < count; i++) many.push(read(this));
     return many;
+  }
+
+  /**
+   * Reports a value that is not allowed, although the bytes after it can still be read. Throws a `BytesError`, unless `onInvalid` is
+   * set.
+   */
+  invalid(fault: string): void {
+    if (!this.onInvalid) throw new BytesError(fault);
+    this.onInvalid(fault);
   }
 
   /** Throws if there are unread bytes, because the data then has another format. */

@@ -48,7 +48,7 @@ export { type CompletedCommand, type CompletedFlag, completionScript, completion
 export { Copies, copyBytes } from './copies.js';
 export { durationMs } from './duration.js';
 export { FrameReader } from './frame-reader.js';
-export { readItem, readScore, writeItem } from './items.js';
+export { readItem, readScore, writeItem, writeScore } from './items.js';
 export { fromLatin1, fromShortAscii } from './latin1.js';
 export { flatten, times } from './lists.js';
 export { type Logger, silentLogger } from './logger.js';

@@ -20,7 +20,7 @@ export function writeItem(writer: ByteWriter, type: CollectionType, { member, va
       writer.bytes(member);
       return;
     case CollectionType.sortedSet:
-      writer.bytes(member).f64(score);
+      writeScore(writer.bytes(member), score);
       return;
     case CollectionType.list:
       writer.bytes(value);
@@ -48,9 +48,17 @@ export function readItem(reader: ByteReader, type: CollectionType): Item {
   }
 }
 
-/** A score that is NaN has no place in the order of a sorted set. */
+/** NaN has no place in the order of a sorted set. */
+const notNumber = 'a score is not a number';
+
+/** Throws a `BytesError` for NaN. */
+export function writeScore(writer: ByteWriter, score: number): void {
+  if (Number.isNaN(score)) throw new BytesError(notNumber);
+  writer.f64(score);
+}
+
 export function readScore(reader: ByteReader): number {
   const score = reader.f64();
-  if (Number.isNaN(score)) throw new BytesError('a score is not a number');
+  if (Number.isNaN(score)) reader.invalid(notNumber);
   return score;
 }

@@ -1,22 +1,22 @@
 import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
 import {
+  type Atomic,
+  atomically,
   type Command,
   CommandType,
   type Condition,
   type ConditionType,
-  collectionsLevel,
   type EntryWrite,
   type IdempotencyStamp,
   idempotencyBytes,
-  type Reply,
-  type ReplyType,
   type SessionStamp,
   type TransactionWrite,
   type WriteHead,
 } from './command.js';
 import { databaseCount } from './database.js';
 import { checkFlags } from './flags.js';
-import { UpdateType } from './update.js';
+import { latestLevel } from './levels.js';
+import { type ItemsUpdate, type Update, UpdateType } from './update.js';
 import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
 
 /*
@@ -24,7 +24,8 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *
  *   type:u8 | present:u8 | [condition] | [session] | [idempotency] | body
  *
- *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp
+ *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp,
+ *              bit 3: a transaction ends with `atomic`, a swap has `checksKeys`
  *   condition  type:u8 | revision:varint
  *   session    session:varint | sequence:varint | lowestUnanswered:varint
  *   idempotency  key:16 raw bytes | fingerprint:16 raw bytes
@@ -39,13 +40,17 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *   swap       database:u8 | database:u8
  *   entry      present:u8 | [condition] | key:bytes | value:bytes | ttlMs:varint | flags:varint
  *   update, prepare  key:bytes | update
- *   transaction  count:varint | count x (key:bytes | condition) | count:varint | count x command
+ *   transaction  count:varint | count x (key:bytes | condition) | count:varint | count x command | [atomic]
+ *   atomic     mayExceed:u8 | count:varint | count x receipt:bytes
  *   openSession ttlMs:varint · closeSession id:varint · configure maxBytes:varint | eviction:text
+ *
+ * The encoders refuse everything that the decoders refuse, because every node stops at an entry that it cannot read.
  */
 
 const hasCondition = 1;
 const hasSession = 2;
 const hasIdempotency = 4;
+const isExtended = 8;
 
 /** The properties of one type of command. */
 interface Definition<Kind extends Command> {
@@ -61,6 +66,7 @@ interface Definition<Kind extends Command> {
     condition: Condition | undefined,
     session: SessionStamp | undefined,
     idempotency: IdempotencyStamp | undefined,
+    isExtended: boolean,
   ): Kind;
   /** Approximate size, to split batches and limit queues. */
   bytes(command: Kind): number;
@@ -151,20 +157,24 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     bytes: ({ key, update }) => key.length + updateBytes(update) + overheadBytes,
   },
   [CommandType.transaction]: {
-    allows: hasSession,
-    write(writer, { checks, writes }) {
+    allows: hasSession | isExtended,
+    write(writer, { checks, writes, atomic }) {
       writer.varint(checks.length);
-      for (const { key, condition } of checks) writer.bytes(key).u8(condition.type).varint(condition.revision);
+      for (const { key, condition } of checks) writeCondition(writer.bytes(key), condition);
       writer.varint(writes.length);
-      for (const write of writes) writeCommand(writer, write);
+      for (const write of writes) writeCommand(writer, checkedWrite(write));
+      if (atomic) writeAtomic(writer, atomic);
     },
-    read(reader, _condition, session) {
+    read(reader, _condition, session, _idempotency, hasAtomic) {
       const checks = reader.many(() => ({ key: reader.bytes(), condition: readCondition(reader) }));
-      return { type: CommandType.transaction, checks, writes: reader.many(readWrite), session };
+      const writes = reader.many(readWrite);
+      const atomic = hasAtomic ? readAtomic(reader) : undefined;
+      return { type: CommandType.transaction, checks, writes, atomic, session };
     },
-    bytes: ({ checks, writes }) =>
+    bytes: ({ checks, writes, atomic }) =>
       checks.reduce((sum, { key }) => sum + key.length + 8, overheadBytes) +
-      writes.reduce((sum, write) => sum + commandBytes(write), 0),
+      writes.reduce((sum, write) => sum + commandBytes(write), 0) +
+      (atomic?.receipts.reduce((sum, receipt) => sum + receipt.length + 16, 0) ?? 0),
   },
   [CommandType.clear]: {
     allows: hasSession,
@@ -180,48 +190,57 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
   },
   [CommandType.raise]: {
     allows: 0,
-    write: (writer, { level }) => void writer.varint(level),
-    read(reader) {
-      const level = reader.varint();
-      if (level > collectionsLevel)
-        throw new BytesError(`feature level ${level}; this version knows ${collectionsLevel}`);
-      return { type: CommandType.raise, level };
-    },
+    write: (writer, { level }) => void writer.varint(checkedLevel(level)),
+    read: (reader) => ({ type: CommandType.raise, level: checkedLevel(reader.varint()) }),
     bytes: () => overheadBytes,
   },
   [CommandType.prepare]: {
     allows: 0,
-    write: (writer, { key, update }) => void writeUpdate(writer.bytes(key), update),
-    read(reader) {
-      const key = reader.bytes();
-      const update = readUpdate(reader);
-      if (update.type !== UpdateType.items) throw new BytesError('only updates of collections are prepared');
-      return { type: CommandType.prepare, key, update };
-    },
+    write: (writer, { key, update }) => void writeUpdate(writer.bytes(key), checkedPreparation(update)),
+    read: (reader) => ({
+      type: CommandType.prepare,
+      key: reader.bytes(),
+      update: checkedPreparation(readUpdate(reader)),
+    }),
     bytes: ({ key, update }) => key.length + updateBytes(update) + overheadBytes,
   },
   [CommandType.flush]: {
     allows: hasSession,
-    write: (writer, { database }) => void writer.u8(database),
-    read: (reader, _condition, session) => ({ type: CommandType.flush, database: readDatabase(reader), session }),
+    write: (writer, { database }) => void writer.u8(checkedDatabase(database)),
+    read: (reader, _condition, session) => ({
+      type: CommandType.flush,
+      database: checkedDatabase(reader.u8()),
+      session,
+    }),
     bytes: () => overheadBytes,
   },
   [CommandType.swap]: {
-    allows: hasSession,
-    write: (writer, { databases: [one, other] }) => void writer.u8(one).u8(other),
-    read: (reader, _condition, session) => ({
+    allows: hasSession | isExtended,
+    write: (writer, { databases: [one, other] }) => void writer.u8(checkedDatabase(one)).u8(checkedDatabase(other)),
+    read: (reader, _condition, session, _idempotency, checksKeys) => ({
       type: CommandType.swap,
-      databases: [readDatabase(reader), readDatabase(reader)],
+      databases: [checkedDatabase(reader.u8()), checkedDatabase(reader.u8())],
+      checksKeys: checksKeys || undefined,
       session,
     }),
     bytes: () => overheadBytes,
   },
 };
 
-function readDatabase(reader: ByteReader): number {
-  const database = reader.u8();
-  if (database >= databaseCount) throw new BytesError(`database ${database}; there are ${databaseCount}`);
+function checkedDatabase(database: number): number {
+  if (!Number.isInteger(database) || database < 0 || database >= databaseCount)
+    throw new BytesError(`database ${database}; there are ${databaseCount}`);
   return database;
+}
+
+function checkedLevel(level: number): number {
+  if (level > latestLevel) throw new BytesError(`feature level ${level}; this version knows ${latestLevel}`);
+  return level;
+}
+
+function checkedPreparation(update: Update): ItemsUpdate {
+  if (update.type !== UpdateType.items) throw new BytesError('only updates of collections are prepared');
+  return update;
 }
 
 /** The definition for a command type that is only known at run time. */
@@ -234,7 +253,7 @@ export function commandBytes(command: Command): number {
   return definitionOf(command.type)!.bytes(command);
 }
 
-/** `session` replaces the stamp of the command. */
+/** `session` replaces the stamp of the command. Throws for a command that `readCommand` would refuse. */
 export function writeCommand(
   writer: ByteWriter,
   command: Command,
@@ -242,13 +261,16 @@ export function writeCommand(
 ): void {
   const { type } = command;
   const { condition, idempotency } = command as WriteHead;
-  const present = (condition ? hasCondition : 0) | (session ? hasSession : 0) | (idempotency ? hasIdempotency : 0);
-  const definition = definitionOf(type)!;
+  const extension = type === CommandType.transaction ? command.atomic : type === CommandType.swap && command.checksKeys;
+  const stamps = (session ? hasSession : 0) | (idempotency ? hasIdempotency : 0);
+  const present = (condition ? hasCondition : 0) | stamps | (extension ? isExtended : 0);
+  const definition = definitionOf(type);
+  if (!definition) throw new BytesError(`unknown command type ${type as number}`);
   checkPresent(present, definition, type);
   writer.u8(type).u8(present);
-  if (condition) writer.u8(condition.type).varint(condition.revision);
+  if (condition) writeCondition(writer, condition);
   if (session) writer.varint(session.session).varint(session.sequence).varint(session.lowestUnanswered);
-  if (idempotency) writer.raw(idempotency.key).raw(idempotency.fingerprint);
+  if (idempotency) writeIdempotency(writer, idempotency);
   definition.write(writer, command);
 }
 
@@ -266,7 +288,7 @@ export function readCommand(reader: ByteReader): Command {
   const condition = (present & hasCondition) !== 0 ? readCondition(reader) : undefined;
   const session = (present & hasSession) !== 0 ? readSession(reader) : undefined;
   const idempotency = (present & hasIdempotency) !== 0 ? readIdempotency(reader) : undefined;
-  return definition.read(reader, condition, session, idempotency);
+  return definition.read(reader, condition, session, idempotency, (present & isExtended) !== 0);
 }
 
 function checkPresent(present: number, { allows }: Definition<Command>, type: CommandType): void {
@@ -274,9 +296,12 @@ function checkPresent(present: number, { allows }: Definition<Command>, type: Co
     throw new BytesError(`command type ${type} has the bits ${present}; this version takes ${allows} of them`);
 }
 
-/** Reads a write of a transaction. */
 function readWrite(reader: ByteReader): TransactionWrite {
-  const write = readCommand(reader);
+  return checkedWrite(readCommand(reader));
+}
+
+/** Checks that a transaction can contain a command. */
+function checkedWrite(write: Command): TransactionWrite {
   const { type } = write;
   if (
     type !== CommandType.set &&
@@ -293,49 +318,11 @@ function readWrite(reader: ByteReader): TransactionWrite {
   return write;
 }
 
-/** Bits of a reply's type. Each is set if its part follows the revision, in this order. */
-const hasCount = 0x80;
-const hasValue = 0x40;
-const hasResults = 0x20;
-
-/** Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. */
-export function writeReply(writer: ByteWriter, reply: Reply): void {
-  const { type, revision, count, value, results } = reply;
-  const parts =
-    (count === undefined ? 0 : hasCount) |
-    (value === undefined ? 0 : hasValue) |
-    (results === undefined ? 0 : hasResults);
-  writer.u8(type | parts).varint(revision);
-  if (parts === 0) return;
-  if (count !== undefined) writer.varint(count);
-  if (value !== undefined) writer.bytes(value);
-  if (results === undefined) return;
-  writer.varint(results.length);
-  for (const one of results) writeReply(writer, one);
-}
-
-/**
- * Reads a reply. Copies the value, because a view would keep the whole frame in memory. Results cannot have results of
- * their own. Throws a `BytesError`.
- */
-export function readReply(reader: ByteReader, isResult = false): Reply {
-  const first = reader.u8();
-  const revision = reader.varint();
-  if (first < hasResults) return { type: first as ReplyType, revision };
-  const type = (first & 0x1f) as ReplyType;
-  const count = (first & hasCount) === 0 ? undefined : reader.varint();
-  const value = (first & hasValue) === 0 ? undefined : new Uint8Array(reader.bytes());
-  if ((first & hasResults) === 0)
-    return value === undefined ? { type, revision, count } : { type, revision, count, value };
-  if (isResult) throw new BytesError('a result of a transaction has results of its own');
-  return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
-}
-
 function writeEntries(writer: ByteWriter, entries: readonly EntryWrite[]): void {
   writer.varint(entries.length);
   for (const { condition, key, value, ttlMs, flags } of entries) {
     writer.u8(condition ? hasCondition : 0);
-    if (condition) writer.u8(condition.type).varint(condition.revision);
+    if (condition) writeCondition(writer, condition);
     writer.bytes(key).bytes(value).varint(ttlMs).varint(checkFlags(flags));
   }
 }
@@ -352,14 +339,39 @@ function readEntries(reader: ByteReader): EntryWrite[] {
   });
 }
 
+function writeCondition(writer: ByteWriter, { type, revision }: Condition): void {
+  writer.u8(checkedConditionType(type)).varint(revision);
+}
+
 function readCondition(reader: ByteReader): Condition {
-  const type = reader.u8();
-  if (type < 1 || type > 3) throw new BytesError(`unknown condition type ${type} at offset ${reader.offset - 1}`);
-  return { type: type as ConditionType, revision: reader.varint() };
+  return { type: checkedConditionType(reader.u8()), revision: reader.varint() };
+}
+
+function checkedConditionType(type: number): ConditionType {
+  if (type !== 1 && type !== 2 && type !== 3) throw new BytesError(`unknown condition type ${type}`);
+  return type;
+}
+
+function writeAtomic(writer: ByteWriter, { mayExceed, receipts }: Atomic): void {
+  writer.u8(Number(mayExceed)).varint(receipts.length);
+  for (const receipt of receipts) writer.bytes(receipt);
+}
+
+function readAtomic(reader: ByteReader): Atomic {
+  const bits = reader.u8();
+  if (bits > 1) throw new BytesError(`unknown bits ${bits} of a transaction`);
+  const receipts = reader.many(() => reader.bytes());
+  return bits === 0 && receipts.length === 0 ? atomically : { mayExceed: bits === 1, receipts };
 }
 
 function readSession(reader: ByteReader): SessionStamp {
   return { session: reader.varint(), sequence: reader.varint(), lowestUnanswered: reader.varint() };
+}
+
+function writeIdempotency(writer: ByteWriter, { key, fingerprint }: IdempotencyStamp): void {
+  if (key.length !== idempotencyBytes || fingerprint.length !== idempotencyBytes)
+    throw new BytesError(`each part of an idempotency stamp has ${idempotencyBytes} bytes`);
+  writer.raw(key).raw(fingerprint);
 }
 
 function readIdempotency(reader: ByteReader): IdempotencyStamp {

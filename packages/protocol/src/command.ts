@@ -4,8 +4,7 @@
  */
 
 import type { Collection } from '@dcache/base';
-import { databaseOf, isLibrariesKey } from './database.js';
-import { type ItemsUpdate, type Update, UpdateType } from './update.js';
+import type { ItemsUpdate, Update } from './update.js';
 
 // Append only: these numbers are in the log.
 export const CommandType = {
@@ -181,6 +180,11 @@ export interface FlushCommand {
 export interface SwapCommand {
   readonly type: typeof CommandType.swap;
   readonly databases: readonly [number, number];
+  /**
+   * The reply is `preconditionFailed` if a key would be invalid in its new database. Then `value` is this key. Only logs of earlier
+   * versions have the command without this field.
+   */
+  readonly checksKeys?: true | undefined;
   readonly session?: SessionStamp | undefined;
 }
 
@@ -228,6 +232,20 @@ export interface Check {
 export type TransactionWrite = SetCommand | DeleteCommand | UpdateCommand | ClearCommand | FlushCommand;
 
 /**
+ * In a cache without eviction, the writes of such a transaction are applied completely or not at all: only its first change can be
+ * refused because the cache is full.
+ */
+export interface Atomic {
+  /** The writes are applied even if the cache is full. */
+  readonly mayExceed: boolean;
+  /** Each receipt tells a node that the log contains the result of work that it has given to the leader. */
+  readonly receipts: readonly Uint8Array[];
+}
+
+/** The usual `Atomic`. */
+export const atomically: Atomic = { mayExceed: false, receipts: [] };
+
+/**
  * If all `checks` are true, applies all `writes` in order and atomically. Otherwise applies none, and `count` of the
  * reply is the index of the first false check. `results` of the reply has one reply for each write.
  */
@@ -235,6 +253,8 @@ export interface TransactionCommand {
   readonly type: typeof CommandType.transaction;
   readonly checks: readonly Check[];
   readonly writes: readonly TransactionWrite[];
+  /** Without it and without checks, the writes are independent: they only share an entry of the log. */
+  readonly atomic?: Atomic | undefined;
   readonly session?: SessionStamp | undefined;
 }
 
@@ -268,54 +288,6 @@ export type StampedCommand =
   | TransactionCommand
   | FlushCommand
   | SwapCommand;
-
-/** Feature level for commands with another database than 0. An earlier version would mix the databases. */
-export const databasesLevel = 5;
-/** Feature level for `RenewCommand`. */
-export const renewalLevel = 6;
-/** Feature level for collections, moved entries, named changes and functions, and the highest one. */
-export const collectionsLevel = 7;
-
-/** The feature level for a key that a command writes. `first` is that of a key of database 0. */
-function levelOfKey(key: Uint8Array, first: number): number {
-  if (databaseOf(key) === 0) return first;
-  return isLibrariesKey(key) ? collectionsLevel : databasesLevel;
-}
-
-function levelOfEntries(entries: readonly EntryWrite[]): number {
-  return entries.reduce((level, { key }) => Math.max(level, levelOfKey(key, 1)), 1);
-}
-
-/** The feature level that every member must have before this command can be in the log. */
-export function levelOf(command: Command): number {
-  switch (command.type) {
-    case CommandType.set:
-    case CommandType.delete:
-      return levelOfKey(command.key, 1);
-    case CommandType.update: {
-      const { type } = command.update;
-      if (type === UpdateType.items || type === UpdateType.move || 'event' in command.update) return collectionsLevel;
-      return levelOfKey(command.key, 2);
-    }
-    case CommandType.setMany:
-      return levelOfEntries(command.sets);
-    case CommandType.load:
-      return levelOfEntries(command.entries);
-    case CommandType.transaction:
-      return command.writes.reduce((level, write) => Math.max(level, levelOf(write)), 2);
-    case CommandType.flush:
-    case CommandType.swap:
-      return databasesLevel;
-    case CommandType.renew:
-      return renewalLevel;
-    case CommandType.raise:
-      return Math.max(command.level, collectionsLevel);
-    case CommandType.prepare:
-      return collectionsLevel;
-    default:
-      return 1;
-  }
-}
 
 /** Returns the command with this session stamp. */
 export function withSession(command: StampedCommand, session: SessionStamp): StampedCommand {

@@ -9,8 +9,11 @@
  * console.log(request.kind); // write
  * ```
  */
+export { checkCommand } from './check-command.js';
 export { checkReply, noSuchKey, wrongType } from './check-reply.js';
 export {
+  type Atomic,
+  atomically,
   type Check,
   type ClearCommand,
   type CloseSessionCommand,
@@ -20,16 +23,13 @@ export {
   type Condition,
   ConditionType,
   type ConfigureCommand,
-  collectionsLevel,
   type DeleteCommand,
-  databasesLevel,
   type EntryWrite,
   type FlushCommand,
   type Found,
   type IdempotencyStamp,
   idempotencyBytes,
   type LoadCommand,
-  levelOf,
   noTtl,
   type OpenSessionCommand,
   type PrepareCommand,
@@ -40,7 +40,6 @@ export {
   type Reply,
   ReplyType,
   type RequestOptions,
-  renewalLevel,
   type ServerInfo,
   type SessionStamp,
   type SetCommand,
@@ -54,13 +53,14 @@ export {
   type UpdateCommand,
   withSession,
 } from './command.js';
-export { commandBytes, readCommand, readReply, writeCommand, writeReply } from './command-codec.js';
+export { commandBytes, readCommand, writeCommand } from './command-codec.js';
 export { contentTypeOf, hasTypePrefix, maxTypePrefixBytes, splitTyped, typedValue } from './content-type.js';
 export {
   databaseAt,
   databaseCount,
   databaseOf,
   databasePrefixBytes,
+  isKeyOf,
   isLibrariesKey,
   keyIn,
   keyWithoutDatabase,
@@ -95,11 +95,21 @@ export {
 } from './items-update.js';
 export { deletedOf, deleteManyCommand, type FoundKey, incrementCommand, sumOf, touchCommand } from './key-commands.js';
 export {
+  atomicLevel,
+  collectionsLevel,
+  databasesLevel,
+  earlierForm,
+  latestLevel,
+  levelOf,
+  renewalLevel,
+} from './levels.js';
+export {
   checkKey,
   checkValueBytes,
   defaultLimits,
   keySizeFault,
   type Limits,
+  maxLimits,
   maxManyBytes,
   maxManyKeys,
   valueSizeFault,
@@ -112,7 +122,9 @@ export {
   logEntryFormat,
   maxBatchBytes,
 } from './log-entry.js';
+export { atomicOf } from './marker-checks.js';
 export { parseReadLevel } from './read-level.js';
+export { readReply, writeReply } from './reply-codec.js';
 export { formatDouble, numberPartOf, parseAnyDouble, parseDouble, withoutZeros } from './resp/double.js';
 export {
   encodeRespReply,

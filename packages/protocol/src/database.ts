@@ -3,6 +3,8 @@
  * without it belongs to database 0, which all other protocols use.
  */
 
+import { DcacheError } from './errors.js';
+
 /** Number of databases. */
 export const databaseCount = 16;
 
@@ -34,8 +36,18 @@ export function databaseOf(key: Uint8Array): number {
   return databaseAt(key, 0, key.length);
 }
 
-/** The stored key for a key of a client. */
+/** Whether a client can have this key in a database. In database 0, a key with the prefix would be one of another database. */
+export function isKeyOf(database: number, key: Uint8Array): boolean {
+  return database !== 0 || databaseOf(key) === 0;
+}
+
+/** The stored key for a key of a client. It is always in this database. Throws `bad-argument` unless `isKeyOf` is true. */
 export function keyIn(database: number, key: Uint8Array): Uint8Array {
+  if (!isKeyOf(database, key))
+    throw new DcacheError(
+      'bad-argument',
+      'the key begins like those of the Redis databases 1 to 15, so database 0 cannot have it; use another key',
+    );
   if (database === 0) return key;
   const stored = new Uint8Array(databasePrefixBytes + key.length);
   stored.set(prefix);

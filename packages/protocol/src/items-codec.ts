@@ -7,7 +7,9 @@ import {
   readItem,
   readScore,
   writeItem,
+  writeScore,
 } from '@dcache/base';
+import { placeIn, upTo } from './codec-checks.js';
 import {
   type Bound,
   type ItemRange,
@@ -55,15 +57,16 @@ const allRules = Object.values(PutRule).reduce((all, rule) => all | rule, 0);
 
 export function writeItemsUpdate(writer: ByteWriter, update: ItemsUpdate): void {
   const { collection, event, replaces, operation, newTtlMs } = update;
+  checkOperation(collection, operation);
   writer
-    .u8(collection)
-    .u8(itemsEvents.indexOf(event))
+    .u8(checkedType(collection))
+    .u8(placeIn(itemsEvents, event, 'event of a collection'))
     .u8((replaces ? 1 : 0) | (newTtlMs === undefined ? 0 : 2));
   if (newTtlMs !== undefined) writer.varint(newTtlMs);
   writer.u8(operation.type);
   switch (operation.type) {
     case ItemsOperationType.put:
-      writer.u8(operation.rules).varint(operation.items.length);
+      writer.u8(upTo(operation.rules, allRules, 'rules of a put')).varint(operation.items.length);
       for (const one of operation.items) writeItem(writer, collection, one);
       return;
     case ItemsOperationType.remove:
@@ -95,33 +98,39 @@ export function writeItemsUpdate(writer: ByteWriter, update: ItemsUpdate): void 
       return;
     case ItemsOperationType.combine: {
       const { keys, combining } = operation;
-      writer.u8(combinations.indexOf(combining.how)).u8(aggregates.indexOf(combining.aggregate)).varint(keys.length);
-      for (const [at, key] of keys.entries()) writer.bytes(key).f64(combining.weights[at] ?? 1);
+      writer.u8(placeIn(combinations, combining.how, 'combination'));
+      writer.u8(placeIn(aggregates, combining.aggregate, 'aggregate')).varint(keys.length);
+      for (const [at, key] of keys.entries()) writeScore(writer.bytes(key), combining.weights[at] ?? 1);
       return;
     }
     case ItemsOperationType.select:
       writer.bytes(operation.from).u8(Number(operation.isReverse));
       writeRank(writer, operation.offset);
       writeRank(writer, operation.most);
-      writeRange(writer, operation.range);
+      writeRange(writer, checkedPart(operation.range));
       return;
     case ItemsOperationType.sort:
-      writer.bytes(operation.from).u8(orders.indexOf(operation.order)).u8(Number(operation.isDescending));
+      writer
+        .bytes(operation.from)
+        .u8(placeIn(orders, operation.order, 'order'))
+        .u8(Number(operation.isDescending));
       writeRank(writer, operation.offset);
       writeRank(writer, operation.most);
       return;
+    default:
+      throw new BytesError(`unknown operation ${(operation as ItemsOperation).type} on a collection`);
   }
 }
 
 /** Throws a `BytesError` for anything that a node of this version does not know. */
 export function readItemsUpdate(reader: ByteReader): ItemsUpdate {
-  const collection = reader.u8() as CollectionType;
-  if (!types.has(collection)) throw new BytesError(`unknown type ${collection} of a collection`);
+  const collection = checkedType(reader.u8());
   const event = itemsEvents[reader.u8()];
   if (event === undefined) throw new BytesError('unknown event of a collection');
   const bits = readBits(reader, 3);
   const newTtlMs = (bits & 2) === 0 ? undefined : reader.varint();
   const operation = readOperation(reader, collection);
+  checkOperation(collection, operation);
   const update = { type: UpdateType.items, collection, event, operation, replaces: (bits & 1) !== 0 } as const;
   return newTtlMs === undefined ? update : { ...update, newTtlMs };
 }
@@ -154,7 +163,6 @@ function readOperation(reader: ByteReader, collection: CollectionType): ItemsOpe
       return { type, to, member, from: endOf(ends & 1), at: endOf(ends & 2) };
     }
     case ItemsOperationType.combine: {
-      if (collection !== CollectionType.set) mustBeSorted(collection);
       const [how, aggregate] = [combinations[reader.u8()], aggregates[reader.u8()]];
       if (!how || !aggregate) throw new BytesError('unknown combination of collections');
       const sources = reader.many(() => ({ key: reader.bytes(), weight: readScore(reader) }));
@@ -162,14 +170,11 @@ function readOperation(reader: ByteReader, collection: CollectionType): ItemsOpe
       return { type, keys: sources.map(({ key }) => key), combining: { how, weights, aggregate } };
     }
     case ItemsOperationType.select: {
-      mustBeSorted(collection);
       const [from, isReverse] = [reader.bytes(), readBits(reader, 1) === 1];
       const [offset, most, range] = [readRank(reader), readRank(reader), readRange(reader)];
-      if (range.by === 'random') throw new BytesError('a random part of a collection');
-      return { type, from, range, offset, most, isReverse };
+      return { type, from, range: checkedPart(range), offset, most, isReverse };
     }
     case ItemsOperationType.sort: {
-      if (collection !== CollectionType.list) throw new BytesError(`a sorted collection of type ${collection}`);
       const [from, order, isDescending] = [reader.bytes(), orders[reader.u8()], readBits(reader, 1) === 1];
       if (!order) throw new BytesError('unknown order of elements');
       return { type, from, order, isDescending, offset: readRank(reader), most: readRank(reader) };
@@ -179,9 +184,26 @@ function readOperation(reader: ByteReader, collection: CollectionType): ItemsOpe
   }
 }
 
-function mustBeSorted(collection: CollectionType): void {
-  if (collection !== CollectionType.sortedSet)
-    throw new BytesError(`no collection of type ${collection} has this change`);
+function checkedType(collection: number): CollectionType {
+  if (!types.has(collection)) throw new BytesError(`unknown type ${collection} of a collection`);
+  return collection as CollectionType;
+}
+
+/** The types of collections that have an operation. Those that are missing here exist for all types. */
+const typesOf: Partial<Record<ItemsOperationType, readonly CollectionType[]>> = {
+  [ItemsOperationType.combine]: [CollectionType.set, CollectionType.sortedSet],
+  [ItemsOperationType.select]: [CollectionType.sortedSet],
+  [ItemsOperationType.sort]: [CollectionType.list],
+};
+
+function checkOperation(collection: CollectionType, { type }: ItemsOperation): void {
+  if (typesOf[type]?.includes(collection) === false)
+    throw new BytesError(`no collection of type ${collection} has the operation ${type}`);
+}
+
+function checkedPart(range: ItemRange): Exclude<ItemRange, { readonly by: 'random' }> {
+  if (range.by === 'random') throw new BytesError('a random part of a collection');
+  return range;
 }
 
 /** The items of a reply to a `cut`, as views of `value`. */
@@ -233,14 +255,14 @@ function manyBytes(many: readonly Uint8Array[]): number {
 }
 
 function writeRange(writer: ByteWriter, range: ItemRange): void {
-  writer.u8(rangeKinds.indexOf(range.by));
+  writer.u8(placeIn(rangeKinds, range.by, 'range'));
   switch (range.by) {
     case 'rank':
       writeRank(writer, range.from);
       writeRank(writer, range.to);
       return;
     case 'score':
-      return writeBounds(writer, range, (score) => void writer.f64(score));
+      return writeBounds(writer, range, (score) => writeScore(writer, score));
     case 'member':
       return writeBounds(writer, range, (member) => void writer.bytes(member));
     case 'random':
@@ -283,7 +305,12 @@ function readBounds<Value>(reader: ByteReader, read: () => Value): Bounds<Value>
   return { min, max };
 }
 
-function writeRank(writer: ByteWriter, rank: number): void {
+/** The highest rank that the encoding has. No collection is that long, so all greater ones have the same meaning. */
+const maxRank = 2 ** 52 - 1;
+
+function writeRank(writer: ByteWriter, given: number): void {
+  if (!Number.isInteger(given)) throw new BytesError(`the rank ${given} is not an integer`);
+  const rank = Math.max(-maxRank, Math.min(given, maxRank));
   writer.varint(rank < 0 ? -2 * rank - 1 : 2 * rank);
 }
 

@@ -1,4 +1,4 @@
-import { databaseOf } from './database.js';
+import { keyIn } from './database.js';
 import { DcacheError } from './errors.js';
 
 /** Size limits of requests. The server's options set them. */
@@ -14,6 +14,9 @@ export const maxManyKeys = 1_024;
 
 /** Maximum size of the values in one response. */
 export const maxManyBytes: number = 32 * 1_048_576;
+
+/** The highest limits that a node can have. */
+export const maxLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 32 * 1_048_576 };
 
 export const defaultLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 1_048_576 };
 
@@ -33,12 +36,7 @@ export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string
 export function checkKey(key: Uint8Array, limits: Limits): void {
   if (key.length === 0)
     throw new DcacheError('bad-argument', `the key is empty; a key has 1 to ${limits.maxKeyBytes} bytes`);
-  if (databaseOf(key) !== 0)
-    throw new DcacheError(
-      'bad-argument',
-      'the key begins like those of the Redis databases 1 to 15, which are separate',
-    );
-  const fault = keySizeFault(key.length, limits);
+  const fault = keySizeFault(keyIn(0, key).length, limits);
   // In HTTP, the key is in the request target: URI Too Long (RFC 9110 §15.5.15).
   if (fault) throw new DcacheError('too-large', fault, { httpStatus: 414 });
 }

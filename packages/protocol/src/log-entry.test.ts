@@ -2,11 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, BytesError, ByteWriter, CollectionType, utf8 } from '@dcache/base';
 import fc from 'fast-check';
-import { type Command, CommandType, ConditionType, ReplyType } from './command.js';
-import { readReply, writeReply } from './command-codec.js';
+import { checkCommand } from './check-command.js';
+import { atomically, type Command, CommandType, ConditionType, ReplyType, type TransactionCommand } from './command.js';
+import { DcacheError } from './errors.js';
 import { ItemsOperationType } from './items-update.js';
 import { anyItemsUpdate, record } from './items-update.test.helper.js';
+import { earlierForm, latestLevel } from './levels.js';
+import { maxLimits } from './limits.js';
 import { decodeLogEntry, encodeLogEntry } from './log-entry.js';
+import { atomicOf } from './marker-checks.js';
+import { readReply, writeReply } from './reply-codec.js';
 import { ExpireOnly, ExpiryType, type Update, UpdateType } from './update.js';
 
 const bytes = fc.uint8Array({ maxLength: 40 });
@@ -79,8 +84,20 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   record({ type: fc.constant(CommandType.load), entries, session }),
   record({ type: fc.constant(CommandType.clear), session }),
   updateCommand,
+  record({ type: fc.constant(CommandType.flush), database: fc.nat(15), session }),
+  record({
+    type: fc.constant(CommandType.swap),
+    databases: fc.tuple(fc.nat(15), fc.nat(15)),
+    checksKeys: fc.constantFrom(true as const, undefined),
+    session,
+  }),
+  record({ type: fc.constant(CommandType.raise), level: fc.nat(latestLevel) }),
+  record({ type: fc.constant(CommandType.prepare), key: bytes, update: anyItemsUpdate }),
   record({
     type: fc.constant(CommandType.transaction),
+    atomic: fc.option(record({ mayExceed: fc.boolean(), receipts: fc.array(bytes, { maxLength: 2 }) }), {
+      nil: undefined,
+    }),
     checks: fc.array(record({ key: bytes, condition: someCondition }), { maxLength: 3 }),
     writes: fc.array(fc.oneof(bareSet, bareUpdate), { maxLength: 3 }),
     session,
@@ -94,6 +111,78 @@ test('an entry survives encoding and decoding', () => {
       assert.deepEqual(decodeLogEntry(encodeLogEntry({ stampMs, commands })), { stampMs, commands });
     }),
   );
+});
+
+/** Values that commands can compute, and that a field may not take. */
+const boundaries = [
+  Number.NaN,
+  Number.POSITIVE_INFINITY,
+  -1,
+  0,
+  0.5,
+  3,
+  5,
+  16,
+  99,
+  256,
+  2 ** 32,
+  2 ** 52,
+  2 ** 53,
+  2 ** 63,
+];
+
+/** Copies of a value in which one number, name or array of bytes is replaced by a boundary value. */
+function* variantsOf(value: unknown): Generator<unknown> {
+  if (typeof value === 'number') yield* boundaries.flatMap((one) => [one, -one]);
+  else if (typeof value === 'bigint') yield* [2n ** 63n, -(2n ** 63n), -(2n ** 63n) - 1n, 10n ** 30n];
+  else if (typeof value === 'string') yield* ['', 'random', 'other'];
+  else if (value instanceof Uint8Array) yield* [new Uint8Array(), new Uint8Array(17)];
+  else if (Array.isArray(value)) {
+    for (const [at, one] of value.entries())
+      for (const variant of variantsOf(one)) yield value.map((other, place) => (place === at ? variant : other));
+  } else if (value && typeof value === 'object')
+    for (const [name, one] of Object.entries(value))
+      for (const variant of variantsOf(one)) yield { ...value, [name]: variant };
+}
+
+test('whatever a field contains, a command that passes the check can be decoded', () => {
+  const counts = { accepted: 0, refused: 0 };
+  fc.assert(
+    fc.property(command, (valid) => {
+      for (const variant of variantsOf(valid) as Iterable<Command>) {
+        try {
+          checkCommand(variant, maxLimits);
+        } catch (error) {
+          assert.ok(error instanceof DcacheError);
+          counts.refused++;
+          continue;
+        }
+        counts.accepted++;
+        const bytes = encodeLogEntry({ stampMs: 1, commands: [variant] }, 0);
+        assert.deepEqual(encodeLogEntry(decodeLogEntry(bytes)), bytes);
+      }
+    }),
+    { numRuns: 600, seed: 1, endOnFailure: true },
+  );
+  assert.ok(counts.accepted > 1_000 && counts.refused > 1_000);
+});
+
+test('the encodings of an atomic transaction and of a checked swap never change, and neither do their earlier forms', () => {
+  const atomic = { mayExceed: true, receipts: [Uint8Array.of(9)] };
+  const commands: Command[] = [
+    { type: CommandType.transaction, checks: [], writes: [], atomic },
+    { type: CommandType.transaction, checks: [], writes: [], atomic: atomically },
+    { type: CommandType.swap, databases: [0, 1], checksKeys: true },
+  ];
+  const hexOf = (one: Command): string =>
+    Buffer.from(encodeLogEntry({ stampMs: 0, commands: [one] }).subarray(13)).toString('hex');
+  assert.deepEqual(commands.map(hexOf), ['0b08000001010109', '0b0800000000', '0d080001']);
+  assert.deepEqual(commands.map(earlierForm).map(hexOf), [
+    '0b000208fffe6462feff0109010007fffe6462feff03010000',
+    '0b000107fffe6462feff02010000',
+    '0d000001',
+  ]);
+  assert.deepEqual(atomicOf(earlierForm(commands[0]!) as TransactionCommand), atomic);
 });
 
 test('the encoding of a set with a condition and a session never changes', () => {
@@ -250,6 +339,8 @@ test('a stamp or condition on a command that does not support it causes an error
     for (const [bit, head] of heads) {
       const entryBytes = encodeLogEntry({ stampMs: 1, commands: [command] });
       const bytes = Uint8Array.from([...entryBytes.subarray(0, 14), bit, ...head, ...entryBytes.subarray(15)]);
+      // The test of their encodings covers the extension of these two.
+      if (bit === 8 && (command.type === CommandType.transaction || command.type === CommandType.swap)) continue;
       if ((allowed & bit) !== 0) assert.equal(decodeLogEntry(bytes).commands[0]!.type, command.type);
       else assert.throws(() => decodeLogEntry(bytes), /this version takes/, `type ${command.type}, bit ${bit}`);
     }

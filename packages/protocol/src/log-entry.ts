@@ -1,5 +1,5 @@
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
-import type { Command } from './command.js';
+import { type Command, CommandType } from './command.js';
 import { commandBytes, readCommand, writeCommand } from './command-codec.js';
 
 /*
@@ -45,8 +45,11 @@ export function encodeLogEntry(
 /**
  * Decodes an entry. Keys and values are views of `bytes`. Throws a `BytesError` for an unknown format or type: a node
  * that cannot read an entry must stop, and never skip it.
+ *
+ * Version 0.2.0 wrote commands with invalid numbers, which it could not read itself. So no node has applied them. With `onLeftOut`,
+ * such a command is replaced by one that changes nothing.
  */
-export function decodeLogEntry(bytes: Uint8Array): LogEntry {
+export function decodeLogEntry(bytes: Uint8Array, onLeftOut?: (command: Command, fault: string) => void): LogEntry {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
   if (format !== logEntryFormat)
@@ -61,7 +64,23 @@ export function decodeLogEntry(bytes: Uint8Array): LogEntry {
       `log entry of slot ${slot}; this version knows slot 0 alone, so a newer version wrote it: start that version`,
     );
   const stampMs = reader.u64();
-  const commands = reader.many(readCommand);
+  const commands = onLeftOut ? readValidCommands(reader, onLeftOut) : reader.many(readCommand);
   reader.end();
   return { stampMs, commands };
+}
+
+const noChange: Command = { type: CommandType.touch, keys: [] };
+
+function readValidCommands(reader: ByteReader, onLeftOut: (command: Command, fault: string) => void): Command[] {
+  let fault: string | undefined;
+  reader.onInvalid = (found) => {
+    fault = found;
+  };
+  return reader.many(() => {
+    const command = readCommand(reader);
+    if (fault === undefined) return command;
+    onLeftOut(command, fault);
+    fault = undefined;
+    return noChange;
+  });
 }

@@ -1,4 +1,5 @@
 import { type ByteReader, BytesError, type ByteWriter, fromUtf8 } from '@dcache/base';
+import { placeIn, upTo } from './codec-checks.js';
 import { checkFlags } from './flags.js';
 import { itemsUpdateBytes, readItemsUpdate, writeItemsUpdate } from './items-codec.js';
 import {
@@ -27,12 +28,15 @@ import {
  *   named     event:u8 | update     (a setRange or replace with `event`)
  */
 
+const notInteger64 = 'an amount that is no integer of 64 bits';
+
 export function writeUpdate(writer: ByteWriter, update: Update): void {
-  if ('event' in update && update.event !== undefined && update.type !== UpdateType.items)
-    writer.u8(UpdateType.named).u8(valueEvents.indexOf(update.event));
+  if ((update.type === UpdateType.setRange || update.type === UpdateType.replace) && update.event !== undefined)
+    writer.u8(UpdateType.named).u8(placeIn(valueEvents, update.event, 'event'));
   writer.u8(update.type);
   switch (update.type) {
     case UpdateType.add:
+      if (!isInteger64(update.amount)) throw new BytesError(notInteger64);
       writer.text(String(update.amount));
       writeExpiry(writer, update.expiry);
       return;
@@ -48,7 +52,7 @@ export function writeUpdate(writer: ByteWriter, update: Update): void {
       return;
     case UpdateType.expire:
       writeExpiry(writer, update.expiry);
-      writer.u8(update.only);
+      writer.u8(upTo(update.only, 4, 'condition of an expiry'));
       return;
     case UpdateType.items:
       writeItemsUpdate(writer, update);
@@ -56,6 +60,8 @@ export function writeUpdate(writer: ByteWriter, update: Update): void {
     case UpdateType.move:
       writer.bytes(update.to).u8(Number(update.isCareful) + (update.keeps ? 2 : 0));
       return;
+    default:
+      throw new BytesError(`unknown update type ${(update as Update).type}`);
   }
 }
 
@@ -72,7 +78,7 @@ export function readUpdate(reader: ByteReader): Update {
     case UpdateType.replace:
       return { type, value: reader.bytes(), flags: checkFlags(reader.varint()), expiry: readExpiry(reader) };
     case UpdateType.expire:
-      return { type, expiry: readExpiry(reader), only: readUpTo(reader, 4, 'condition of an expiry') as ExpireOnly };
+      return { type, expiry: readExpiry(reader), only: upTo(reader.u8(), 4, 'condition of an expiry') as ExpireOnly };
     case UpdateType.items:
       return readItemsUpdate(reader);
     case UpdateType.move:
@@ -106,7 +112,7 @@ function readNamed(reader: ByteReader): Update {
 
 function readMove(reader: ByteReader): MoveUpdate {
   const to = reader.bytes();
-  const bits = readUpTo(reader, 3, 'move');
+  const bits = upTo(reader.u8(), 3, 'move');
   const move = { type: UpdateType.move, to, isCareful: (bits & 1) !== 0 };
   return (bits & 2) === 0 ? move : { ...move, keeps: true };
 }
@@ -117,20 +123,14 @@ function readAmount(reader: ByteReader): bigint {
   if (usual !== undefined) return usual;
   const text = fromUtf8(bytes);
   const amount = /^-?\d{1,19}$/.test(text) ? BigInt(text) : undefined;
-  if (amount === undefined || !isInteger64(amount)) throw new BytesError('an amount that is no integer of 64 bits');
-  return amount;
+  if (amount === undefined || !isInteger64(amount)) reader.invalid(notInteger64);
+  return amount ?? 0n;
 }
 
 function writeExpiry(writer: ByteWriter, { type, ms }: Expiry): void {
-  writer.u8(type).varint(ms);
+  writer.u8(upTo(type, 3, 'expiry')).varint(ms);
 }
 
 function readExpiry(reader: ByteReader): Expiry {
-  return { type: readUpTo(reader, 3, 'expiry') as ExpiryType, ms: reader.varint() };
-}
-
-function readUpTo(reader: ByteReader, most: number, what: string): number {
-  const value = reader.u8();
-  if (value > most) throw new BytesError(`unknown ${what} ${value}`);
-  return value;
+  return { type: upTo(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
 }

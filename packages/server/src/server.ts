@@ -13,6 +13,7 @@ import {
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
 import { StoreSharing } from '@dcache/store';
 import { Admin } from './admin/admin.js';
+import { withRescue } from './admin/rescue.js';
 import { ApiServer } from './api/api-server.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Group } from './group/group.js';
@@ -66,7 +67,8 @@ export class Server implements CommandHandler {
     const group = new Group({
       ...basis,
       localNode,
-      onFatal,
+      onFatal: (error) =>
+        onFatal(settings.inMemory ? withRescue(error, this.#group.stateMachine.store, settings.dataDir) : error),
       // Raft handles its exceptions itself, and stops the node.
       raft: { clock: rawClock },
       makeStateMachine: (onStamp) =>

@@ -33,6 +33,8 @@ export { type SharedRead, SharedReader } from './shared-reader.js';
 export { type SharingMessage, type SharingPort, type SharingStart, StoreSharing } from './sharing.js';
 export { Store } from './store.js';
 export type {
+  Damage,
+  DamageListener,
   Entry,
   EntryCount,
   EntryMeta,

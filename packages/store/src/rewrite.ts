@@ -1,7 +1,8 @@
-import { assert, type CollectionDraft, type CollectionType } from '@dcache/base';
+import { assert, type CollectionDraft, type CollectionType, equalBytes } from '@dcache/base';
 import { isInTrees } from './collection/collections.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import type { Engine } from './engine.js';
+import type { DamageListener } from './types.js';
 
 // Operations that read an entry and write it again. All ignore the limits.
 
@@ -75,6 +76,33 @@ export function exchange(
   for (const id of idsOf(engine, (one) => groups.includes(one))) {
     rename(engine, id, toKey(engine.keyView(id).slice()), engine.entries.revision(id));
     engine.compactor.run();
+  }
+}
+
+/** See `Store.findKey`. */
+export function findKey(
+  engine: Engine,
+  groups: readonly number[],
+  matches: (key: Uint8Array) => boolean,
+): Uint8Array | undefined {
+  const found = idsOf(engine, (one) => groups.includes(one)).find((id) => matches(engine.keyView(id)));
+  return found === undefined ? undefined : engine.keyView(found).slice();
+}
+
+/** See `Store.deleteDuplicates`. */
+export function deleteDuplicates(engine: Engine, onDamage: DamageListener | undefined): void {
+  const { table, entries } = engine;
+  const kept = new Set<number>();
+  for (const id of idsOf(engine, () => true)) {
+    const key = engine.keyView(id).slice();
+    const hash = engine.hashOf(id);
+    const others: number[] = [];
+    for (let other = table.first(hash); other !== 0; other = table.next())
+      if (other !== id && equalBytes(engine.keyView(other), key)) others.push(other);
+    if (others.some((other) => kept.has(other))) {
+      onDamage?.({ kind: 'duplicate-key', key, revision: entries.revision(id) });
+      engine.remove(id, hash);
+    } else if (others.length > 0) kept.add(id);
   }
 }
 

@@ -50,8 +50,8 @@ export const EntryBit = {
 /** The index of a policy is its number in the snapshot. */
 export const POLICIES: readonly EvictionPolicy[] = ['none', 'fifo', 'sieve', 's3fifo'];
 
-/** Maximum size of a payload, in bytes. Writers stay far below it. */
-const MOST_PAYLOAD_BYTES = 1 << 20;
+/** Maximum size of a payload, in bytes. Writers stay far below it, unless a key exceeds its limit: see `Damage`. */
+const MOST_PAYLOAD_BYTES = 65 << 20;
 /** Values up to this size are in the payload of their entry. Larger ones follow in parts. */
 export const MOST_WHOLE_VALUE_BYTES: number = 64 * 1024;
 /**
@@ -110,7 +110,7 @@ export class FrameReader {
   #reserve(): void {
     const bytes = this.#frameBytes();
     if (bytes > HEAD_BYTES + MOST_PAYLOAD_BYTES + TAIL_BYTES)
-      throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes, at most 1 MiB is allowed`);
+      throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes, at most 65 MiB are allowed`);
     if (bytes <= this.#held.length) return;
     const grown = new Uint8Array(Math.min(MOST_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
     grown.set(this.#held.subarray(0, HEAD_BYTES));

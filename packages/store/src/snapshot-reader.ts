@@ -8,6 +8,7 @@ import { Engine } from './engine.js';
 import { Queue } from './entries.js';
 import { StoreError } from './errors.js';
 import { type Local, MOST_KEY_BYTES, MOST_VALUE_BYTES } from './options.js';
+import { deleteDuplicates } from './rewrite.js';
 import {
   COLLECTIONS_VERSION,
   corrupt,
@@ -18,7 +19,7 @@ import {
   POLICIES,
   readPayload,
 } from './snapshot-format.js';
-import type { StoreRestorer } from './types.js';
+import type { DamageListener, StoreRestorer } from './types.js';
 
 /** A value or item of which only a part has arrived. */
 interface Partial {
@@ -35,15 +36,18 @@ interface Partial {
 export class SnapshotReader implements StoreRestorer {
   readonly #local: Local;
   readonly #install: (engine: Engine) => void;
+  readonly #onDamage: DamageListener | undefined;
   readonly #frames: FrameReader = new FrameReader();
   #engine: Engine | undefined;
   #entriesLeft = 0;
+  #hasDuplicates = false;
   #partial: Partial | undefined;
   /** The entry whose items are expected next, and those that have arrived. */
   #collection: { readonly id: number; readonly items: TreeItems } | undefined;
   #stage: FrameKind | 'failed' | 'over' | 'empty' = 'empty';
 
-  constructor(local: Local, install: (engine: Engine) => void) {
+  constructor(local: Local, install: (engine: Engine) => void, onDamage?: DamageListener) {
+    this.#onDamage = onDamage;
     this.#local = local;
     this.#install = install;
   }
@@ -65,6 +69,8 @@ export class SnapshotReader implements StoreRestorer {
     const isWhole = this.#stage === FrameKind.end && !this.#frames.isInside;
     this.abort();
     if (!isWhole || engine === undefined) throw corrupt('it ends before its last frame');
+    // The state hash includes them.
+    if (this.#hasDuplicates) deleteDuplicates(engine, this.#onDamage);
     this.#install(engine);
   }
 
@@ -150,7 +156,8 @@ export class SnapshotReader implements StoreRestorer {
     const key = reader.bytes();
     const valueBytes = reader.varint();
     const { maxKeyBytes, maxValueBytes } = this.#engine!.settings;
-    if (key.length > maxKeyBytes || valueBytes > maxValueBytes || flags > 0xffff_ffff)
+    if (key.length > maxKeyBytes) this.#onDamage?.({ kind: 'long-key', key, revision });
+    if (valueBytes > maxValueBytes || flags > 0xffff_ffff)
       throw corrupt(`an entry has a key of ${key.length} bytes, a value of ${valueBytes} and flags ${flags}`);
     if ((bits & EntryBit.parts) === 0) {
       this.#add(bits, key, reader.raw(valueBytes), revision, expiresAtMs, flags);
@@ -200,7 +207,7 @@ export class SnapshotReader implements StoreRestorer {
     const hash = this.#local.hash(key, 0, key.length);
     const touches = bits & EntryBit.touches;
     if (this.#entriesLeft-- === 0) throw corrupt('it has more entries than its header says');
-    if (engine.has(key, hash)) throw corrupt('a key occurs twice');
+    this.#hasDuplicates ||= engine.has(key, hash);
     if (touches > engine.eviction.mostTouches) throw corrupt(`an entry counts ${touches} touches`);
     const queue = (bits & EntryBit.small) === 0 ? Queue.main : Queue.small;
     if (queue === Queue.small && engine.settings.eviction !== 's3fifo') throw corrupt('an entry is in no queue');

@@ -5,12 +5,13 @@ import { viewOf } from './engine-view.js';
 import { type FrozenEntries, frozenEntries } from './frozen-entries.js';
 import { advance, makeRoom, set, setMaxBytes } from './limits.js';
 import { integer, type Local, resolveOptions, type StoreOptions } from './options.js';
-import { copy, deleteGroup, exchange, move } from './rewrite.js';
+import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './rewrite.js';
 import { metaOf, scan, scanFrom } from './scan.js';
 import { LEAST_INDEX_BYTES } from './shared-layout.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { SnapshotWriter } from './snapshot-writer.js';
 import type {
+  DamageListener,
   Entry,
   EntryCount,
   EntryMeta,
@@ -211,6 +212,16 @@ export class Store extends CollectionStore {
     exchange(this.engine, groups, toKey);
   }
 
+  /** The first key of these groups that matches, in the eviction order. Visits all entries. */
+  findKey(groups: readonly number[], matches: (key: Uint8Array) => boolean): Uint8Array | undefined {
+    return findKey(this.engine, groups, matches);
+  }
+
+  /** Repairs the store after an `exchange` that has given two entries the same key. Visits all entries. */
+  deleteDuplicates(onDamage?: DamageListener): void {
+    deleteDuplicates(this.engine, onDamage);
+  }
+
   countOf(group: number): EntryCount {
     const { groupEntries, groupExpiring } = this.engine;
     return { entries: groupEntries[group] ?? 0, expiringEntries: groupExpiring[group] ?? 0 };
@@ -318,8 +329,8 @@ export class Store extends CollectionStore {
    * Starts to replace the whole state by a snapshot, including limits and policy. Until `finish()` the store serves the old
    * state, so both are in memory. Writes in between are lost with the old state.
    */
-  restore(): StoreRestorer {
-    return new SnapshotReader(this.#local, (engine) => this.#replaceEngine(engine));
+  restore(onDamage?: DamageListener): StoreRestorer {
+    return new SnapshotReader(this.#local, (engine) => this.#replaceEngine(engine), onDamage);
   }
 
   /** Returns a digest of the replicated state as 16 hexadecimal digits. Each operation updates it, so this takes microseconds. */

@@ -82,6 +82,20 @@ export interface StoreRestorer {
   abort(): void;
 }
 
+/**
+ * An entry that breaks a rule of the store. Operations that ignore the limits can create one if their caller does not check the key.
+ * Version 0.2.0 did so, and its logs and snapshots must still open.
+ */
+export interface Damage {
+  /** An entry with a `long-key` is kept. Of two entries with a `duplicate-key`, the later one in the eviction order is deleted. */
+  readonly kind: 'long-key' | 'duplicate-key';
+  /** Valid until the listener returns. */
+  readonly key: Uint8Array;
+  readonly revision: number;
+}
+
+export type DamageListener = (damage: Damage) => void;
+
 export interface StoreStats {
   readonly entries: number;
   /** Number of entries with an expiry time. */

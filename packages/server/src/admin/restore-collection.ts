@@ -1,5 +1,6 @@
 import { type Collection, CollectionType, type Item, utf8 } from '@dcache/base';
 import {
+  atomically,
   CommandType,
   ConditionType,
   databaseOf,
@@ -14,7 +15,6 @@ import {
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol/commands';
-import { wholeCheck } from '../state/whole-transaction.js';
 
 /** Bytes and number of the items in one command. */
 const batchBytes = 512 * 1024;
@@ -64,8 +64,8 @@ export async function restoreCollection(
     }
     if (isFirst) writes.push(expire(temporary, ExpiryType.after, incompleteMs));
     // A full cache can refuse the items, or evict the earlier ones. The rest alone would be a wrong value.
-    const started = isFirst ? wholeCheck : { key: temporary, condition: { type: ConditionType.present, revision: 0 } };
-    const reply = await write({ type: CommandType.transaction, checks: [started], writes });
+    const started = isFirst ? [] : [{ key: temporary, condition: { type: ConditionType.present, revision: 0 } }];
+    const reply = await write({ type: CommandType.transaction, checks: started, writes, atomic: atomically });
     if (!wasWritten(reply)) {
       await write({ type: CommandType.delete, key: temporary });
       return false;

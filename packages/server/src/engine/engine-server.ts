@@ -54,7 +54,7 @@ export class EngineServer {
     this.#stats = new EngineStats(link, clock, logger);
     this.#relay = new EngineRelay(link, clock);
     const cache = new EngineCache(link, clock, () => this.servers());
-    this.#requests = new RequestGate(cache, settings.defaultTtlMs, (isHit) => metrics.observeRead(isHit));
+    this.#requests = new RequestGate(cache, settings, (isHit) => metrics.observeRead(isHit));
     this.#diagnostics = new NodeDiagnostics(basis, context, {
       isReady: () => this.isReady,
       servers: () => this.servers(),
@@ -224,6 +224,5 @@ function noCache(handler: CommandHandler, stats: EngineStats, clock: Clock): Res
     nowMs: () => clock.wallMs(),
     listen: () => () => {},
     eviction: 'none',
-    level: 1,
   };
 }

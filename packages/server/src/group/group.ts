@@ -36,6 +36,7 @@ import { withMemberNames } from './member-names.js';
 import { isMember } from './reader.js';
 import { Requests } from './requests.js';
 import { Router } from './router.js';
+import { skippingMachine } from './skipping-machine.js';
 
 /** Limit for the writes that wait for the next turn of the event loop, in bytes. Above it, writes fail with `busy`. */
 const maxWaitingBytes = 64 * 1_048_576;
@@ -62,7 +63,8 @@ export interface GroupOptions {
     | 'requestTimeoutMs'
     | 'inMemory'
     | 'lostMajority'
-  >;
+  > &
+    Partial<Pick<ResolvedOptions, 'skipEntry'>>;
   /** The identity of this node, and the members that gossip knows. */
   readonly localNode: Pick<LocalNode, 'identity' | 'setQuorumLost'> & {
     readonly openLog: Pick<LocalLog, 'storage' | 'raftId' | 'cluster'>;
@@ -77,6 +79,8 @@ export interface GroupOptions {
   readonly connect: (group: Group) => Links;
   /** Additional options for the Raft node, for simulations. */
   readonly raft?: Partial<RaftNodeOptions<readonly Reply[]>>;
+  /** Runs the next steps of a long update. For simulations, in which these take no time. */
+  readonly deferWork?: (run: () => void) => void;
   /** Size of the parts in which old changes for watches are deleted, in bytes. For simulations. */
   readonly watchSegmentBytes?: number;
   /** Handles exceptions in handlers of external input. By default they reach the caller, so that simulations end. */
@@ -152,6 +156,7 @@ export class Group {
     });
     this.changes = changes;
     stateMachine.onChange = changes.take;
+    stateMachine.onWarning = (message) => logger.warn({}, message);
 
     // The connections to other nodes.
     const links = options.connect(this);
@@ -221,7 +226,6 @@ export class Group {
       appliedLevel: () => stateMachine.level,
       confState: () => log.status().confState,
       levelOf: (id) => links.featureOf(id),
-      nameOf: (id) => this.nameOf(id) ?? String(id),
       isSelf: (id) => id === log.id,
     });
     // Appends an entry without any change, after all earlier entries.
@@ -238,7 +242,6 @@ export class Group {
     const contention = new Contention({
       sender: links,
       log,
-      featureOf: (id) => links.featureOf(id),
       groupCommit: () => this.groupCommit,
       // A script fails if it reads the keys of such an update before it is applied.
       settle: async () => {
@@ -252,12 +255,13 @@ export class Group {
     const longWrites = new LongWrites({
       state: stateMachine,
       append: (command) => this.groupCommit.append(command),
-      defer: options.raft?.defer ?? setImmediate,
+      defer: options.deferWork ?? options.raft?.defer ?? setImmediate,
       clock,
     });
     const groupCommit = new GroupCommit((data) => log.append(data), time, maxWaitingBytes, {
       settled: () => log.settled(),
-      check: (command) => gate.check(command),
+      term: () => log.leaderTerm,
+      readable: (command) => gate.forMembers(command),
       delay: (command, from) => longWrites.delay(command, () => contention.turns.delay(command, from ?? log.id)),
       admit: (command) => near.admit(command),
       defer: (run) => log.beforeTurn(run),
@@ -276,15 +280,7 @@ export class Group {
       requestTimeoutMs,
     });
     this.router = router;
-    this.requests = new Requests(
-      router,
-      stateMachine,
-      time,
-      changes,
-      contention,
-      settings.defaultTtlMs,
-      options.observeRead,
-    );
+    this.requests = new Requests(router, stateMachine, time, changes, contention, settings, options.observeRead);
   }
 
   /**
@@ -298,7 +294,7 @@ export class Group {
       id: localNode.openLog.raftId,
       storage: localNode.openLog.storage,
       transport: this.links,
-      stateMachine,
+      stateMachine: skippingMachine(stateMachine, settings.skipEntry ?? [], logger),
       ...(isFounder ? { bootstrap: { context: localNode.identity() } } : {}),
       maxProposalBytes: settings.maxValueBytes + defaultLimits.maxKeyBytes + 2 * 1_048_576,
       trailingEntries: settings.trailingEntries,

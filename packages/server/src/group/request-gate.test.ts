@@ -25,7 +25,7 @@ test('a node that stops refuses new requests, and waits for the pending reads an
     servers: () => [],
   };
   const hits: boolean[] = [];
-  const gate = new RequestGate(target, 500, (isHit) => hits.push(isHit));
+  const gate = new RequestGate(target, { defaultTtlMs: 500, maxValueBytes: 100 }, (isHit) => hits.push(isHit));
   await assert.rejects(gate.write(set), { code: 'no-leader' });
   gate.open();
   const [write, read] = [gate.write(set), gate.read(key)];

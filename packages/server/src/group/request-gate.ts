@@ -2,14 +2,17 @@ import { type Clock, pause } from '@dcache/base';
 import {
   type Command,
   type CommandHandler,
+  checkCommand,
   DcacheError,
+  defaultLimits,
   type Found,
+  type Limits,
   type ReadOptions,
   type Reply,
   type RequestOptions,
   type ServerInfo,
 } from '@dcache/protocol/commands';
-import { replyOf, type WriteReceiver } from '../log/write-receiver.js';
+import { replyOf, report, type WriteReceiver } from '../log/write-receiver.js';
 import { withDefaultTtl } from './default-ttl.js';
 
 /** Time limit for pending requests when the node stops, in milliseconds. */
@@ -24,24 +27,34 @@ export interface RequestTarget extends Omit<CommandHandler, 'write'> {
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void;
 }
 
+/** The settings of a node that apply to each write. */
+export interface WriteSettings {
+  /** The TTL of writes that have none, or 0. */
+  readonly defaultTtlMs: number;
+  readonly maxValueBytes: number;
+}
+
 /**
- * Every request of a client passes it, whatever the protocol and wherever the data is. It refuses requests while the
- * node starts or stops, and counts them, so that pending ones can end before the node stops.
+ * Every request of a client passes it, whatever the protocol and wherever the data is. It refuses invalid writes, and all requests
+ * while the node starts or stops. It counts requests, so that pending ones can end before the node stops.
  */
 export class RequestGate implements CommandHandler {
   readonly #target: RequestTarget;
   readonly #defaultTtlMs: number;
+  readonly #limits: Limits;
   readonly #observeRead: (isHit: boolean) => void;
   #pendingReads = 0;
   #state: 'starting' | 'open' | 'closed' = 'starting';
 
-  /**
-   * `defaultTtlMs` is the time to live of writes that have none, or 0. `observeRead` is called for each key that a
-   * client reads.
-   */
-  constructor(target: RequestTarget, defaultTtlMs: number, observeRead: (isHit: boolean) => void) {
+  /** `observeRead` is called for each key that a client reads. */
+  constructor(
+    target: RequestTarget,
+    { defaultTtlMs, maxValueBytes }: WriteSettings,
+    observeRead: (isHit: boolean) => void,
+  ) {
     this.#target = target;
     this.#defaultTtlMs = defaultTtlMs;
+    this.#limits = { ...defaultLimits, maxValueBytes };
     this.#observeRead = observeRead;
   }
 
@@ -81,11 +94,16 @@ export class RequestGate implements CommandHandler {
 
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void {
-    if (this.#state !== 'open') {
-      this.#refuse().catch((error: unknown) => receiver.reject(error));
+    const timed = withDefaultTtl(command, this.#defaultTtlMs);
+    try {
+      this.check();
+      checkCommand(timed, this.#limits);
+    } catch (error) {
+      // The caller may not expect its answer before this returns.
+      report(Promise.reject(error), receiver);
       return;
     }
-    this.#target.submit(withDefaultTtl(command, this.#defaultTtlMs), receiver, options);
+    this.#target.submit(timed, receiver, options);
   }
 
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {

@@ -18,7 +18,7 @@ test('a node that has just joined does not return an incomplete list of members'
     none as LogTime,
     none as ChangeFeed,
     {} as Contention,
-    0,
+    { defaultTtlMs: 0, maxValueBytes: 100 },
     () => undefined,
   );
   assert.deepEqual(requests.servers(), [], 'while it starts');

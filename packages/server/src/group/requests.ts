@@ -8,7 +8,7 @@ import type { ChangeListener } from '../state/changes.js';
 import type { CacheStateMachine } from '../state/state-machine.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
 import type { Find, FindView } from './reader.js';
-import { RequestGate } from './request-gate.js';
+import { RequestGate, type WriteSettings } from './request-gate.js';
 import type { Router } from './router.js';
 
 /** The requests of clients to a node of a cluster, for all protocols. */
@@ -22,17 +22,17 @@ export class Requests extends RequestGate {
   readonly #time: LogTime;
   readonly #changes: ChangeFeed;
 
-  /** `defaultTtlMs` and `observeRead` are those of `RequestGate`. */
+  /** `settings` and `observeRead` are those of `RequestGate`. */
   constructor(
     router: Router,
     stateMachine: CacheStateMachine,
     time: LogTime,
     changes: ChangeFeed,
     { jobs, turnTaker }: Pick<Contention, 'jobs' | 'turnTaker'>,
-    defaultTtlMs: number,
+    settings: WriteSettings,
     observeRead: (isHit: boolean) => void,
   ) {
-    super(router, defaultTtlMs, observeRead);
+    super(router, settings, observeRead);
     this.#router = router;
     this.#stateMachine = stateMachine;
     this.#time = time;
@@ -83,11 +83,6 @@ export class Requests extends RequestGate {
 
   get eviction(): EvictionPolicy {
     return this.#stateMachine.eviction;
-  }
-
-  /** The feature level of the log: see `levelOf`. */
-  get level(): number {
-    return this.#stateMachine.level;
   }
 
   /** Log time. */

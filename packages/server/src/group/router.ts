@@ -30,7 +30,7 @@ export type { Find, FindView } from './reader.js';
 export interface RouterOptions extends ReplicaView {
   readonly groupCommit: GroupCommit;
   readonly forwarder: Forwarder;
-  readonly gate?: Pick<FeatureGate, 'checkLeader'>;
+  readonly gate?: Pick<FeatureGate, 'forLeader'>;
   readonly clock: Clock;
   /** Maximum time for which a request waits for a leader, in milliseconds. */
   readonly requestTimeoutMs: number;
@@ -198,21 +198,15 @@ export class Router implements CommandHandler {
    */
   #forwardOnce(leader: number, write: PendingWrite): boolean {
     const { command } = write;
-    if (!takesSession(command) || command.session || !this.#canRead(leader, command)) return false;
+    if (!takesSession(command) || command.session || this.#forLeader(leader, command) !== command) return false;
     write.session = this.#session.next();
     if (!write.session) return false;
     this.#parts.forwarder.add(leader, write);
     return true;
   }
 
-  /** Whether the leader can read the command. If not, the general path reports why. */
-  #canRead(leader: number, command: Command): boolean {
-    try {
-      this.#parts.gate?.checkLeader(leader, command);
-      return true;
-    } catch {
-      return false;
-    }
+  #forLeader(leader: number, command: Command): Command {
+    return this.#parts.gate?.forLeader(leader, command) ?? command;
   }
 
   /** Sends a write to the leader until it is answered. If another node leads, a session prevents that it is applied twice. */
@@ -262,12 +256,8 @@ export class Router implements CommandHandler {
     const leader = log.leader();
     if (leader === 0) return Promise.reject(new NotAppendedError('no leader is known'));
     if (leader === log.id) return groupCommit.append(command);
-    try {
-      this.#parts.gate?.checkLeader(leader, command);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-    return replyOf((receiver) => forwarder.add(leader, { command, bytes: commandBytes(command), ...receiver }));
+    const sent = this.#forLeader(leader, command);
+    return replyOf((receiver) => forwarder.add(leader, { command: sent, bytes: commandBytes(sent), ...receiver }));
   }
 }
 

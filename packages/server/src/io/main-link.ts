@@ -1,5 +1,13 @@
 import { ByteWriter } from '@dcache/base';
-import { type Command, DcacheError, type Found, type ReadLevel, type Reply } from '@dcache/protocol/commands';
+import {
+  type Command,
+  checkCommand,
+  DcacheError,
+  type Found,
+  maxLimits,
+  type ReadLevel,
+  type Reply,
+} from '@dcache/protocol/commands';
 import type {
   CallStart,
   CallStatus,
@@ -95,6 +103,11 @@ export class MainLink {
 
   /** `timeoutMs` is how long the client waits. */
   write(command: Command, timeoutMs: number = Number.POSITIVE_INFINITY): Promise<Reply> {
+    try {
+      checkCommand(command, maxLimits);
+    } catch (error) {
+      return Promise.reject(error);
+    }
     const number = ++this.#lastNumber;
     this.#writer ??= new ByteWriter(4_096);
     writeNumbered(this.#writer, number, timeoutMs, command);

@@ -12,7 +12,7 @@ import { keyCommands } from '../api/resp/keys.js';
 import { mostAheadBytes, Pipeline } from '../api/resp/pipeline.js';
 import { mostNow } from '../api/resp/run.js';
 import { singleWrite } from '../api/resp/single-write.js';
-import { checkSizes, requestReader } from '../api/resp/sizes.js';
+import { checkWrite, requestReader } from '../api/resp/sizes.js';
 import { stringCommands } from '../api/resp/strings.js';
 import { hasArity } from '../api/resp/subcommands.js';
 import { UnreadReplies } from '../api/resp/unread-replies.js';
@@ -280,7 +280,7 @@ export class ThreadRespClient {
     try {
       const write = singleWrite(command, args, { nowMs: state.nowMs, maxValueBytes: limits.maxValueBytes }, 0);
       if (!write) return false;
-      checkSizes(write, limits);
+      checkWrite(write, limits);
       reply = link.write(write).then((result) => command.toReply(result, args));
     } catch {
       // The main thread finds the same fault and reports it.

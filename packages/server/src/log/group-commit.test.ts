@@ -15,6 +15,7 @@ import { HandClock, turn } from '@dcache/testing';
 import fc from 'fast-check';
 import { GroupCommit } from './group-commit.js';
 import { LogTime } from './log-time.js';
+import { NotAppendedError } from './replicated-log.js';
 
 const set = (key: string, valueBytes = 1): SetCommand => ({
   type: CommandType.set,
@@ -256,4 +257,28 @@ test('a few clients do not wait for each other', async () => {
   void commit.append(set('d'));
   await turn();
   assert.equal(log.entries.length, 2);
+});
+
+test('a command that is invalid or too large fails alone, also if another node has sent it', async () => {
+  const { log, commit } = make();
+  const commands = [set('a'), { ...set('b'), ttlMs: 2 ** 63 }, set('k'.repeat(65_537)), set('c')];
+  const settled = await commit.appendAll(commands, 2);
+  assert.deepEqual(
+    settled.map(({ reply, error }) => reply?.type ?? (error as DcacheError).code),
+    [ReplyType.ok, 'bad-argument', 'too-large', ReplyType.ok],
+  );
+  assert.deepEqual(log.entries.map(keysOf), [['a', 'c']]);
+});
+
+test('a write for one term is not appended in a later one, however long it has waited', async () => {
+  const log = new FakeLog();
+  const state = { term: 1, hold: turn() as Promise<void> | undefined };
+  const parts = { term: () => state.term, delay: () => state.hold };
+  const commit = new GroupCommit(log.propose, new LogTime(new HandClock()), 1_000, parts);
+  const writes = [commit.append(set('old'), 1), commit.append(set('any')), commit.append(set('new'), 2)];
+  state.term = 2;
+  state.hold = undefined;
+  await assert.rejects(writes[0]!, NotAppendedError);
+  await Promise.all(writes.slice(1));
+  assert.deepEqual(log.entries.map(keysOf), [['any', 'new']]);
 });

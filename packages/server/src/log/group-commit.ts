@@ -1,15 +1,18 @@
 import { type Clock, systemClock } from '@dcache/base';
 import {
   type Command,
+  checkCommand,
   commandBytes,
   DcacheError,
   encodeLogEntry,
   maxBatchBytes,
+  maxLimits,
   type Reply,
 } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from './batches.js';
 import { Gathering } from './crowd.js';
 import type { LogTime } from './log-time.js';
+import { NotAppendedError } from './replicated-log.js';
 import { replyOf, type WaitingWrite } from './write-receiver.js';
 
 /** Appends an entry. Resolves with the replies of its commands when it is applied. */
@@ -34,8 +37,10 @@ export interface GroupCommitParts {
    * Only then does it know the log time for new entries.
    */
   readonly settled?: () => Promise<void> | undefined;
-  /** Throws if a command is not allowed in the log yet. */
-  readonly check?: (command: Command) => void;
+  /** The term in which this node leads. */
+  readonly term?: () => number;
+  /** Returns a command in a form that all members can read. */
+  readonly readable?: (command: Command) => Command;
   /** Returns a promise if a write must wait for the turn of another node. */
   readonly delay?: (command: Command, from: number | undefined) => Promise<void> | undefined;
   /** Returns the near caches for which a write must wait. */
@@ -47,7 +52,8 @@ export interface GroupCommitParts {
 
 const defaultParts: Required<GroupCommitParts> = {
   settled: () => undefined,
-  check: () => {},
+  term: () => 0,
+  readable: (command) => command,
   delay: () => undefined,
   admit: () => undefined,
   defer: setImmediate,
@@ -77,22 +83,22 @@ export class GroupCommit {
     this.#maxWaitingBytes = maxWaitingBytes;
   }
 
-  /** Resolves with the command's reply when it is applied on this node. */
-  append(command: Command): Promise<Reply> {
-    return replyOf((receiver) => this.add({ command, bytes: commandBytes(command), ...receiver }));
+  /** Resolves with the command's reply when it is applied on this node. `term`: see `WaitingWrite`. */
+  append(command: Command, term?: number): Promise<Reply> {
+    return replyOf((receiver) => this.add({ command, bytes: commandBytes(command), term, ...receiver }));
   }
 
-  /** Like `append`, but without a promise. */
+  /** Like `append`, but without a promise. Every write of the log passes here, also those that other nodes have sent. */
   add(waiting: WaitingWrite): void {
     const { command } = waiting;
-    const delay = this.#parts.delay(command, waiting.from);
-    if (delay) {
-      void delay.then(() => this.add(waiting));
-      return;
-    }
     let admission: Admission | undefined;
     try {
-      this.#parts.check(command);
+      checkCommand(command, maxLimits);
+      const delay = this.#parts.delay(command, waiting.from);
+      if (delay) {
+        void delay.then(() => this.add(waiting));
+        return;
+      }
       admission = this.#parts.admit(command);
     } catch (error) {
       waiting.reject(error);
@@ -142,43 +148,51 @@ export class GroupCommit {
     const waiting = this.#waiting;
     this.#waiting = [];
     this.#waitingBytes = 0;
-    for (const batch of cutBatches(waiting, maxBatchBytes)) this.#commit(batch);
+    for (const batch of cutBatches(waiting, maxBatchBytes)) void this.#commit(batch);
   };
 
   /** Must settle every command of the batch, even after an exception. */
-  #commit(batch: readonly WaitingWrite[]): void {
-    this.#entryOf(batch).then(
-      (replies) => {
-        for (let i = 0; i < batch.length; i++) batch[i]!.resolve(replies[i]!);
-      },
-      (error) => {
-        for (const waiting of batch) waiting.reject(error);
-      },
-    );
+  async #commit(waiting: readonly WaitingWrite[]): Promise<void> {
+    let batch = waiting;
+    let replies: readonly Reply[];
+    try {
+      const settled = this.#parts.settled();
+      if (settled) await settled;
+      // Nothing is awaited between this check and the proposal.
+      batch = withoutOutdated(waiting, this.#parts.term());
+      if (batch.length === 0) return;
+      const commands = batch.map(({ command }) => this.#parts.readable(command));
+      replies = await this.#propose(encodeLogEntry({ stampMs: this.#time.stamp(), commands }, totalBytes(batch)));
+      if (replies.length !== batch.length)
+        throw new DcacheError('internal', `an entry of ${batch.length} commands was answered ${replies.length} times`);
+    } catch (error) {
+      for (const one of batch) one.reject(error);
+      return;
+    }
+    for (let i = 0; i < batch.length; i++) batch[i]!.resolve(replies[i]!);
   }
+}
 
-  async #entryOf(batch: readonly WaitingWrite[]): Promise<readonly Reply[]> {
-    const commands = batch.map((waiting) => waiting.command);
-    const settled = this.#parts.settled();
-    if (settled) await settled;
-    const stampMs = this.#time.stamp();
-    const replies = await this.#propose(encodeLogEntry({ stampMs, commands }, totalBytes(batch)));
-    if (replies.length !== batch.length)
-      throw new DcacheError('internal', `an entry of ${batch.length} commands was answered ${replies.length} times`);
-    return replies;
-  }
+/** Refuses the writes that are only valid in an earlier term, and returns the others. */
+function withoutOutdated(batch: readonly WaitingWrite[], term: number): readonly WaitingWrite[] {
+  const isOutdated = (one: WaitingWrite): boolean => one.term !== undefined && one.term !== term;
+  if (!batch.some(isOutdated)) return batch;
+  for (const one of batch.filter(isOutdated)) one.reject(new NotAppendedError(`term ${one.term} has ended`));
+  return batch.filter((one) => !isOutdated(one));
 }
 
 /** Ends the coordination with near caches before it reports the result. */
 class Admitted implements WaitingWrite {
   readonly command: Command;
   readonly bytes: number;
+  readonly term: number | undefined;
   readonly #waiting: WaitingWrite;
   readonly #admission: Admission;
 
   constructor(waiting: WaitingWrite, admission: Admission) {
     this.command = waiting.command;
     this.bytes = waiting.bytes;
+    this.term = waiting.term;
     this.#waiting = waiting;
     this.#admission = admission;
   }

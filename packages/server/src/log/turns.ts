@@ -2,7 +2,6 @@ import type { Clock } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol/commands';
 import { changedKeysOf } from '../state/changed-keys.js';
 import { nameOf } from '../state/key-name.js';
-import { dependsOnReads } from '../state/whole-transaction.js';
 
 /** The names of keys, with one character for each byte, or all keys. */
 export type TurnKeys = ReadonlySet<string> | 'all';
@@ -77,8 +76,7 @@ export class Turns {
     const turn = this.#current;
     if (!turn) return undefined;
     // The node whose turn it is must not wait for others.
-    if (turn.from === from && command.type === CommandType.transaction && dependsOnReads(command.checks))
-      return undefined;
+    if (turn.from === from && command.type === CommandType.transaction && command.checks.length > 0) return undefined;
     const changed = changedKeysOf(command);
     const waits = changed === 'all' || changed.some((key) => turn.keys === 'all' || turn.keys.has(nameOf(key)));
     return waits ? turn.ended : undefined;

@@ -2,14 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RaftStatus } from '@dcache/raft';
 import { HandClock, turn } from '@dcache/testing';
-import { featureLevel, oldestLevel } from '../peers/handshake.js';
 import { Farewells } from './farewells.js';
 import type { GossipMember } from './membership-view.js';
 
 /** The nodes 1 to 4. The log of each ends at ten times its id, and the first three vote. */
 function make() {
   const clock = new HandClock();
-  const state = { cut: new Set<string>(), old: 0, retired: [] as number[] };
+  const state = { cut: new Set<string>(), retired: [] as number[] };
   const ids = [1, 2, 3, 4];
   const nodes: Farewells[] = [];
   for (const id of ids) {
@@ -18,7 +17,6 @@ function make() {
       log: { id, status: () => status as unknown as RaftStatus, retire: () => void state.retired.push(id) },
       links: {
         ensureConnected: (to) => !state.cut.has(`${id}>${to}`),
-        featureOf: (to) => (to === state.old ? oldestLevel : featureLevel),
         sendFrame: (to, _, payload) => {
           nodes[to]!.receive(id, payload);
           return 'sent';
@@ -32,13 +30,12 @@ function make() {
   return { clock, state, nodes, knownAt };
 }
 
-test('a node retires and tells where its log ends, but not to a node of version 0.1.0', () => {
+test('a node retires and tells where its log ends', () => {
   const { state, nodes, knownAt } = make();
-  state.old = 3;
   nodes[1]!.say(true);
   assert.deepEqual(state.retired, [1]);
   assert.deepEqual(nodes[2]!.known.get(1), { lastTerm: 2, lastIndex: 10, hasRecovered: true });
-  assert.deepEqual(knownAt(3), []);
+  assert.deepEqual(knownAt(3), [1]);
 });
 
 test('a member passes a farewell on, and a node that is no member speaks only for itself', () => {

@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '@dcache/base';
-import { renewalLevel } from '@dcache/protocol/commands';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame } from '../peers/forwarder.js';
 import type { GossipMember } from './membership-view.js';
@@ -103,8 +102,6 @@ export class Farewells {
 
   #tell(to: number): void {
     const { links } = this.#options;
-    // Version 0.1.0 does not know this frame.
-    if ((links.featureOf(to) ?? 0) < renewalLevel) return;
     const writer = new ByteWriter();
     for (const [id, { lastTerm, lastIndex, hasRecovered }] of this.#known)
       writer.u64(id).u64(lastTerm).u64(lastIndex).u8(Number(hasRecovered));

@@ -16,7 +16,7 @@ export interface GossipMember {
   readonly zone: string;
   /** False with `--voter=false`. */
   readonly mayVote: boolean;
-  /** The value of `--voters`. Undefined if the node runs version 0.1.0. */
+  /** The value of `--voters`. Undefined if its gossip lacks it. */
   readonly voterLimit: number | undefined;
 }
 

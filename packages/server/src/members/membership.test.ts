@@ -517,7 +517,7 @@ test('different values of --voters are logged once, when the members have not ch
   assert.equal(said.length, 1);
 });
 
-test('a learner knows whether it will vote: by the value of the leader, and always under version 0.1.0', () => {
+test('a learner knows whether it will vote: by the value of the leader, and always while this value is unknown', () => {
   const of = (leader: Record<string, string>, self: Record<string, string> = {}): boolean => {
     const { log, membership } = make([member('n1', 1, 'alive', 'c', self), member('n2', 2, 'alive', 'c', leader)]);
     Object.assign(log, { leaderId: 2, voters: [2, 3, 4], learners: [1] });

@@ -271,7 +271,7 @@ export class Membership {
     const gossip = this.gossip();
     const limit = gossip.find(({ raftId }) => raftId === log.leader())?.voterLimit;
     const self = gossip.find(({ raftId }) => raftId === log.id);
-    // A leader of version 0.1.0 makes every node a voter.
+    // Gossip does not know the leader yet.
     if (limit === undefined) return true;
     return self?.mayVote !== false && log.status().confState.voters.length < voterCount(limit);
   }

@@ -12,7 +12,7 @@ function make() {
   const clock = new HandClock();
   const asked: number[] = [];
   const learned: Message[] = [];
-  const state = { learners: [9], features: 7, readRounds: 0 };
+  const state = { learners: [9], readRounds: 0 };
   const gossip = ['a', 'b', 'b', 'c'].map(
     (zone, at) => ({ name: `n${at + 1}`, status: 'alive', raftId: at + 1, zone }) as GossipMember,
   );
@@ -31,7 +31,6 @@ function make() {
     } as unknown as ConstructorParameters<typeof NearbyLog>[0]['log'],
     links: {
       ensureConnected: () => true,
-      featureOf: () => state.features,
       sendFrame: (to, kind, payload) => {
         assert.equal(kind, ForwardFrame.logRequest);
         const reader = new ByteReader(payload);
@@ -81,16 +80,13 @@ test('a source that does not answer, or lacks the log, is replaced by another vo
   assert.ok(asked.length > 3, 'later, each gets another chance');
 });
 
-test('a voter asks no node, and a node of version 0.1.0 is not asked', () => {
+test('a voter asks no node', () => {
   const voter = make();
   voter.state.learners = [];
   voter.clock.pass(1_000);
-  const old = make();
-  old.state.features = 5;
-  old.clock.pass(1_000);
-  assert.deepEqual([...voter.asked, ...old.asked], []);
-  old.nearbyLog.stop();
-  assert.equal(old.clock.pendingTimers, 0);
+  assert.deepEqual(voter.asked, []);
+  voter.nearbyLog.stop();
+  assert.equal(voter.clock.pendingTimers, 0);
 });
 
 test('the answer has the entries, or says that there are none or that this node cannot tell', async () => {

@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter, type Clock, concatBytes, Pulse } from '@dcache/base';
-import { renewalLevel } from '@dcache/protocol/commands';
 import { decodeMessages, encodeMessages } from '@dcache/raft';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame } from '../peers/forwarder.js';
@@ -166,8 +165,6 @@ export class NearbyLog {
     const candidates = near.length > 0 ? near : voters;
     // Different learners choose different sources.
     const chosen = candidates[log.id % candidates.length];
-    if (!chosen || !links.ensureConnected(chosen.raftId, chosen.name)) return undefined;
-    // Version 0.1.0 does not know these requests.
-    return (links.featureOf(chosen.raftId) ?? 0) >= renewalLevel ? chosen.raftId : undefined;
+    return chosen && links.ensureConnected(chosen.raftId, chosen.name) ? chosen.raftId : undefined;
   }
 }

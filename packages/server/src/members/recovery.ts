@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type Clock, type Logger } from '@dcache/base';
-import { CommandType, encodeLogEntry, renewalLevel } from '@dcache/protocol/commands';
+import { CommandType, encodeLogEntry } from '@dcache/protocol/commands';
 import type { LogTime } from '../log/log-time.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
@@ -11,7 +11,6 @@ import { type DataReport, type Farewell, planRecovery, type RecoveryPlan } from 
 export interface MemberLinks extends FrameSender {
   /** As in `Peers`. */
   ensureConnected(id: number, name: string): boolean;
-  featureOf(id: number): number | undefined;
 }
 
 export interface RecoveryOptions {
@@ -56,11 +55,9 @@ export class Recovery {
    * excluded.
    */
   attempt(): string | undefined {
-    const { log, links, mayRenew, isInMemory, time, logger, directory, members, farewells } = this.#options;
+    const { log, mayRenew, isInMemory, time, logger, directory, members, farewells } = this.#options;
     if (!isInMemory) return 'this node keeps its log on disk';
     const gossip = members();
-    const old = gossip.find(({ raftId }) => (links.featureOf(raftId) ?? renewalLevel) < renewalLevel);
-    if (old) return `${old.name} runs an earlier version`;
     const plan = this.#plan(gossip);
     if ('obstacle' in plan) return plan.obstacle;
     const lost = plan.lost.map((id) => directory().get(id)?.name ?? String(id)).sort();

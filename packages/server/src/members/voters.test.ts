@@ -5,7 +5,7 @@ import { nextChange } from './reconcile.js';
 import { voterCount } from './voters.js';
 
 interface Options {
-  /** A letter is the zone, `-` a node with `--voter=false`, `!` a failed node, and `~` one of version 0.1.0. */
+  /** A letter is the zone, `-` a node with `--voter=false`, and `!` a failed node. */
   readonly voters: string;
   readonly learners?: string;
   readonly limit?: number;
@@ -35,7 +35,7 @@ function viewOf({
     rpcAddr: '',
     zone: text[0]!,
     mayVote: !text.includes('-'),
-    voterLimit: text.includes('~') ? undefined : limit,
+    voterLimit: limit,
   }));
   const isFailed = (id: number): boolean => texts[id - 1]!.includes('!');
   const well = new Set(ids.filter((id) => !isFailed(id)));
@@ -87,12 +87,6 @@ test('surplus voters are demoted one after the other, the leader never, and thos
   assert.equal(next({ voters: 'a a a a a a a' }), 'demote 7');
   assert.equal(next({ voters: 'a b b a c d', limit: 5 }), 'demote 4');
   assert.equal(next({ voters: 'a a', limit: 1, self: 2 }), 'demote 1');
-});
-
-test('while a member runs version 0.1.0, every node votes, because a leader of that version would promote it again', () => {
-  assert.equal(next({ voters: 'a a a a a~', learners: 'a' }), 'promote 6');
-  assert.equal(next({ voters: 'a a a a a a a~' }), undefined);
-  assert.equal(next({ voters: 'a a a a! a~', learners: 'a-' }), undefined);
 });
 
 test('a member that works replaces a failed voter, which stays a member', () => {

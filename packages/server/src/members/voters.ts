@@ -44,7 +44,6 @@ export function leavingVoter(view: MembershipView): MembershipChange | undefined
 export function neededVoter(view: MembershipView): MembershipChange | undefined {
   const { selfId, confState, caughtUp } = view;
   const ready = readyLearners(view);
-  if (hasEarlierVersion(view)) return ready.length === 0 ? undefined : { type: 'promote', id: choose(view, ready) };
   const willing = confState.voters.filter((id) => mayVote(view, id));
   if (ready.length > 0) {
     // The failed voter first, because fewer voters have a smaller majority.
@@ -63,7 +62,6 @@ export function neededVoter(view: MembershipView): MembershipChange | undefined 
 /** The next change that removes surplus voters, or spreads the voters over the zones. */
 export function betterVoters(view: MembershipView): MembershipChange | undefined {
   const { confState, selfId, unchangedMs, voterLimit } = view;
-  if (hasEarlierVersion(view)) return undefined;
   const counts = votersByZone(view);
   const most = Math.max(...counts.values());
   if (confState.voters.length > voterCount(voterLimit)) {
@@ -85,16 +83,6 @@ export function keepsQuorum(view: MembershipView, id: number): boolean {
   const rest = view.confState.voters.filter((voter) => voter !== id && !view.forsaken.has(voter));
   const answering = rest.filter((voter) => voter === view.selfId || view.active.has(voter)).length;
   return answering > rest.length / 2;
-}
-
-/**
- * Whether a member runs version 0.1.0, which makes every node a voter while it leads. Until the end of the upgrade, this
- * version does so, too. Otherwise, the voters would change with each new leader.
- */
-function hasEarlierVersion({ gossip, confState: { voters, learners } }: MembershipView): boolean {
-  return gossip.some(
-    ({ raftId, voterLimit }) => voterLimit === undefined && (voters.includes(raftId) || learners.includes(raftId)),
-  );
 }
 
 /** The learners that can become voters now. */

@@ -8,8 +8,6 @@ import { TurnTaker } from './turn-taker.js';
 export interface ContentionParts {
   readonly sender: FrameSender;
   readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number; readonly isLeader: boolean };
-  /** The feature level of another node. */
-  readonly featureOf: (id: number) => number | undefined;
   /** Only used after the constructor. */
   readonly groupCommit: () => GroupCommit;
   /** Resolves when this node has applied everything that was appended before. */
@@ -24,7 +22,7 @@ export class Contention {
   readonly jobs: JobLink;
   readonly #log: ContentionParts['log'];
 
-  constructor({ sender, log, featureOf, groupCommit, settle, clock }: ContentionParts) {
+  constructor({ sender, log, groupCommit, settle, clock }: ContentionParts) {
     this.#log = log;
     this.turns = new Turns(settle, clock);
     this.turnTaker = new TurnTaker({
@@ -32,10 +30,9 @@ export class Contention {
       turns: this.turns,
       leader: () => log.leader(),
       self: () => log.id,
-      featureOf,
       clock,
     });
-    this.jobs = new JobLink({ sender, log, featureOf, append: (command) => groupCommit().append(command) });
+    this.jobs = new JobLink({ sender, log, append: (command, term) => groupCommit().append(command, term) });
   }
 
   /** Call it when the connection to a node ends. */

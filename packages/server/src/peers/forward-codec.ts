@@ -1,7 +1,6 @@
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import {
   type Command,
-  CommandType,
   DcacheError,
   type ErrorCode,
   errorTable,
@@ -23,9 +22,6 @@ import {
  */
 
 const forwardFormat = 1;
-
-/** No node accepts a larger value: the limit of `--max-value-bytes`. */
-const maxValueBytes = 33_554_432;
 
 /** The result of a command: its reply, or an error. */
 export type Outcome = Reply | DcacheError;
@@ -64,20 +60,7 @@ export function decodeForwardRequest(bytes: Uint8Array): ForwardRequest {
   const batch = reader.varint();
   const commands = reader.many(readCommand);
   reader.end();
-  commands.forEach(checkCommand);
   return { batch, commands };
-}
-
-/**
- * Every node applies a command that is in the log, and stops if it cannot. A value that an update would make too large
- * to allocate must therefore not get there. Throws a `BytesError`.
- */
-function checkCommand(command: Command): void {
-  if (command.type === CommandType.transaction) for (const write of command.writes) checkCommand(write);
-  if (command.type !== CommandType.update || !('maxBytes' in command.update)) return;
-  const { maxBytes } = command.update;
-  if (maxBytes > maxValueBytes)
-    throw new BytesError(`an update that allows values of ${maxBytes} bytes; at most ${maxValueBytes} are allowed`);
 }
 
 export function encodeForwardResponse(response: ForwardResponse): Uint8Array {

@@ -1,4 +1,5 @@
 import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8 } from '@dcache/base';
+import { latestLevel } from '@dcache/protocol/commands';
 
 /*
  * The start of a peer connection, before its frames. The dialing node sends first:
@@ -26,14 +27,10 @@ export const peerPreface: Uint8Array = Uint8Array.of(0xdc, 0x50, 0x45, 0x45, 0x5
 
 /** The supported versions of the peer protocol. */
 export const peerProtocol = { min: 1, max: 1 } as const;
-/** The `featureLevel` of version 0.1.0, from which a cluster can be upgraded node by node. Earlier builds are refused. */
-export const oldestLevel = 5;
-/**
- * What this program can do if every member can. The level of the cluster is the lowest one of its members. Level 5
- * added the databases of Redis clients: see `databasesLevel`. Level 6 added `renewalLevel`, and level 7
- * `collectionsLevel`.
- */
-export const featureLevel = 7;
+/** The `featureLevel` of version 0.2.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
+export const oldestLevel = 7;
+/** What this program can do if every member can: see `levels.ts` of `@dcache/protocol`. */
+export const featureLevel: number = latestLevel;
 
 const maxHelloBytes = 1_024;
 const maxNameBytes = 128;
@@ -210,7 +207,7 @@ export function isTooOld(feature: number, level = 0): boolean {
 /** Why a node for which `isTooOld` holds is refused. */
 export function tooOldMessage(name: string, feature: number): string {
   return feature < oldestLevel
-    ? `${name} runs an early build of 0.1.0; install the last build of 0.1.0 (commit bc238fc2) on every node first, then this version`
+    ? `${name} runs version 0.1.0; install version 0.2.0 on every node first, then this version`
     : `${name} runs an earlier version, which cannot read commands that the log of this cluster contains; install the version of the other nodes there`;
 }
 

@@ -1,14 +1,12 @@
-import { type Command, collectionsLevel, type Reply } from '@dcache/protocol/commands';
+import type { Command, Reply } from '@dcache/protocol/commands';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 import { decodeJobRequest, encodeJobResults } from './job-codec.js';
 
 export interface JobLinkParts {
   readonly sender: FrameSender;
   readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number };
-  /** The feature level of another node. */
-  readonly featureOf: (id: number) => number | undefined;
-  /** Appends a command if this node is the leader. Otherwise rejects with a `NotAppendedError`. */
-  readonly append: (command: Command) => Promise<Reply>;
+  /** Appends a command if this node is the leader in this term. Otherwise rejects with a `NotAppendedError`. */
+  readonly append: (command: Command, term: number) => Promise<Reply>;
 }
 
 /** Sends frames with results back. */
@@ -21,7 +19,7 @@ export class JobLink {
   onRequest: ((payload: Uint8Array, answer: SendResults) => void) | undefined;
   /** Handles results of the leader. */
   onResults: (payload: Uint8Array) => void = () => {};
-  /** Handles a receipt in the log, which has the same content. Any client can have chosen it, so it may be invalid. */
+  /** Handles a receipt in the log, which has the same content. During an upgrade, a client can have chosen it. */
   onReceipt: (content: Uint8Array) => void = () => {};
   /** There is another leader, or the connection to the leader has ended. */
   onBreak: () => void = () => {};
@@ -42,16 +40,16 @@ export class JobLink {
     return log.leader() !== 0 && log.leader() === log.id;
   }
 
-  /** Returns false if there is no other node that leads and knows such requests, or no connection to it. */
+  /** Returns false if there is no other node that leads, or no connection to it. */
   send(request: Uint8Array): boolean {
-    const { sender, log, featureOf } = this.#parts;
+    const { sender, log } = this.#parts;
     const leader = log.leader();
-    if (leader === 0 || leader === log.id || (featureOf(leader) ?? 0) < collectionsLevel) return false;
+    if (leader === 0 || leader === log.id) return false;
     return sender.sendFrame(leader, ForwardFrame.jobRequest, request) === 'sent';
   }
 
-  append(command: Command): Promise<Reply> {
-    return this.#parts.append(command);
+  append(command: Command, term: number): Promise<Reply> {
+    return this.#parts.append(command, term);
   }
 
   /** Called by the state machine: see its `onReceipt`. */

@@ -150,9 +150,6 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
       [HelloStatus.otherNode, 0],
     ],
   );
-  assert.match(
-    told[0]!.message,
-    /^a runs an early build of 0\.1\.0; install the last build of 0\.1\.0 .* on every node first/,
-  );
+  assert.match(told[0]!.message, /^a runs version 0\.1\.0; install version 0\.2\.0 on every node first/);
   assert.equal(told[1]!.message, 'this node belongs to another cluster than x');
 });

@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter, type Clock } from '@dcache/base';
-import { collectionsLevel } from '@dcache/protocol/commands';
 import type { TurnKeys, Turns } from '../log/turns.js';
 import { nameOf } from '../state/key-name.js';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
@@ -25,8 +24,6 @@ export interface TurnTakerParts {
   /** The id of the leader, or 0. */
   readonly leader: () => number;
   readonly self: () => number;
-  /** The feature level of another node. */
-  readonly featureOf: (id: number) => number | undefined;
   readonly clock: Clock;
 }
 
@@ -77,11 +74,11 @@ export class TurnTaker {
     if (new ByteReader(payload).varint() === this.#number) this.#granted();
   }
 
-  /** Returns a function that ends the turn. Undefined if the leader does not know turns. */
+  /** Returns a function that ends the turn. Undefined if there is no leader. */
   async #ask(number: number, keys: TurnKeys): Promise<(() => void) | undefined> {
-    const { sender, turns, featureOf, clock } = this.#parts;
+    const { sender, turns, clock } = this.#parts;
     const [leader, self] = [this.#parts.leader(), this.#parts.self()];
-    if (leader === 0 || (leader !== self && (featureOf(leader) ?? 0) < collectionsLevel)) return undefined;
+    if (leader === 0) return undefined;
     const granted = new Promise<void>((resolve) => {
       this.#granted = resolve;
     });

@@ -51,6 +51,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ readConsistency: 'strong' as 'local' }, /--read-consistency is strong; it takes local, lease, linearizable/],
     [{ requestTimeoutMs: 0 }, /--request-timeout/],
     [{ trailingEntries: -1 }, /--trailing-entries/],
+    [{ skipEntry: ['1234'] }, /--skip-entry takes an index and a checksum/],
     [{ removeFailedAfterMs: -1 }, /--remove-failed-after/],
     [{ voters: 0 }, /--voters is 0; it takes an integer from 1 to 99/],
     [{ zone: 'a b' }, /--zone is "a b"; it takes up to 64 bytes without spaces/],

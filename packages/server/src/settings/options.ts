@@ -1,7 +1,7 @@
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Address, isUnspecified, parseAddress } from '@dcache/base';
-import { maxDurationMs, parseDuration, ReadLevel } from '@dcache/protocol/commands';
+import { maxDurationMs, maxLimits, parseDuration, ReadLevel } from '@dcache/protocol/commands';
 import { type EvictionPolicy, evictionPolicies } from '@dcache/store';
 import { parseEngine } from './engine-address.js';
 
@@ -67,6 +67,8 @@ export interface ServerOptions {
    * Default 10,000.
    */
   readonly trailingEntries?: number;
+  /** Entries of the log that this node leaves out, as named in the error of a node that could not apply one. Default none. */
+  readonly skipEntry?: readonly string[];
   /** Memory for recent changes, which watches need that lag or reconnect, in bytes. Default 16 MiB. */
   readonly watchBytes?: number;
   /**
@@ -210,7 +212,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       options.readConsistency ?? ReadLevel.linearizable,
       Object.values(ReadLevel),
     ),
-    maxValueBytes: integer('max-value-bytes', options.maxValueBytes ?? 1_048_576, 1, 32 * 1_048_576),
+    maxValueBytes: integer('max-value-bytes', options.maxValueBytes ?? 1_048_576, 1, maxLimits.maxValueBytes),
     maxBytes: integer('max-bytes', options.maxBytes ?? 1_073_741_824, 1_048_576, Number.MAX_SAFE_INTEGER),
     eviction: choice('eviction', options.eviction ?? 'sieve', evictionPolicies),
     asked: { maxBytes: options.maxBytes, eviction: options.eviction },
@@ -225,6 +227,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     insecure: options.insecure ?? false,
     engineReplicas: integer('engine-replicas', options.engineReplicas ?? 0, 0, 16),
     trailingEntries: integer('trailing-entries', options.trailingEntries ?? 10_000, 0, Number.MAX_SAFE_INTEGER),
+    skipEntry: (options.skipEntry ?? []).map(entryName),
     notifyKeyspaceEvents: events(options.notifyKeyspaceEvents ?? ''),
     watchBytes: integer('watch-bytes', options.watchBytes ?? 16 * 1_048_576, 262_144, 2 ** 32),
     clientMemory: integer('client-memory', options.clientMemory ?? 512 * 1_048_576, 16 * 1_048_576, 2 ** 40),
@@ -241,6 +244,13 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       Number.MAX_SAFE_INTEGER,
     ),
   };
+}
+
+function entryName(text: string): string {
+  if (/^[1-9]\d{0,15}-[0-9a-f]{8}$/.test(text)) return text;
+  throw new TypeError(
+    `--skip-entry takes an index and a checksum from the error of a node, such as 1234-0a1b2c3d; got ${text}`,
+  );
 }
 
 /** Parses a size such as `1048576`, `64kb`, `1.5mb` or `2GiB`. All units are powers of 1,024. */

@@ -258,6 +258,13 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       byDefault: '10000',
       description: 'log entries kept for followers that lag',
     },
+    {
+      name: 'skip-entry',
+      kind: 'list',
+      placeholder: 'entries',
+      byDefault: '',
+      description: 'leave out log entries at which all nodes stop (docs/runbooks/failed-entry.md)',
+    },
   ],
   security: [
     { name: 'engine-tls-ca-file', description: 'CA of the certificates of the engine' },

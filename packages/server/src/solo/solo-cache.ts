@@ -2,9 +2,10 @@ import type { Clock } from '@dcache/base';
 import {
   type Command,
   type CommandHandler,
-  collectionsLevel,
+  checkCommand,
   encodeLogEntry,
   type Found,
+  maxLimits,
   type ReadOptions,
   type Reply,
   type ServerInfo,
@@ -60,10 +61,6 @@ export class SoloCache implements RespCache, CommandHandler {
     return this.#machine.revision;
   }
 
-  get level(): number {
-    return collectionsLevel;
-  }
-
   nowMs(): number {
     return this.#clock.wallMs();
   }
@@ -73,6 +70,7 @@ export class SoloCache implements RespCache, CommandHandler {
   }
 
   async write(command: Command): Promise<Reply> {
+    checkCommand(command, maxLimits);
     return this.#apply(command);
   }
 

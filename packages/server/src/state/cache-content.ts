@@ -1,5 +1,6 @@
 import { assert } from '@dcache/base';
 import {
+  atomicOf,
   CommandType,
   type Condition,
   ConditionType,
@@ -11,8 +12,10 @@ import {
   type FlushCommand,
   isLibrariesKey,
   type LoadCommand,
+  latestLevel,
   levelOf,
   librariesKey,
+  maxLimits,
   type PrepareCommand,
   type RenewCommand,
   type Reply,
@@ -36,18 +39,15 @@ import {
 } from '@dcache/store';
 import type { Change, ChangeKind, ChangeListener } from './changes.js';
 import { moveEntry, updateItems } from './collection-content.js';
+import type { WarningListener } from './damage.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
 import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
 import { okWith } from './ok-with.js';
 import { Preparations } from './preparations.js';
-import { receiptIn } from './receipts.js';
 import { isRefused, refused } from './refused.js';
 import { applyUpdate, isOverwrite, type Written } from './updates.js';
 import { applyWhole } from './whole-transaction.js';
-
-/** Maximum length of a key, in bytes. */
-const maxKeyBytes = 65_536;
 
 /**
  * Maximum number of entries that one log entry expires, or evicts after a limit was lowered. This takes a few
@@ -111,10 +111,11 @@ export class CacheContent {
   readonly #options: StoreOptions;
   #onChange: ChangeListener | undefined;
   /**
-   * Called with the content of each receipt: see `receipts.ts`. Undefined if some of the writes were refused, so that the
+   * Called with the content of each receipt: see `Atomic`. Undefined if some of the writes were refused, so that the
    * results in the receipt are wrong.
    */
   onReceipt: ((content: Uint8Array | undefined) => void) | undefined;
+  onWarning: WarningListener = () => {};
   /** The log index of the entry that is being applied, and the number of changes that it has made. */
   #index = 0;
   #place = 0;
@@ -161,7 +162,7 @@ export class CacheContent {
   }
 
   #apply(command: ContentCommand): Reply {
-    if (this.level < collectionsLevel) this.level = Math.max(this.level, levelOf(command));
+    if (this.level < latestLevel) this.level = Math.max(this.level, levelOf(command));
     switch (command.type) {
       case CommandType.set:
         return this.#set(command);
@@ -182,7 +183,7 @@ export class CacheContent {
       case CommandType.flush:
         return clearDatabase(this, command.database);
       case CommandType.swap:
-        return swapDatabases(this, command.databases);
+        return swapDatabases(this, command);
       case CommandType.renew:
         this.store.clear();
         this.revision += renewedBy - (this.revision % renewedBy);
@@ -246,14 +247,15 @@ export class CacheContent {
       return this.#apply(write);
     };
     // Earlier versions apply each write that fits, and nodes of one cluster must agree.
-    const isWhole = checks.length > 0 && this.eviction === 'none' && this.level >= collectionsLevel;
-    const results = isWhole ? applyWhole(this, command, apply) : writes.map(apply);
+    const atomic = atomicOf(command);
+    const isWhole = atomic && this.eviction === 'none' && this.level >= collectionsLevel;
+    const results = isWhole ? applyWhole(this, writes, atomic, apply) : writes.map(apply);
     // Nothing was done.
     if (isWhole && results.length > 0 && results.every(isRefused))
       return { type: ReplyType.ok, revision: this.revision, results };
-    for (const check of this.onReceipt ? checks : []) {
-      const content = receiptIn(check);
-      if (content) this.onReceipt!(results.some(isRefused) ? undefined : content);
+    if (atomic && atomic.receipts.length > 0) {
+      const isValid = !results.some(isRefused);
+      for (const content of atomic.receipts) this.onReceipt?.(isValid ? content : undefined);
     }
     return { type: ReplyType.ok, revision: this.revision, results };
   }
@@ -318,7 +320,8 @@ export class CacheContent {
       if (failed) return { ...failed, count: i };
       newBytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;
       // If they did not fit together, the last one would evict the first.
-      if (newBytes > maxBytes || key.length > maxKeyBytes) return { type: ReplyType.tooLarge, revision: 0, count: i };
+      if (newBytes > maxBytes || key.length > maxLimits.maxKeyBytes)
+        return { type: ReplyType.tooLarge, revision: 0, count: i };
       if (!counted) continue;
       const name = nameOf(key);
       if (!counted.has(name)) oldBytes += this.store.sizeOf(key);

@@ -1,15 +1,18 @@
 import {
   databaseOf,
   databasePrefixBytes,
+  isKeyOf,
   keyIn,
   keyWithoutDatabase,
   librariesKey,
+  maxLimits,
   type Reply,
   ReplyType,
   type SwapCommand,
 } from '@dcache/protocol/commands';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { Change, ChangeKind } from './changes.js';
+import { damageMessage, type WarningListener } from './damage.js';
 import { keepLibraries } from './kept-libraries.js';
 
 /** Maximum number of entries in two databases that are exchanged, because this blocks all nodes. Part of the format. */
@@ -20,6 +23,7 @@ interface DatabaseHost {
   readonly store: Store;
   readonly eviction: EvictionPolicy;
   revision: number;
+  readonly onWarning: WarningListener;
   tell(kind: ChangeKind, key: Uint8Array, revision: number, more?: Pick<Change, 'database'>): void;
 }
 
@@ -46,8 +50,9 @@ export function clearDatabase(host: DatabaseHost, database?: number): Reply {
 }
 
 /** Exchanges the entries of two databases. */
-export function swapDatabases(host: DatabaseHost, [one, other]: SwapCommand['databases']): Reply {
+export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: SwapCommand): Reply {
   const { store } = host;
+  const [one, other] = databases;
   if (one === other) return ok(host);
   const counts = [one, other].map((database) => store.countOf(database).entries);
   if (counts[0]! + counts[1]! > mostSwapped) return { type: ReplyType.tooLarge, revision: 0 };
@@ -57,7 +62,21 @@ export function swapDatabases(host: DatabaseHost, [one, other]: SwapCommand['dat
     const { liveBytes, maxBytes } = store.stats();
     if (growth > 0 && liveBytes + growth * databasePrefixBytes > maxBytes) return { type: ReplyType.full, revision: 0 };
   }
-  store.exchange([one, other], (key) => keyIn(databaseOf(key) === one ? other : one, keyWithoutDatabase(key)));
+  const invalid = databases.includes(0) ? store.findKey(databases, cannotBeSwapped) : undefined;
+  if (invalid && checksKeys) return { type: ReplyType.preconditionFailed, revision: 0, value: invalid };
+  store.exchange(databases, (stored) => {
+    const database = databaseOf(stored) === one ? other : one;
+    const key = keyWithoutDatabase(stored);
+    // Without `checksKeys`, a key can get into a third database. The writes after this one in an old log depend on that.
+    return isKeyOf(database, key) ? keyIn(database, key) : key;
+  });
+  if (invalid) store.deleteDuplicates((damage) => host.onWarning(damageMessage(damage)));
   host.tell('replaced', noKey, ++host.revision, { database: Math.min(one, other) });
   return ok(host);
+}
+
+/** Whether a key would be invalid after it has moved into database 0 or out of it. */
+function cannotBeSwapped(stored: Uint8Array): boolean {
+  if (databaseOf(stored) === 0) return stored.length + databasePrefixBytes > maxLimits.maxKeyBytes;
+  return !isKeyOf(0, keyWithoutDatabase(stored));
 }

@@ -43,8 +43,11 @@ export function movedItems(
       return sizeOf(operation.from);
     case ItemsOperationType.combine: {
       const sizes = operation.keys.map(sizeOf);
-      if (operation.combining.how === 'union') return sizes.reduce((sum, size) => sum + size, 0);
-      return sizes.length * (operation.combining.how === 'intersection' ? Math.min(...sizes) : sizes[0]!);
+      if (sizes.length === 0 || operation.combining.how === 'union') return sizes.reduce((sum, size) => sum + size, 0);
+      return (
+        sizes.length *
+        (operation.combining.how === 'intersection' ? sizes.reduce((min, size) => Math.min(min, size)) : sizes[0]!)
+      );
     }
     default:
       return 0;

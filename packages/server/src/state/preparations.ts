@@ -56,8 +56,13 @@ class Preparation {
   }
 
   step(): void {
-    const { done, value } = this.#steps.next();
-    if (done) this.#end(value);
+    try {
+      const { done, value } = this.#steps.next();
+      if (done) this.#end(value);
+    } catch {
+      // The update itself finds the same fault, and then the message names its log entry.
+      this.#end(undefined);
+    }
   }
 
   /** Whether the update would have the same result now. */

@@ -2,10 +2,10 @@ import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import {
   type Command,
   CommandType,
-  collectionsLevel,
   decodeLogEntry,
   type Found,
   hasTypePrefix,
+  latestLevel,
   type Reply,
   ReplyType,
   splitTyped,
@@ -28,6 +28,7 @@ import {
 } from '@dcache/store';
 import { CacheContent } from './cache-content.js';
 import type { ChangeListener } from './changes.js';
+import { damageMessage, leftOutMessage, type WarningListener } from './damage.js';
 import { keyCountOf } from './database-content.js';
 import { Directory } from './directory.js';
 import { FoundCollection } from './found-collection.js';
@@ -144,9 +145,17 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onReceipt = listener;
   }
 
+  /** Called if an entry of the log or a snapshot is damaged, but can be used. */
+  set onWarning(listener: WarningListener) {
+    this.#content.onWarning = listener;
+  }
+
   apply(entry: { readonly data: Uint8Array; readonly index?: number; readonly term?: number }): readonly Reply[] {
-    const { stampMs, commands } = decodeLogEntry(entry.data);
-    if (this.#content.begin(entry.index ?? 0, stampMs)) {
+    const { data, index = 0 } = entry;
+    const { stampMs, commands } = decodeLogEntry(data, (command, fault) =>
+      this.#content.onWarning(leftOutMessage(index, command, fault)),
+    );
+    if (this.#content.begin(index, stampMs)) {
       this.#idempotency.expire(stampMs);
       this.#onStamp(stampMs, entry.term);
     }
@@ -199,7 +208,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
    * snapshot.
    */
   async restore(chunks: AsyncIterable<Uint8Array>, metadata?: Pick<SnapshotMetadata, 'index'>): Promise<void> {
-    const restorer = this.store.restore();
+    const restorer = this.store.restore((damage) => this.#content.onWarning(damageMessage(damage)));
     let header: Uint8Array | undefined;
     try {
       await readSnapshotStream(
@@ -230,9 +239,9 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     const sessions = SessionTable.read(reader);
     const idempotency = format >= 2 ? IdempotencyTable.read(reader) : new IdempotencyTable();
     const level = format >= 3 ? reader.u8() : 1;
-    if (level > collectionsLevel)
+    if (level > latestLevel)
       throw new BytesError(
-        `snapshot of level ${level}; this version knows ${collectionsLevel}, so a newer version wrote it: start that version`,
+        `snapshot of level ${level}; this version knows ${latestLevel}, so a newer version wrote it: start that version`,
       );
     reader.end();
     restorer.finish();

@@ -2,17 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, utf8 } from '@dcache/base';
 import {
-  type Check,
+  type Atomic,
+  atomically,
   type Command,
   CommandType,
   ConditionType,
+  earlierForm,
   ItemsOperationType,
   ReplyType,
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
 import { del, Machine, set } from './state-machine.test.helper.js';
-import { wholeCheck } from './whole-transaction.js';
 
 /** A full cache without eviction, with 20 entries of about 240 bytes. */
 function fullMachine(): Machine {
@@ -67,12 +68,15 @@ test('a value that is larger than the cache refuses the whole script', () => {
 
 test('a transaction that reads nothing is applied completely or not at all, and independent writes are not', () => {
   const writes = [set('large', 'x'.repeat(400)), set('small', 'x'), del('key-0')] as readonly TransactionWrite[];
-  const typesOf = (checks: readonly Check[]): readonly ReplyType[] => {
-    const reply = fullMachine().one({ type: CommandType.transaction, checks, writes });
+  const typesOf = (atomic?: Atomic, toForm = (command: Command): Command => command): readonly ReplyType[] => {
+    const reply = fullMachine().one(toForm({ type: CommandType.transaction, checks: [], writes, atomic }));
     return reply.results!.map(({ type }) => type);
   };
-  assert.deepEqual(typesOf([wholeCheck]), [ReplyType.full, ReplyType.full, ReplyType.full]);
-  assert.deepEqual(typesOf([]), [ReplyType.full, ReplyType.ok, ReplyType.ok]);
+  for (const toForm of [undefined, earlierForm]) {
+    assert.deepEqual(typesOf(atomically, toForm), [ReplyType.full, ReplyType.full, ReplyType.full]);
+    assert.deepEqual(typesOf({ mayExceed: true, receipts: [] }, toForm), [ReplyType.ok, ReplyType.ok, ReplyType.ok]);
+  }
+  assert.deepEqual(typesOf(), [ReplyType.full, ReplyType.ok, ReplyType.ok]);
 });
 
 test('a write of the wrong type does not refuse the other writes of its transaction', () => {

@@ -85,6 +85,7 @@ export class CacheNode {
   readonly #watches: WatchService;
   readonly #server: RespServer;
   readonly #clients = new Map<number, RespClient>();
+  #slowUntilMs = 0;
 
   private constructor(parts: CacheNodeOptions) {
     const { id, process, storage } = parts;
@@ -118,6 +119,11 @@ export class CacheNode {
       makeStateMachine: parts.machine,
       connect: (to) => linksOf(to, parts),
       raft: parts.raft,
+      deferWork: (run) => {
+        const leftMs = this.#slowUntilMs - clock.monotonicMs();
+        if (leftMs > 0) clock.after(leftMs, run);
+        else process.defer(run);
+      },
       watchSegmentBytes,
       observeRead: () => {},
       clock,
@@ -168,6 +174,11 @@ export class CacheNode {
 
   get joint(): RespServer['joint'] {
     return this.#server.joint;
+  }
+
+  /** Long updates that begin before this time of `clock` take until then. */
+  slowWorkUntil(untilMs: number): void {
+    this.#slowUntilMs = untilMs;
   }
 
   /** Ends the watches, so that clients continue on another node. Call it before the node leaves. */

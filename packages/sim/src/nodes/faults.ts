@@ -71,6 +71,9 @@ const faultMixes: readonly (readonly DriverFault[])[] = [
   ['slander', 'stranger', 'isolate', 'heal'],
 ];
 
+/** Faults for runs in which followers give their scripts to the leader. */
+export const scriptFaults: readonly DriverFault[] = ['comeback', 'comeback', 'transfer', 'network'];
+
 /** Faults of machines. Wall clocks are not set: no clock can detect that this and a sleep happened together. */
 export const machineFaults: readonly DriverFault[] = [
   ...(['sleep', 'sleep', 'hung disk', 'hung disk', 'damage', 'isolate', 'heal', 'kill'] as const),
@@ -91,7 +94,7 @@ export function drawFaults(scheduler: Scheduler, isDurable: boolean): readonly D
   return isDurable || mix.some((fault) => !onlyOnDisk.includes(fault)) ? mix : allFaults;
 }
 
-const everyFault: readonly DriverFault[] = [...new Set([...faultMixes.flat(), ...machineFaults])];
+const everyFault: readonly DriverFault[] = [...new Set([...faultMixes.flat(), ...machineFaults, ...scriptFaults])];
 
 /** All events that runs count. Each must occur at least once in a large number of runs. */
 export const countedEvents: readonly string[] = [

@@ -1,6 +1,6 @@
 import { type Command, decodeLogEntry, encodeLogEntry, type Reply } from '@dcache/protocol';
 import type { SnapshotMetadata } from '@dcache/raft';
-import { CacheStateMachine, receiptIn, type StampListener } from 'dcache/simulation';
+import { CacheStateMachine, type StampListener } from 'dcache/simulation';
 import { Violation } from '../violation.js';
 import type { DriverMutation } from './mutation.js';
 
@@ -56,8 +56,8 @@ function mutated(data: Uint8Array, mutation: DriverMutation): Uint8Array {
 function mutatedCommand(command: Command, mutation: DriverMutation): Command {
   if (mutation === 'apply-retries-twice' && 'session' in command) return { ...command, session: undefined };
   if (mutation === 'forget-idempotency' && 'idempotency' in command) return { ...command, idempotency: undefined };
-  if (mutation === 'forget-receipts' && 'checks' in command)
-    return { ...command, checks: command.checks.filter((check) => !receiptIn(check)) };
+  if (mutation === 'forget-receipts' && 'checks' in command && command.atomic)
+    return { ...command, atomic: { ...command.atomic, receipts: [] } };
   if (mutation === 'ignore-condition' && 'checks' in command) return { ...command, checks: command.checks.slice(1) };
   return command;
 }

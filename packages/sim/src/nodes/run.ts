@@ -17,7 +17,7 @@ import type { CacheNode } from './cache-node.js';
 import { DriverClient } from './clients.js';
 import { DriverCluster, type DriverSettings } from './cluster.js';
 import { Expiry } from './expiry.js';
-import { DriverFaults, drawFaults, machineFaults } from './faults.js';
+import { DriverFaults, drawFaults, machineFaults, scriptFaults } from './faults.js';
 import { Messages } from './messages.js';
 import { DriverOperator } from './operator.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
@@ -89,7 +89,9 @@ class DriverRun {
     const isDurable = scheduler.chance(0.7);
     const mix = drawFaults(scheduler, isDurable);
     // This has random numbers of its own, so the runs of all other seeds are as they were before these faults existed.
-    const isOfMachines = new SeededRandom(~options.seed).below(8) === 0;
+    const special = new SeededRandom(~options.seed);
+    const isOfMachines = special.below(8) === 0;
+    const isOfScripts = options.faults ? options.faults.includes('comeback') : !isOfMachines && special.below(16) === 0;
     const faultEveryMs = scheduler.pick([1_000, 3_000, 6_000]);
     const usesLease = scheduler.chance(0.6) || mutation === 'lease-with-wild-clocks';
     this.scheduler = scheduler;
@@ -105,6 +107,7 @@ class DriverRun {
       wrongClock: scheduler.chance(0.3) ? 1 + Number(isDurable) + scheduler.below(3 - Number(isDurable)) : 0,
       watchBytes: scheduler.pick([1_024, 4_096, 65_536]),
       ...(isOfMachines ? { maxPending: 2, usesScripts: true } : {}),
+      ...(isOfScripts ? { usesScripts: true } : {}),
       ...(options.faults?.includes('lost majority') ? { reusesNames: true } : {}),
       overloadPausesMs: options.overloadPausesMs,
     };
@@ -145,7 +148,7 @@ class DriverRun {
     this.#faults = new DriverFaults(
       this.#cluster,
       this.#operator,
-      options.faults ?? (isOfMachines ? machineFaults : mix),
+      options.faults ?? (isOfMachines ? machineFaults : isOfScripts ? scriptFaults : mix),
       options.faultEveryMs ?? faultEveryMs,
     );
     this.#cluster.note(`seed=${options.seed} ${JSON.stringify(this.#settings)}`);

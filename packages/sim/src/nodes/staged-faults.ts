@@ -1,11 +1,14 @@
+import { utf8 } from '@dcache/base';
+import { commands, runCommand } from 'dcache/simulation';
 import type { DriverCluster } from './cluster.js';
 import type { Member } from './member.js';
+import { newAccounts } from './requests.js';
 
 /**
  * Faults with several steps. Random faults rarely cause such sequences, but they have occurred in practice. Some bugs
  * of `scripts/zoo` are only found by these.
  */
-export type StagedFault = 'lag' | 'deaf transfer' | 'rebel' | 'flicker';
+export type StagedFault = 'lag' | 'deaf transfer' | 'rebel' | 'flicker' | 'comeback';
 
 export class StagedFaults {
   readonly #cluster: DriverCluster;
@@ -31,6 +34,8 @@ export class StagedFaults {
         return this.#rebel(leader);
       case 'flicker':
         return this.#flicker(4);
+      case 'comeback':
+        return this.#comeback(leader);
     }
   }
 
@@ -99,6 +104,31 @@ export class StagedFaults {
       scheduler.after(scheduler.between(1, 30), () => this.#cluster.restart(member));
     }
     if (times > 0) this.#later(scheduler.between(300, 1_800), () => this.#flicker(times - 1));
+    return true;
+  }
+
+  /**
+   * A long update on the leader holds back the writes of the accounts. Meanwhile all nodes lose contact, and the same node can be
+   * elected again. The writes then reach the log in a later term than the one in which they were accepted.
+   */
+  #comeback(leader: Member): boolean {
+    const { scheduler, connections, members } = this.#cluster;
+    const { node } = leader;
+    const workMs = 4_000;
+    if (!node || !this.#begin(workMs + 1_000)) return false;
+    node.slowWorkUntil(node.clock.monotonicMs() + workMs);
+    const send = async (...words: string[]): Promise<unknown> =>
+      runCommand(commands.get(words[0]!)!, words.map(utf8), node.connect());
+    const numbers = Array.from({ length: 64 }, (_, at) => String(at));
+    // The accounts have another type, so the update changes nothing.
+    send('sadd', 'set', ...numbers)
+      .then(() => send('sunionstore', 'union', ...numbers.map(() => 'set'), ...newAccounts(1).keys))
+      .catch(() => {});
+    const ids = [...members.keys()];
+    this.#later(scheduler.between(300, 800), () => {
+      for (const [at, id] of ids.entries()) connections.partition([id], ids.slice(at + 1));
+    });
+    this.#later(scheduler.between(1_800, 2_200), () => connections.heal());
     return true;
   }
 

@@ -146,8 +146,5 @@ export function withAllowances(cache: RespCache): RespCache {
     get eviction() {
       return cache.eviction;
     },
-    get level() {
-      return cache.level;
-    },
   };
 }

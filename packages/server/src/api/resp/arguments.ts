@@ -48,7 +48,7 @@ export function checkRefused(reply: Reply): void {
   if (reply.type === ReplyType.tooLarge)
     throw new RespError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
   if (reply.type === ReplyType.sessionExpired)
-    throw new RespError('UNKNOWN the answer to this write was lost; it may or may not have been applied');
+    throw new RespError('UNKNOWN the response to this write was lost; it may or may not have been applied');
   if (reply.type === ReplyType.wrongType) throw wrongType();
   if (reply.type !== ReplyType.notInteger) return;
   if (reply.count === 3) throw notDouble();

@@ -1,10 +1,17 @@
-import { CommandType, type Reply, ReplyType, type RespReply, type TransactionWrite } from '@dcache/protocol/commands';
-import { hasNoRoom, wholeCheck } from '../../state/whole-transaction.js';
+import {
+  atomically,
+  CommandType,
+  type Reply,
+  ReplyType,
+  type RespReply,
+  type TransactionWrite,
+} from '@dcache/protocol/commands';
+import { hasNoRoom } from '../../state/whole-transaction.js';
 import { checkRefused } from './arguments.js';
 import type { Queued, RespClient } from './definition.js';
 import { failureOf } from './errors.js';
 import { singleWrite } from './single-write.js';
-import { checkSizes } from './sizes.js';
+import { checkWrite } from './sizes.js';
 
 /** Where the reply of the log has the result of a command. A command that failed before has an error instead. */
 type Place = { readonly at: number } | { readonly error: RespReply };
@@ -28,15 +35,17 @@ export async function writeBlindly(
     try {
       const write = singleWrite(command, args, entries, database);
       if (!write || !allowed.has(write.type)) return undefined;
-      checkSizes(write, limits);
+      checkWrite(write, limits);
       places.push({ at: writes.push(write as TransactionWrite) - 1 });
     } catch (error) {
       places.push({ error: failureOf(error) });
     }
   }
   if (writes.length === 0) return undefined;
-  const reply = await tracking.write(client, { type: CommandType.transaction, checks: [wholeCheck], writes });
+  const reply = await tracking.write(client, { type: CommandType.transaction, checks: [], writes, atomic: atomically });
   checkRefused(reply);
+  // During an upgrade, a marker key of a client can make the transaction fail. The general path reports this.
+  if (reply.type !== ReplyType.ok) return undefined;
   const { results = [] } = reply;
   if (cache.eviction === 'none' && results[0] && results.every(hasNoRoom)) checkRefused(results[0]);
   return places.map((place, at) => ('error' in place ? place.error : resultOf(queue[at]!, results[place.at])));

@@ -32,8 +32,6 @@ export interface RespCache {
     'countOf' | 'scanFrom' | 'stats' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'freeze' | 'peakBytes'
   >;
   readonly eviction: EvictionPolicy;
-  /** The feature level of the log: see `levelOf`. */
-  readonly level: number;
   /** Log time. */
   nowMs(): number;
   /** As `ChangeFeed.listen`. */

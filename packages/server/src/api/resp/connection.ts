@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { SocketWriter } from '@dcache/grpc';
 import {
+  noReply,
   queued,
   RespError,
   RespProtocolError,
@@ -114,8 +115,7 @@ export class RespConnection implements QuickConnection {
     });
     socket.on('end', () => {
       this.#isHeard = true;
-      // As in Redis, such a client gets no data.
-      this.client.waiting?.leave();
+      this.client.waiting?.leave('end-of-input');
       this.#pump();
     });
     socket.on('error', () => socket.destroy());
@@ -123,7 +123,7 @@ export class RespConnection implements QuickConnection {
       this.#memory.close();
       this.#isGone = true;
       this.#goneMs = server.clock.monotonicMs();
-      this.client.waiting?.leave();
+      this.client.waiting?.leave('disconnected');
       this.#pump();
     });
   }
@@ -342,8 +342,18 @@ export class RespConnection implements QuickConnection {
       return true;
     }
     const end = this.#pipeline.begin(slot, command, args, claim, startMs);
+    if (command?.canWait) this.#watchWait(reply);
     reply.then(end, (error: unknown) => end(toError(error), error));
     return true;
+  }
+
+  /** A client that has ended its input does not wait. The commands behind a wait without a reply do not run. */
+  #watchWait(reply: Promise<RespReply>): void {
+    if (this.#isHeard) this.client.waiting?.leave('end-of-input');
+    reply.then(
+      (result) => result === noReply && this.#end(),
+      () => {},
+    );
   }
 
   #run(command: RespCommand | undefined, args: Arguments): RespReply | Promise<RespReply> {
@@ -444,7 +454,7 @@ export class RespConnection implements QuickConnection {
     if (this.#quick.isReading) this.#pump();
     this.#isEnding = true;
     this.#next = undefined;
-    this.client.waiting?.leave();
+    this.client.waiting?.leave('closing');
     this.#pipeline.schedule();
   }
 }

@@ -8,6 +8,7 @@ import {
   RespError,
   type RespReply,
 } from '@dcache/protocol/commands';
+import { describeKey } from '../../state/damage.js';
 import { mostSwapped } from '../../state/database-content.js';
 import { checkRefused, integer, syntaxError, word } from './arguments.js';
 import { define } from './define.js';
@@ -130,11 +131,17 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
       const databases = [invalidIndex('first', args[1]), invalidIndex('second', args[2])] as const;
       if (databases.some((one) => one < 0n || one >= BigInt(databaseCount))) throw outOfRange();
       const [one, other] = databases;
-      return one === other ? undefined : { type: CommandType.swap, databases: [Number(one), Number(other)] };
+      return one === other
+        ? undefined
+        : { type: CommandType.swap, databases: [Number(one), Number(other)], checksKeys: true };
     },
     toReply: (reply) => {
       if (reply?.type === ReplyType.tooLarge)
         throw new RespError(`ERR SWAPDB exchanges at most ${mostSwapped} keys, because it blocks all nodes`);
+      if (reply?.type === ReplyType.preconditionFailed)
+        throw new RespError(
+          `ERR ${describeKey(reply.value!)} would be too long in the other database, or begin like the keys of the databases 1 to 15; rename it first`,
+        );
       if (reply) checkRefused(reply);
       return ok;
     },

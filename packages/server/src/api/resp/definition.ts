@@ -262,8 +262,11 @@ export interface Transaction {
 export interface Waiting {
   /** Ends the wait as if its time were over, or with an error. */
   unblock(isError: boolean): void;
-  /** The client has gone, and must not receive data any more. */
-  leave(): void;
+  /**
+   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or the node is
+   * `closing` the connection. In the last case, the client still gets items that were taken for it.
+   */
+  leave(reason: 'disconnected' | 'end-of-input' | 'closing'): void;
 }
 
 /** The state of one connection. */

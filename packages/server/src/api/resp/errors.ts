@@ -6,7 +6,8 @@ import { DcacheError, errorTable, RespError, toDcacheError } from '@dcache/proto
  */
 export function failureOf(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
-  if (thrown instanceof DcacheError && thrown.code === 'wrong-type') return toError(thrown);
+  if (thrown instanceof DcacheError && (thrown.code === 'wrong-type' || thrown.code === 'bad-argument'))
+    return toError(thrown);
   throw thrown;
 }
 

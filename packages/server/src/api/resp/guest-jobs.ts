@@ -1,11 +1,4 @@
-import {
-  type Check,
-  RespEncoded,
-  RespError,
-  type RespReply,
-  RespReplyWriter,
-  toDcacheError,
-} from '@dcache/protocol/commands';
+import { RespEncoded, RespError, type RespReply, RespReplyWriter, toDcacheError } from '@dcache/protocol/commands';
 import {
   decodeJobRequest,
   encodeJobResults,
@@ -14,7 +7,6 @@ import {
   type RemoteJob,
 } from '../../peers/job-codec.js';
 import type { JobLink, SendResults } from '../../peers/job-link.js';
-import { receiptWith } from '../../state/receipts.js';
 import { smallBytes } from '../answer-room.js';
 import type { Entries, RespServer } from './definition.js';
 import { failureOf } from './errors.js';
@@ -134,7 +126,7 @@ function encoded(reply: RespReply, version: 2 | 3): RespEncoded {
 /** The receipts for jobs whose results are in one transaction. */
 export function receiptsFor(
   done: readonly { readonly guest: Guest; readonly outcome: JobOutcome }[],
-): readonly Check[] {
+): readonly Uint8Array[] {
   const requests = new Map<GuestRequest, [number, JobOutcome][]>();
   for (const { guest, outcome } of done) {
     const outcomes = requests.get(guest.request);
@@ -142,6 +134,6 @@ export function receiptsFor(
     else requests.set(guest.request, [[guest.at, outcome]]);
   }
   return [...requests].map(([{ nonce, number }, outcomes]) =>
-    receiptWith(encodeJobResults({ nonce, number, isEnd: false, outcomes })),
+    encodeJobResults({ nonce, number, isEnd: false, outcomes }),
   );
 }

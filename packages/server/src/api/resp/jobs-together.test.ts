@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Clock, utf8 } from '@dcache/base';
-import { type Command, CommandType, collectionsLevel } from '@dcache/protocol/commands';
+import { type Command, CommandType } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import type { Entries } from './definition.js';
 import { type Outcome, runTogether, UndoneError } from './jobs-together.js';
@@ -19,7 +19,7 @@ function run(...jobs: readonly ((entries: Entries) => unknown)[]): {
   readonly outcomes: readonly Outcome[];
   readonly overlay: Overlay;
 } {
-  const overlay = new Overlay(() => undefined, 1_000, new Store(), collectionsLevel);
+  const overlay = new Overlay(() => undefined, 1_000, new Store());
   const entries = {
     find: overlay.find,
     apply: (command: Command) => overlay.apply(command),

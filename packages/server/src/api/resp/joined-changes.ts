@@ -1,4 +1,4 @@
-import { collectionsLevel, RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
+import { RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
 import type { RemoteCommand } from '../../peers/job-codec.js';
 import type { Arguments, Entries, RespClient, RespCommand } from './definition.js';
 import { KeyGroups } from './key-groups.js';
@@ -19,14 +19,11 @@ interface JoinedChange {
  * Pipelined scripts are one more group, whatever their keys are.
  */
 export class JoinedChanges {
-  readonly groups: KeyGroups<JoinedChange> = new KeyGroups(
-    // An earlier version would apply a part of the transaction in a full cache.
-    (command, args) => this.#client.server.cache.level >= collectionsLevel && isSimple(command, args),
-  );
+  readonly groups: KeyGroups<JoinedChange> = new KeyGroups(isSimple);
   readonly scripts: ScriptGroup<JoinedChange> = new ScriptGroup(() => {
-    const { cache, engine, monitors } = this.#client.server;
+    const { engine, monitors } = this.#client.server;
     // Monitors see a script directly before its commands.
-    return !engine && !monitors.isOn && cache.level >= collectionsLevel;
+    return !engine && !monitors.isOn;
   });
   readonly #client: RespClient;
 

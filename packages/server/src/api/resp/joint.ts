@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import { type Check, type Reply, toDcacheError } from '@dcache/protocol/commands';
+import { type Reply, toDcacheError } from '@dcache/protocol/commands';
 import { Gathering } from '../../log/crowd.js';
 import { NotAppendedError } from '../../log/replicated-log.js';
 import type { JobOutcome, RemoteJob } from '../../peers/job-codec.js';
@@ -12,7 +12,6 @@ import { isOverfull, type Outcome, runTogether, UndoneError } from './jobs-toget
 import { resend } from './script/sharing.js';
 import { SentJobs } from './sent-jobs.js';
 import { transact } from './transact.js';
-import { writeTo } from './write.js';
 
 /** Maximum number of jobs in one log entry. */
 const mostTogether = 256;
@@ -111,16 +110,18 @@ export class Joint {
       const jobs = this.#jobs.splice(0, this.#jobs.length > 1 && isOverfull(cache) ? 1 : most);
       const hasGuests = jobs.some(({ guest }) => guest);
       let outcomes: readonly Outcome[] = [];
+      let term = 0;
       try {
         const done = await transact(
           this.#server(),
           [],
           (entries, overlay) => {
+            term = cache.jobs?.term ?? 0;
             outcomes = runTogether(jobs, entries, overlay, clock);
             this.#hasWritten = overlay.isChanged;
           },
-          // The work of other nodes must end with the leadership of this one, because they run it again then.
-          (command) => (hasGuests ? cache.jobs!.append(command) : writeTo(cache, command)),
+          // The work of other nodes must end with the term in which it has run, because they run it again then.
+          (command) => (hasGuests ? cache.jobs!.append(command, term) : cache.write(command)),
           () => (hasGuests ? receiptsOf(jobs, outcomes) : []),
         );
         if (done!.failures > 0) this.#busyUntilMs = Math.max(this.#busyUntilMs, clock.monotonicMs() + busyMs);
@@ -177,7 +178,7 @@ function withoutRemote(job: Job): Job {
 }
 
 /** The receipts for the work of other nodes that is in this transaction. */
-function receiptsOf(jobs: readonly Job[], outcomes: readonly Outcome[]): readonly Check[] {
+function receiptsOf(jobs: readonly Job[], outcomes: readonly Outcome[]): readonly Uint8Array[] {
   return receiptsFor(
     outcomes.flatMap(({ result, error }, at) => {
       const { guest } = jobs[at]!;

@@ -1,4 +1,4 @@
-import { databaseOf, keyIn, RespError } from '@dcache/protocol/commands';
+import { databaseOf, keyIn } from '@dcache/protocol/commands';
 import type { Arguments, Description } from './description.js';
 
 /** Calls `visit` for the position of each key among the arguments. Returns false if there are none, or if they are unknown. */
@@ -43,18 +43,10 @@ function hasDatabase(key: Uint8Array): boolean {
 }
 
 /**
- * Returns the arguments with the keys as the store keeps them. All commands run on such arguments. Throws a `RespError`
- * if a key of database 0 looks like one of another database.
+ * Returns the arguments with the keys as the store keeps them. All commands run on such arguments. Throws as `keyIn` does.
  */
 export function withStoredKeys(command: Description, args: Arguments, database: number): Arguments {
-  if (database !== 0) return withKeys(command, args, (key) => keyIn(database, key));
-  // Hardly any argument looks so, and finding the keys costs more than looking at all arguments.
-  let first = 1;
-  while (first < args.length && !hasDatabase(args[first]!)) first++;
-  if (first >= args.length) return args;
-  forEachKey(command, args, (at) => {
-    if (hasDatabase(args[at]!))
-      throw new RespError('ERR the key begins like those of the databases 1 to 15; use SELECT to reach them');
-  });
-  return args;
+  // Hardly any argument has the prefix, and finding the keys costs more than looking at all arguments.
+  if (database === 0 && !args.some(hasDatabase)) return args;
+  return withKeys(command, args, (key) => keyIn(database, key));
 }

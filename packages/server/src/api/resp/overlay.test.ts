@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, type Item, item, utf8 } from '@dcache/base';
-import { CommandType, collectionsLevel, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
+import { CommandType, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import fc from 'fast-check';
 import { CacheContent } from '../../state/cache-content.js';
@@ -14,12 +14,7 @@ import { commands } from './table.js';
 
 test('after a change of a part of a value, the log contains only this part', () => {
   const value = new Uint8Array(1_000_000);
-  const overlay = new Overlay(
-    () => ({ value, revision: 7, expiresAtMs: 0, flags: 0 }),
-    1_000,
-    new Store(),
-    collectionsLevel,
-  );
+  const overlay = new Overlay(() => ({ value, revision: 7, expiresAtMs: 0, flags: 0 }), 1_000, new Store());
   const key = utf8('bits');
   const change = (offset: number) =>
     ({ type: UpdateType.setRange, offset, bytes: Uint8Array.of(1), maxBytes: 1_048_576 }) as const;
@@ -39,7 +34,7 @@ test('for notifications, replaced writes stay in the log, up to their limit', ()
     [true, [1, 2, 3]],
     [false, [3]],
   ] as const) {
-    const overlay = new Overlay(() => undefined, 1_000, new Store(), collectionsLevel, tellsEach);
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), tellsEach);
     for (const length of [1, 100_000, 2, 3]) overlay.apply(set(length));
     assert.deepEqual(overlay.writes, lengths.map(set));
   }
@@ -48,7 +43,7 @@ test('for notifications, replaced writes stay in the log, up to their limit', ()
 /** An overlay over entries that do not exist, and what it would write to the log, in short. */
 function fresh(): { readonly overlay: Overlay; readonly log: () => readonly string[] } {
   const store = new Store({ maxBytes: 1_048_576 });
-  const overlay = new Overlay(() => undefined, 1_000, store, collectionsLevel);
+  const overlay = new Overlay(() => undefined, 1_000, store);
   const short = (write: TransactionWrite): string => {
     if (write.type !== CommandType.update) return 'key' in write ? `${write.type} ${Buffer.from(write.key)}` : 'flush';
     const { key, update } = write;
@@ -78,7 +73,7 @@ test('the log gets the changes of collections in their order, and not those that
 test('consecutive items for one collection become one write, unless clients are notified of each', () => {
   const fields = Array.from({ length: 1_000 }, (_, at) => `field ${at}`);
   const written = (tellsEach: boolean): readonly (readonly string[])[] => {
-    const overlay = new Overlay(() => undefined, 1_000, new Store(), collectionsLevel, tellsEach);
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), tellsEach);
     for (const field of fields) overlay.apply(hset('h', field));
     return overlay.writes.map((write) => {
       const { items } = (write as unknown as { update: { operation: { items: Item[] } } }).update.operation;
@@ -103,7 +98,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
   );
   const run = (all: readonly (readonly string[])[], tellsEach: boolean) => {
     const content = new CacheContent({});
-    const overlay = new Overlay(() => undefined, 1_000, content.store, collectionsLevel, tellsEach);
+    const overlay = new Overlay(() => undefined, 1_000, content.store, tellsEach);
     const entries = { find: overlay.find, apply: (command) => overlay.apply(command) } as Entries;
     content.store.attempt(() => {
       for (const one of all)

@@ -5,7 +5,6 @@ import {
   CommandType,
   type Condition,
   ConditionType,
-  collectionsLevel,
   databaseCount,
   databaseOf,
   type EntryWrite,
@@ -99,14 +98,12 @@ export class Overlay {
   #last: KeyState | undefined;
   #isChanged = false;
   readonly #log: PendingWrites;
-  readonly #isNamed: boolean;
   readonly #cleared = new Set<number>();
   #part: OverlayPart = { names: [] };
 
-  /** `nowMs` is log time, and `level` the feature level of the log. `tellsEach`: see `PendingWrites`. */
-  constructor(find: Find, nowMs: number, store: Drafts, level: number, tellsEach = false) {
-    this.#isNamed = level >= collectionsLevel;
-    this.#log = new PendingWrites(this.#isNamed, tellsEach);
+  /** `nowMs` is log time. `tellsEach`: see `PendingWrites`. */
+  constructor(find: Find, nowMs: number, store: Drafts, tellsEach = false) {
+    this.#log = new PendingWrites(tellsEach);
     this.#find = find;
     this.#nowMs = nowMs;
     this.#store = store;
@@ -312,10 +309,6 @@ export class Overlay {
     const target = this.#read(update.to);
     if (isCareful && target.held) return { type: ReplyType.preconditionFailed, revision: target.held.revision };
     if (source === target) return done;
-    if (!held.collection && !this.#isNamed) {
-      this.#set(target, held);
-      return keeps ? done : this.#delete(source);
-    }
     // Later changes of one copy must not change the other one.
     const draft = keeps ? held.collection?.draft() : source.draft;
     if (!keeps) this.#hold(source, undefined);

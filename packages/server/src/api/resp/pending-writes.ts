@@ -45,12 +45,6 @@ export function eventOf(update: Update): ValueEvent | undefined {
   }
 }
 
-function withoutEvent(update: Update): Update {
-  if (update.type !== UpdateType.setRange) return update;
-  const { event: _, ...unnamed } = update;
-  return unnamed;
-}
-
 /**
  * The writes of a transaction that is not in the log yet, in their order. A write of a whole key replaces the earlier ones
  * of this key.
@@ -58,18 +52,12 @@ function withoutEvent(update: Update): Update {
 export class PendingWrites {
   readonly #writes: (TransactionWrite | undefined)[] = [];
   readonly #own = new Map<string, KeyWrites>();
-  readonly #isNamed: boolean;
   readonly #tellsEach: boolean;
   /** How many more bytes of replaced writes can stay. */
   #toldBytes: number;
 
-  /**
-   * `isNamed`: whether changes in the log may contain the name of their keyspace event. During an upgrade, earlier nodes
-   * cannot read it. Redis clients are then notified of a `set`. `tellsEach`: whether no write is replaced or joined with
-   * another one, so that Redis clients are notified of each.
-   */
-  constructor(isNamed: boolean, tellsEach = false) {
-    this.#isNamed = isNamed;
+  /** `tellsEach`: whether no write is replaced or joined with another one, so that Redis clients are notified of each. */
+  constructor(tellsEach = false) {
     this.#tellsEach = tellsEach;
     this.#toldBytes = tellsEach ? mostTold : 0;
   }
@@ -84,7 +72,7 @@ export class PendingWrites {
 
   /** `event` is the name of the command that has computed the value, if it is no SET. */
   set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: Written, event?: ValueEvent): void {
-    if (event && this.#isNamed) {
+    if (event) {
       const update = { type: UpdateType.replace, value, flags, expiry: atTime(expiresAtMs), event };
       return this.#add(this.#renewed(name), { type: CommandType.update, key, update });
     }
@@ -107,7 +95,7 @@ export class PendingWrites {
     const own = this.#ownOf(name);
     if (own.puts?.takes(named) || (!this.#tellsEach && this.#joinsLast(own, named))) return;
     own.puts = this.#tellsEach ? undefined : JoinedPuts.of(named);
-    const update = own.puts?.update ?? (this.#isNamed ? named : withoutEvent(named));
+    const update = own.puts?.update ?? named;
     this.#add(own, { type: CommandType.update, key, update });
   }
 

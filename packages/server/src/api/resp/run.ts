@@ -21,7 +21,7 @@ import { keysIn } from './key-places.js';
 import { encodedIfLarge, encodedRemoval, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
 import { bytesOf } from './reply-bytes.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
-import { checkSizes } from './sizes.js';
+import { checkWrite } from './sizes.js';
 import { change } from './transact.js';
 
 /** A command with more arguments always waits for a later turn. */
@@ -307,7 +307,7 @@ async function write(command: WriteCommand, args: Arguments, client: RespClient)
       );
   }
   const log = command.toCommand(args, { nowMs: cache.nowMs(), maxValueBytes: limits.maxValueBytes }, client.database);
-  if (log) checkSizes(log, limits);
+  if (log) checkWrite(log, limits);
   const reply = log && (await client.write(log));
   const removal = reply && command.removal?.(args);
   if (removal) {

@@ -50,7 +50,7 @@ interface Request<Job> {
  * run one after the other, instead of making each other run again.
  *
  * Each is applied once, and its client gets its result, also if the leader fails: the entry of the log that has the writes
- * also has the results (see `receipts.ts`). If the answer is missing, this node waits until no entry of that leader can
+ * also has the results (see `Atomic`). If the answer is missing, this node waits until no entry of that leader can
  * follow. A job without a receipt by then was not applied, and runs again.
  */
 export class SentJobs<Job extends Sendable> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkSizes } from './sizes.js';
+import { checkWrite } from './sizes.js';
 import { commands } from './table.js';
 
 test('members, fields and elements have the limit of values', () => {
@@ -11,7 +11,7 @@ test('members, fields and elements have the limit of values', () => {
     const command = commands.get(line.split(' ')[0]!.toLowerCase())!;
     assert.ok(command.kind === 'write');
     try {
-      checkSizes(command.toCommand(args, { nowMs: 0, maxValueBytes: 20 }, 0)!, limits as never);
+      checkWrite(command.toCommand(args, { nowMs: 0, maxValueBytes: 20 }, 0)!, limits as never);
       return undefined;
     } catch (error) {
       return (error as Error).message;

@@ -1,68 +1,22 @@
 import {
   type Command,
-  CommandType,
-  type ItemsOperation,
-  ItemsOperationType,
+  checkCommand,
   keySizeFault,
   type Limits,
   RespError,
   RespRequestReader,
   type RespTooLargeError,
-  UpdateType,
   valueSizeFault,
 } from '@dcache/protocol/commands';
+import { toError } from './errors.js';
 
-/**
- * Checks the limits that all protocols have for keys and values. The log checks values that grow. Throws a `RespError`.
- */
-export function checkSizes(command: Command, limits: Limits): void {
-  switch (command.type) {
-    case CommandType.set:
-      checkSize(command.key, command.value, limits);
-      return;
-    case CommandType.update: {
-      const { key, update } = command;
-      checkSize(key, update.type === UpdateType.replace ? update.value : undefined, limits);
-      if (update.type === UpdateType.move) checkSize(update.to, undefined, limits);
-      if (update.type === UpdateType.items) checkItems(update.operation, limits);
-      return;
-    }
-    case CommandType.setMany:
-      for (const { key, value } of command.sets) checkSize(key, value, limits);
-      return;
+/** `checkCommand` for a write that will share a transaction with others. Throws a `RespError`, which concerns only its command. */
+export function checkWrite(command: Command, limits: Limits): void {
+  try {
+    checkCommand(command, limits);
+  } catch (error) {
+    throw toError(error);
   }
-}
-
-/** A member or an element has the limit of a value. */
-function checkItems(operation: ItemsOperation, limits: Limits): void {
-  switch (operation.type) {
-    case ItemsOperationType.put:
-      for (const { member, value } of operation.items) {
-        checkItem(member, limits);
-        checkItem(value, limits);
-      }
-      return;
-    case ItemsOperationType.insert:
-      for (const element of operation.elements) checkItem(element, limits);
-      return;
-    case ItemsOperationType.beside:
-    case ItemsOperationType.replace:
-      checkItem(operation.element, limits);
-      return;
-    case ItemsOperationType.transfer:
-      refuse(keySizeFault(operation.to.length, limits));
-      return;
-    case ItemsOperationType.combine:
-      for (const key of operation.keys) refuse(keySizeFault(key.length, limits));
-      return;
-    case ItemsOperationType.select:
-    case ItemsOperationType.sort:
-      refuse(keySizeFault(operation.from.length, limits));
-  }
-}
-
-function checkItem({ length }: Uint8Array, limits: Limits): void {
-  refuse(valueSizeFault(length, limits));
 }
 
 function refuse(fault: string | undefined): void {

@@ -2,6 +2,7 @@ import { type Collection, CollectionType, finish, noBytes, spend } from '@dcache
 import {
   databaseOf,
   ItemsOperationType,
+  isKeyOf,
   keyIn,
   numberPartOf,
   parseDouble,
@@ -83,7 +84,8 @@ function lookUp({ find }: Seen, pattern: Uint8Array, element: Uint8Array, databa
   const field = arrow === -1 ? '' : text.slice(arrow + 2);
   const end = field === '' ? text.length : arrow;
   const name = `${text.slice(0, star)}${Buffer.from(element).toString('latin1')}${text.slice(star + 1, end)}`;
-  const found = find(keyIn(database, Buffer.from(name, 'latin1')));
+  const key = Buffer.from(name, 'latin1');
+  const found = isKeyOf(database, key) ? find(keyIn(database, key)) : undefined;
   if (field === '') return found?.collection ? undefined : found?.value;
   const hash = found?.collection;
   return hash?.type === CollectionType.hash ? hash.find(Buffer.from(field, 'latin1'))?.value : undefined;

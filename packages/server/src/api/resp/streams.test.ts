@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
-import { collectionsLevel, nullArray, RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
+import { nullArray, RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import type { ChangeCommand, Entries, Listing, ReadCommand } from './definition.js';
 import { isLarge, replyOf } from './listing.js';
@@ -11,7 +11,7 @@ import { commands } from './table.js';
 /** Runs commands on entries in memory. Returns their replies as JSON values. */
 function client(nowMs = 5_000): (line: string) => unknown {
   const store = new Store();
-  const overlay = new Overlay(() => undefined, nowMs, store, collectionsLevel);
+  const overlay = new Overlay(() => undefined, nowMs, store);
   const entries = { find: overlay.find, apply: (command) => overlay.apply(command), nowMs } as Entries;
   return (line) => {
     const args = line.split(' ').map(utf8);
@@ -50,7 +50,7 @@ test('ids grow, whatever the clock says', () => {
 
 test('the reply to a large range can be created in steps', () => {
   const store = new Store();
-  const overlay = new Overlay(() => undefined, 0, store, collectionsLevel);
+  const overlay = new Overlay(() => undefined, 0, store);
   const entries = { find: overlay.find, apply: (command) => overlay.apply(command), nowMs: 0 } as Entries;
   const lists = (line: string): Listing | undefined => {
     const command = commands.get(line.split(' ')[0]!.toLowerCase()) as ReadCommand;

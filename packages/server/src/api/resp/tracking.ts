@@ -11,7 +11,6 @@ import type { Change } from '../../state/changes.js';
 import { nameOf } from '../../state/key-name.js';
 import type { RespCache } from './cache.js';
 import type { Subscriber } from './subscriptions.js';
-import { writeTo } from './write.js';
 
 /** Memory for the keys that clients have read, in bytes. Above it, the oldest keys are invalidated. */
 const maxTableBytes = 67_108_864;
@@ -145,14 +144,14 @@ export class Tracking {
 
   /** Writes for a client that may use NOLOOP, which excludes its own changes. */
   write(client: TrackedClient, command: Command): Promise<Reply> {
-    return client.tracking?.isNoLoop ? this.#writeOwn(client, command) : writeTo(this.#cache, command);
+    return client.tracking?.isNoLoop ? this.#writeOwn(client, command) : this.#cache.write(command);
   }
 
   async #writeOwn(client: TrackedClient, command: Command): Promise<Reply> {
     const tracking = client.tracking!;
     tracking.writing++;
     try {
-      const reply = await writeTo(this.#cache, command);
+      const reply = await this.#cache.write(command);
       // The change may arrive here before or after the leader's reply.
       for (const revision of revisionsOf(command, reply)) tracking.own.add(revision);
       for (const oldest of tracking.own) if (tracking.own.size > maxOwn) tracking.own.delete(oldest);

@@ -17,14 +17,13 @@ import type { JobKind, RemoteCommand, RemoteJob } from '../../peers/job-codec.js
 import type { Turn } from '../../peers/turn-taker.js';
 import { nameOf } from '../../state/key-name.js';
 import { isRefused } from '../../state/refused.js';
-import { exceedingCheck, wholeCheck } from '../../state/whole-transaction.js';
 import { Allowance } from './allowance.js';
 import { checkRefused } from './arguments.js';
 import type { Entries, RespClient, RespServer } from './definition.js';
 import { entriesOf } from './entries.js';
 import { Overlay } from './overlay.js';
 import { bytesOf } from './reply-bytes.js';
-import { checkSizes } from './sizes.js';
+import { checkWrite } from './sizes.js';
 
 /**
  * Number of attempts beside the writes of others. Later ones take a turn, in which the other writes of their keys wait.
@@ -58,7 +57,7 @@ export async function transact<Result>(
   watched: readonly Check[],
   run: (entries: Entries, overlay: Overlay) => Result,
   write: (command: Command) => Promise<Reply>,
-  receipts: () => readonly Check[] = () => [],
+  receipts: () => readonly Uint8Array[] = () => [],
 ): Promise<Transacted<Result> | undefined> {
   const { cache } = server;
   /** The keys of all attempts. */
@@ -76,7 +75,7 @@ export async function transact<Result>(
       const { store } = cache;
       const ran = await cache.look(level, (find) => {
         if (!watched.every((check) => holds(check, find))) return undefined;
-        const overlay = new Overlay(find, cache.nowMs(), store, cache.level, server.notifications.isOn);
+        const overlay = new Overlay(find, cache.nowMs(), store, server.notifications.isOn);
         const later: (() => void)[] = [];
         let mayExceed = false;
         const exceed = (): void => {
@@ -92,10 +91,9 @@ export async function transact<Result>(
       let isWholeRefused = false;
       if (overlay.isChanged) {
         const { writes } = overlay;
-        const checks = watched.concat(overlay.checks, receipts());
-        // It reads nothing if it deletes all keys first.
-        if (mayExceed || checks.length === 0) checks.push(mayExceed ? exceedingCheck : wholeCheck);
-        const reply = await write({ type: CommandType.transaction, checks, writes });
+        const checks = watched.concat(overlay.checks);
+        const atomic = { mayExceed, receipts: receipts() };
+        const reply = await write({ type: CommandType.transaction, checks, writes, atomic });
         checkRefused(reply);
         if (reply.type !== ReplyType.ok) {
           if ((reply.count ?? 0) < watched.length) return undefined;
@@ -139,7 +137,7 @@ function entriesOn(
       // The overlay counts values itself, because a later one replaces an earlier one.
       if (command.type === CommandType.update && command.update.type === UpdateType.items)
         Allowance.current?.keep(bytes);
-      checkSizes(command, base.server.limits);
+      checkWrite(command, base.server.limits);
       return overlay.apply(command);
     },
     written,

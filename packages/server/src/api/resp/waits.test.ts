@@ -13,7 +13,6 @@ import {
   type TransactionCommand,
 } from '@dcache/protocol/commands';
 import type { Change } from '../../state/changes.js';
-import { exceedingCheck } from '../../state/whole-transaction.js';
 import type { RespClient, RespServer } from './definition.js';
 import { commands } from './table.js';
 import { Waits } from './waits.js';
@@ -24,6 +23,7 @@ const { list } = CollectionType;
 function server(): {
   readonly waits: Waits;
   size: number;
+  nowMs: number;
   readonly taken: ((element: string | undefined) => void)[];
   readonly written: Command[];
   readonly timers: (() => void)[];
@@ -33,6 +33,7 @@ function server(): {
   let listener: ((change: Change) => void) | undefined;
   const state = {
     size: 0,
+    nowMs: 0,
     taken: [] as ((element: string | undefined) => void)[],
     written: [] as Command[],
     timers: [] as (() => void)[],
@@ -62,6 +63,7 @@ function server(): {
       write: async (command: Command) => void state.written.push(command),
     },
     clock: {
+      monotonicMs: () => state.nowMs,
       after: (_: number, run: () => void) => {
         state.timers.push(run);
         return () => {};
@@ -89,12 +91,12 @@ test('an item that was taken for a client that has disconnected meanwhile return
   const { client, reply } = state.wait('blpop', 'k', '0');
   state.size = 1;
   await state.change();
-  client.waiting!.leave();
+  client.waiting!.leave('disconnected');
   state.taken[0]!('job');
-  await reply;
+  assert.equal(await reply, noReply);
   assert.equal(state.written.length, 1);
-  const [{ checks, writes }] = state.written as [TransactionCommand];
-  assert.deepEqual(checks, [exceedingCheck], 'a full cache does not refuse it');
+  const [{ atomic, writes }] = state.written as [TransactionCommand];
+  assert.ok(atomic?.mayExceed, 'a full cache does not refuse it');
   const [back] = writes as unknown as [
     { update: { event: string; operation: { at: number; elements: Uint8Array[] } } },
   ];
@@ -129,6 +131,42 @@ test('a timeout does not lose an item that is on its way', async () => {
   state.taken[0]!('job');
   assert.deepEqual(await texts(lucky.reply), ['k', 'job']);
   const gone = state.wait('blpop', 'none', '0');
-  gone.client.waiting!.leave();
+  gone.client.waiting!.leave('disconnected');
   assert.equal(await gone.reply, noReply);
+});
+
+test('an item is either sent or returned, whenever and however the wait ends', async () => {
+  for (const [reason, wasThere, afterMs, isSent] of [
+    ['closing', false, 0, true],
+    ['closing', true, 0, true],
+    ['end-of-input', true, 0, true],
+    ['end-of-input', true, 2_000, false],
+    ['end-of-input', false, 0, false],
+    ['disconnected', true, 0, false],
+  ] as const) {
+    const state = server();
+    state.size = Number(wasThere);
+    const { client, reply } = state.wait('blpop', 'k', '0');
+    await nextTurn();
+    state.size = 1;
+    await state.change();
+    state.nowMs = afterMs;
+    client.waiting!.leave(reason);
+    state.taken[0]!('job');
+    const about = `${reason} after ${afterMs} ms, ${wasThere ? 'with' : 'without'} an item at first`;
+    assert.deepEqual([(await reply) !== noReply, state.written.length], [isSent, Number(!isSent)], about);
+  }
+});
+
+test('a client that has ended its input does not wait if there is nothing', async () => {
+  for (const size of [0, 1]) {
+    const state = server();
+    state.size = size;
+    const { client, reply } = state.wait('blpop', 'k', '0');
+    client.waiting!.leave('end-of-input');
+    await nextTurn();
+    // A client of another node was faster.
+    state.taken[0]?.(undefined);
+    assert.equal(await reply, noReply);
+  }
 });

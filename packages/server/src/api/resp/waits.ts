@@ -1,10 +1,12 @@
 import { CommandType, noReply, nullArray, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Change } from '../../state/changes.js';
 import { nameOf } from '../../state/key-name.js';
-import { exceedingCheck } from '../../state/whole-transaction.js';
 import { collectionOf } from './collections.js';
 import type { RespClient, RespServer, WaitPlan } from './definition.js';
 import { bytesOf } from './reply-bytes.js';
+
+/** If the input of a client ends within this time after its command, the client has probably sent both together. In milliseconds. */
+const togetherMs = 100;
 
 interface Waiter {
   readonly plan: WaitPlan;
@@ -18,6 +20,10 @@ interface Waiter {
   hasMissed: boolean;
   /** The reply if the command on its way finds nothing, because the wait has ended meanwhile. */
   last: { readonly reply: RespReply } | undefined;
+  /** The first look at the keys, or the first command on its way, has found nothing. Redis would have blocked the client. */
+  hasBlocked: boolean;
+  /** The client gets no items any more, so those on their way return to their key. */
+  isGone: boolean;
 }
 
 /** The clients that wait for a key, in the order of their arrival. */
@@ -46,6 +52,7 @@ export class Waits {
   /** Resolves with the reply when there are items, or when the time is over. Rejects with a `RespError`. */
   async wait(plan: WaitPlan, client: RespClient): Promise<RespReply> {
     const { cache, clock } = this.#server();
+    const startMs = clock.monotonicMs();
     return new Promise((resolve) => {
       let cancel = (): void => {};
       const waiter: Waiter = {
@@ -55,6 +62,8 @@ export class Waits {
         hasMissed: false,
         last: undefined,
         hasEnded: false,
+        hasBlocked: false,
+        isGone: false,
         end: (reply) => {
           if (waiter.hasEnded) return;
           waiter.hasEnded = true;
@@ -70,7 +79,15 @@ export class Waits {
       client.waiting = {
         unblock: (isError) =>
           finish(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : nullArray),
-        leave: () => finish(noReply),
+        leave: (reason) => {
+          // Redis answers at once if there are items, before it notices the end of the input.
+          const isAnswered = reason === 'end-of-input' && clock.monotonicMs() - startMs < togetherMs;
+          if (isAnswered && !waiter.hasBlocked) waiter.last = { reply: noReply };
+          else {
+            waiter.isGone ||= reason !== 'closing';
+            finish(noReply);
+          }
+        },
       };
       const look = cache.look({}, (find) => {
         plan.begin?.({ find });
@@ -82,7 +99,8 @@ export class Waits {
       });
       look.then(
         (ready) => {
-          if (ready) this.#serve(nameOf(ready));
+          if (ready) this.#serve(nameOf(ready), () => waiter.isTaking || block(waiter));
+          else block(waiter);
           if (plan.timeoutMs > 0 && !waiter.hasEnded) cancel = clock.after(plan.timeoutMs, () => finish(nullArray));
         },
         (error: Error) => waiter.end(Promise.reject(error)),
@@ -130,8 +148,8 @@ export class Waits {
     for (const name of names.includes(undefined) ? [...this.#queues.keys()] : names) this.#serve(name!);
   }
 
-  /** Takes items of a key for as many clients as it has items. */
-  #serve(name: string): void {
+  /** Takes items of a key for as many clients as it has items. Then calls `after`. */
+  #serve(name: string, after: () => void = () => {}): void {
     const { cache } = this.#server();
     const look = cache.look({ level: 'local' }, (find) => {
       const queue = this.#queues.get(name);
@@ -151,7 +169,7 @@ export class Waits {
       }
     });
     // Without local data, the next change tries again.
-    look.catch(() => {});
+    look.then(after, after);
   }
 
   async #take(waiter: Waiter, name: string, queue: Queue): Promise<void> {
@@ -164,14 +182,12 @@ export class Waits {
     try {
       const reply = plan.retry ? undefined : await this.#server().tracking.write(client, plan.take(key));
       const result = reply ? plan.toReply(key, reply) : await plan.retry!(client);
-      if (result !== undefined) {
-        if (reply && waiter.last?.reply === noReply && plan.giveBack)
-          // Others may have filled the cache meanwhile.
-          await this.#server().cache.write({
-            type: CommandType.transaction,
-            checks: [exceedingCheck],
-            writes: [plan.giveBack(key, reply)],
-          });
+      if (result !== undefined && reply && waiter.isGone && plan.giveBack) {
+        // An item is returned or sent, never both. Others may have filled the cache meanwhile.
+        const atomic = { mayExceed: true, receipts: [] };
+        const writes = [plan.giveBack(key, reply)];
+        await this.#server().cache.write({ type: CommandType.transaction, checks: [], writes, atomic });
+      } else if (result !== undefined) {
         client.openRoom().hold(bytesOf(result));
         waiter.end(result);
       }
@@ -183,8 +199,14 @@ export class Waits {
       queue.taking -= plan.most;
       waiter.isTaking = false;
     }
+    block(waiter);
     if (isFailed) this.#serve(name);
-    else if (waiter.last) waiter.end(waiter.last.reply);
     else if (waiter.hasMissed && !waiter.hasEnded) for (const one of plan.keys) this.#serve(nameOf(one));
   }
+}
+
+/** There was nothing for the client. It waits, unless its wait has ended meanwhile. */
+function block(waiter: Waiter): void {
+  waiter.hasBlocked = true;
+  if (waiter.last) waiter.end(waiter.last.reply);
 }

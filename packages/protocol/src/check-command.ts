@@ -1,0 +1,136 @@
+import { ByteWriter } from '@dcache/base';
+import { type Command, CommandType, type EntryWrite } from './command.js';
+import { writeCommand } from './command-codec.js';
+import { hasTypePrefix } from './content-type.js';
+import { DcacheError } from './errors.js';
+import { type ItemsOperation, ItemsOperationType } from './items-update.js';
+import { keySizeFault, type Limits, maxLimits, valueSizeFault } from './limits.js';
+import { type Update, UpdateType } from './update.js';
+
+/**
+ * The rules for everything that enters the log: every node can decode the command, and every key and value that it can create is
+ * within the limits. Keys that are only read or deleted have no limit. The log checks values that grow.
+ *
+ * Commands share entries of the log and frames between nodes. So each one is checked before it joins others, and only its own
+ * client gets the error. Throws a `DcacheError` with the code `too-large` or `bad-argument`.
+ */
+export function checkCommand(command: Command, limits: Limits): void {
+  try {
+    rehearsal.reset();
+    writeCommand(rehearsal, command);
+  } catch (cause) {
+    throw new DcacheError('bad-argument', `the write is invalid: ${(cause as Error).message}; nothing was done`, {
+      cause,
+    });
+  }
+  checkSizes(command, limits);
+}
+
+/** Runs all checks of an encoder, but copies no keys and values. */
+class Rehearsal extends ByteWriter {
+  override raw(): this {
+    this.reset();
+    return this;
+  }
+}
+
+const rehearsal = new Rehearsal();
+
+function checkSizes(command: Command, limits: Limits): void {
+  switch (command.type) {
+    case CommandType.set:
+      return checkEntry(command, limits);
+    case CommandType.update:
+      checkKeySize(command.key, limits);
+      return checkUpdate(command.update, limits);
+    case CommandType.setMany:
+      for (const entry of command.sets) checkEntry(entry, limits);
+      return;
+    case CommandType.load:
+      for (const entry of command.entries) checkEntry(entry, limits);
+      return;
+    case CommandType.transaction:
+      for (const write of command.writes) checkSizes(write, limits);
+      return;
+    case CommandType.delete:
+    case CommandType.touch:
+    case CommandType.openSession:
+    case CommandType.closeSession:
+    case CommandType.configure:
+    case CommandType.clear:
+    case CommandType.flush:
+    case CommandType.swap:
+    case CommandType.renew:
+    case CommandType.raise:
+    case CommandType.prepare:
+      return;
+    default:
+      command satisfies never;
+  }
+}
+
+function checkEntry({ key, value, flags }: EntryWrite, limits: Limits): void {
+  checkKeySize(key, limits);
+  checkStoredValue(value, flags, limits);
+}
+
+function checkUpdate(update: Update, limits: Limits): void {
+  switch (update.type) {
+    case UpdateType.replace:
+      return checkStoredValue(update.value, update.flags, limits);
+    case UpdateType.append:
+    case UpdateType.setRange:
+      // Every node allocates a value of this size.
+      return refuse(valueSizeFault(update.maxBytes, maxLimits));
+    case UpdateType.move:
+      return checkKeySize(update.to, limits);
+    case UpdateType.items:
+      return checkItems(update.operation, limits);
+    case UpdateType.add:
+    case UpdateType.expire:
+      return;
+    default:
+      update satisfies never;
+  }
+}
+
+/** A member or an element has the limit of a value. */
+function checkItems(operation: ItemsOperation, limits: Limits): void {
+  switch (operation.type) {
+    case ItemsOperationType.put:
+      for (const { member, value } of operation.items)
+        refuse(valueSizeFault(Math.max(member.length, value.length), limits));
+      return;
+    case ItemsOperationType.insert:
+      for (const element of operation.elements) refuse(valueSizeFault(element.length, limits));
+      return;
+    case ItemsOperationType.beside:
+    case ItemsOperationType.replace:
+      return refuse(valueSizeFault(operation.element.length, limits));
+    case ItemsOperationType.transfer:
+      return checkKeySize(operation.to, limits);
+    case ItemsOperationType.remove:
+    case ItemsOperationType.cut:
+    case ItemsOperationType.drop:
+    case ItemsOperationType.combine:
+    case ItemsOperationType.select:
+    case ItemsOperationType.sort:
+      return;
+    default:
+      operation satisfies never;
+  }
+}
+
+function checkKeySize({ length }: Uint8Array, limits: Limits): void {
+  refuse(keySizeFault(length, limits));
+}
+
+/** The media type before a value does not count. */
+function checkStoredValue(value: Uint8Array, flags: number, limits: Limits): void {
+  const typeBytes = hasTypePrefix(flags) ? (value[0] ?? 0) + 1 : 0;
+  refuse(valueSizeFault(value.length - typeBytes, limits));
+}
+
+function refuse(fault: string | undefined): void {
+  if (fault) throw new DcacheError('too-large', fault);
+}

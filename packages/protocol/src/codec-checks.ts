@@ -1,0 +1,16 @@
+import { BytesError } from '@dcache/base';
+
+// Checks that an encoder and its decoder share. All throw a `BytesError`.
+
+/** Returns `value` if it is an integer from 0 to `max`. */
+export function upTo(value: number, max: number, what: string): number {
+  if (!Number.isInteger(value) || value < 0 || value > max) throw new BytesError(`unknown ${what} ${value}`);
+  return value;
+}
+
+/** The position of a name in a table of the format. */
+export function placeIn<Name extends string>(names: readonly Name[], name: Name, what: string): number {
+  const place = names.indexOf(name);
+  if (place === -1) throw new BytesError(`unknown ${what} ${name}`);
+  return place;
+}

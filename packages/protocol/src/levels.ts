@@ -1,0 +1,65 @@
+/** Feature levels: which version can read a command of the log. */
+
+import { type Command, CommandType, type EntryWrite } from './command.js';
+import { databaseOf, isLibrariesKey } from './database.js';
+import { withMarkerChecks } from './marker-checks.js';
+import { UpdateType } from './update.js';
+
+/** Feature level for commands with another database than 0. An earlier version would mix the databases. */
+export const databasesLevel = 5;
+/** Feature level for `RenewCommand`. */
+export const renewalLevel = 6;
+/** Feature level for collections, moved entries, named changes and functions. */
+export const collectionsLevel = 7;
+/** Feature level for `TransactionCommand.atomic` and `SwapCommand.checksKeys`. */
+export const atomicLevel = 8;
+/** The highest feature level that this version knows. */
+export const latestLevel: number = atomicLevel;
+
+/** The feature level for a key that a command writes. `first` is that of a key of database 0. */
+function levelOfKey(key: Uint8Array, first: number): number {
+  if (databaseOf(key) === 0) return first;
+  return isLibrariesKey(key) ? collectionsLevel : databasesLevel;
+}
+
+function levelOfEntries(entries: readonly EntryWrite[]): number {
+  return entries.reduce((level, { key }) => Math.max(level, levelOfKey(key, 1)), 1);
+}
+
+/** The feature level that every member must have before this command can be in the log. */
+export function levelOf(command: Command): number {
+  switch (command.type) {
+    case CommandType.set:
+    case CommandType.delete:
+      return levelOfKey(command.key, 1);
+    case CommandType.update: {
+      const { type } = command.update;
+      if (type === UpdateType.items || type === UpdateType.move || 'event' in command.update) return collectionsLevel;
+      return levelOfKey(command.key, 2);
+    }
+    case CommandType.setMany:
+      return levelOfEntries(command.sets);
+    case CommandType.load:
+      return levelOfEntries(command.entries);
+    case CommandType.transaction:
+      return command.atomic ? atomicLevel : command.writes.reduce((level, write) => Math.max(level, levelOf(write)), 2);
+    case CommandType.flush:
+      return databasesLevel;
+    case CommandType.swap:
+      return command.checksKeys ? atomicLevel : databasesLevel;
+    case CommandType.renew:
+      return renewalLevel;
+    case CommandType.raise:
+      return Math.max(command.level, collectionsLevel);
+    case CommandType.prepare:
+      return collectionsLevel;
+    default:
+      return 1;
+  }
+}
+
+/** The command as version 0.2.0 writes it, for clusters that still have such a node. */
+export function earlierForm(command: Command): Command {
+  if (command.type === CommandType.transaction) return withMarkerChecks(command);
+  return command.type === CommandType.swap ? { ...command, checksKeys: undefined } : command;
+}

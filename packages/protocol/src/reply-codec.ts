@@ -1,0 +1,40 @@
+import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import type { Reply, ReplyType } from './command.js';
+
+/** Bits of a reply's type. Each is set if its part follows the revision, in this order. */
+const hasCount = 0x80;
+const hasValue = 0x40;
+const hasResults = 0x20;
+
+/** Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. */
+export function writeReply(writer: ByteWriter, reply: Reply): void {
+  const { type, revision, count, value, results } = reply;
+  const parts =
+    (count === undefined ? 0 : hasCount) |
+    (value === undefined ? 0 : hasValue) |
+    (results === undefined ? 0 : hasResults);
+  writer.u8(type | parts).varint(revision);
+  if (parts === 0) return;
+  if (count !== undefined) writer.varint(count);
+  if (value !== undefined) writer.bytes(value);
+  if (results === undefined) return;
+  writer.varint(results.length);
+  for (const one of results) writeReply(writer, one);
+}
+
+/**
+ * Reads a reply. Copies the value, because a view would keep the whole frame in memory. Results cannot have results of
+ * their own. Throws a `BytesError`.
+ */
+export function readReply(reader: ByteReader, isResult = false): Reply {
+  const first = reader.u8();
+  const revision = reader.varint();
+  if (first < hasResults) return { type: first as ReplyType, revision };
+  const type = (first & 0x1f) as ReplyType;
+  const count = (first & hasCount) === 0 ? undefined : reader.varint();
+  const value = (first & hasValue) === 0 ? undefined : new Uint8Array(reader.bytes());
+  if ((first & hasResults) === 0)
+    return value === undefined ? { type, revision, count } : { type, revision, count, value };
+  if (isResult) throw new BytesError('a result of a transaction has results of its own');
+  return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
+}

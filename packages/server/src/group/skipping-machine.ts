@@ -1,0 +1,53 @@
+import { crc32 } from 'node:zlib';
+import type { Logger } from '@dcache/base';
+import type { Reply } from '@dcache/protocol/commands';
+import type { StateMachine } from '@dcache/raft';
+import type { CacheStateMachine } from '../state/state-machine.js';
+
+interface LoggedEntry {
+  readonly index: number;
+  readonly data: Uint8Array;
+}
+
+/**
+ * The state machine as Raft uses it. It leaves out the entries that an operator has named, and its errors tell how to name one. A node
+ * never skips an entry by itself: the fault may be its own, such as a lack of memory, and its state would then differ from the others.
+ */
+export function skippingMachine(
+  machine: CacheStateMachine,
+  skipped: readonly string[],
+  logger: Logger,
+): StateMachine<readonly Reply[]> {
+  const indexes = new Set(skipped.map((name) => Number.parseInt(name, 10)));
+  return {
+    apply(entry) {
+      if (indexes.has(entry.index) && skipped.includes(entryName(entry))) {
+        logger.warn({ index: entry.index }, `left out all writes of log entry ${entry.index} because of --skip-entry`);
+        return [];
+      }
+      try {
+        return machine.apply(entry);
+      } catch (error) {
+        throw failedEntry(entry, error);
+      }
+    },
+    applyMembership: (change, confState) => machine.applyMembership(change, confState),
+    snapshot: () => machine.snapshot(),
+    restore: (chunks, metadata) => machine.restore(chunks, metadata),
+    get sizeBytes() {
+      return machine.sizeBytes;
+    },
+  };
+}
+
+/** The index of an entry and its checksum. So a setting that an operator has forgotten skips no entry of another cluster. */
+function entryName({ index, data }: LoggedEntry): string {
+  return `${index}-${crc32(data).toString(16).padStart(8, '0')}`;
+}
+
+/** Adds to the cause what an operator can do. */
+function failedEntry(entry: LoggedEntry, cause: unknown): Error {
+  const fault = cause instanceof Error ? cause.message : String(cause);
+  const cure = `If all nodes stop at this entry, --skip-entry ${entryName(entry)} leaves it out: see docs/runbooks/failed-entry.md`;
+  return new Error(`${fault}. ${cure}`, { cause });
+}

@@ -1,0 +1,31 @@
+import { fromLatin1 } from '@dcache/base';
+import { type Command, databaseOf, keyWithoutDatabase, maxLimits } from '@dcache/protocol/commands';
+import type { Damage } from '@dcache/store';
+
+// What an operator must know about data that version 0.2.0 has damaged. The node continues.
+
+/** Receives a message for the log of the node. */
+export type WarningListener = (message: string) => void;
+
+/** Longer keys are shortened in messages. */
+const maxShownBytes = 100;
+
+export function damageMessage({ kind, key, revision }: Damage): string {
+  return kind === 'long-key'
+    ? `${describeKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes. It is kept, but clients can only read and delete it, and restoring a backup leaves it out`
+    : `left out the entry with revision ${revision} of ${describeKey(key)}: SWAPDB has given this key to two entries, and the older one is kept`;
+}
+
+export function leftOutMessage(index: number, command: Command, fault: string): string {
+  const write = 'key' in command ? `a write of ${describeKey(command.key)}` : 'a transaction';
+  return `left out ${write} in log entry ${index}: ${fault}. No client was told that it has succeeded`;
+}
+
+/** Names a stored key in ASCII. */
+export function describeKey(stored: Uint8Array): string {
+  const key = keyWithoutDatabase(stored);
+  const escaped = (one: string): string => `\\x${one.charCodeAt(0).toString(16).padStart(2, '0')}`;
+  const text = fromLatin1(key.subarray(0, maxShownBytes)).replace(/[^ -~]|["\\]/g, escaped);
+  const name = key.length > maxShownBytes ? `"${text}..." (${key.length} bytes)` : `"${text}"`;
+  return `the key ${name} in database ${databaseOf(stored)}`;
+}
