@@ -12,7 +12,8 @@ WORKDIR /src
 COPY package.json package-lock.json tsconfig.base.json ./
 COPY packages packages
 COPY test/package.json test/
-RUN npm ci --ignore-scripts --no-audit --no-fund && npx tsc -b packages/server packages/client
+RUN npm ci --ignore-scripts --no-audit --no-fund && npx tsc -b packages/server packages/client \
+  && node packages/lua/dist/build/main.js
 # The same folder again, with nothing but what runs: with --workspace, npm leaves what is there.
 RUN rm -rf node_modules && npm ci --ignore-scripts --omit=dev --no-audit --no-fund --workspace packages/server --workspace packages/client \
   && find packages -name '*.test.*' -delete \

@@ -47,7 +47,7 @@ function isMade() {
   if (!existsSync(last)) return false;
   const madeMs = statSync(last).mtimeMs;
   const inputs = readdirSync(join(root, 'packages')).flatMap((name) =>
-    ['dist', 'bin', 'page', 'lua', 'package.json'].map((part) => built(join(name, part))),
+    ['dist', 'bin', 'page', 'package.json'].map((part) => built(join(name, part))),
   );
   const isOlder = (path) => {
     if (!existsSync(path)) return true;
@@ -103,7 +103,6 @@ const moved = {
         return { contents: text.replaceAll(from, to) };
       });
     change(/server\/dist\/page\/files\.js$/, '../../page/', './page/');
-    change(/server\/dist\/api\/resp\/script\/lua-machine\.js$/, '../../../../lua/', './');
     change(/grpc-health-check\/build\/src\/health\.js$/, '/../../proto', '/proto');
     change(/@grpc\/reflection\/build\/src\/implementations\/reflection-v1(alpha)?\.js$/, '../../proto/', './proto/');
   },
@@ -201,7 +200,7 @@ cpSync(built('server/page'), join(lib, 'page'), { recursive: true });
 for (const folder of ['grpc-health-check/proto', '@grpc/reflection/build/proto'])
   cpSync(join(root, 'node_modules', folder), join(lib, 'proto'), { recursive: true });
 rmSync(join(lib, 'proto/sample'), { recursive: true });
-cpSync(built('server/lua/lua.wasm'), join(lib, 'lua.wasm'));
+cpSync(built('lua/dist/lua.wasm'), join(lib, 'lua.wasm'));
 
 const index = (name) => built(`${name}/dist/index.d.ts`);
 const { outside } = bundleTypes({
@@ -211,7 +210,7 @@ const { outside } = bundleTypes({
     bcache: index('bcache'),
     '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
     ...Object.fromEntries(
-      ['base', 'client', 'grpc', 'mux', 'protocol', 'raft', 'serf', 'store'].map((name) => [
+      ['base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'serf', 'store'].map((name) => [
         `@dcache/${name}`,
         index(name),
       ]),
@@ -240,7 +239,7 @@ function licenses({ inputs }) {
       const text = file === undefined ? '' : readFileSync(join(path, file), 'utf8').trim();
       return `${name} ${version} (${license})\n\n${text}\n`;
     })
-    .concat(readFileSync(built('server/lua/LICENSE.txt'), 'utf8'))
+    .concat(readFileSync(built('lua/dist/lua-licenses.txt'), 'utf8'))
     .sort()
     .join(`\n${'-'.repeat(80)}\n\n`);
 }

@@ -17,6 +17,7 @@ const arrows = {
   mux: ['@dcache/base'],
   grpc: ['@dcache/base'],
   protocol: ['@dcache/base'],
+  lua: ['@dcache/base'],
   server: [
     '@dcache/base',
     '@dcache/raft',
@@ -25,6 +26,7 @@ const arrows = {
     '@dcache/mux',
     '@dcache/grpc',
     '@dcache/protocol',
+    '@dcache/lua',
   ],
   client: ['@dcache/base', '@dcache/protocol'],
   bcache: ['@dcache/base', '@dcache/serf'],

@@ -59,7 +59,7 @@ function copyBuilt(from, to) {
   const isPacked = (path) => !/\.test\.|\.map$|\.tsbuildinfo$/.test(path) && !forTests.includes(path);
   cpSync(from, to, { recursive: true, filter: isPacked });
   for (const entry of readdirSync(to, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile()) continue;
+    if (!entry.isFile() || !/\.[jt]s$/.test(entry.name)) continue;
     const path = join(entry.parentPath, entry.name);
     writeFileSync(path, readFileSync(path, 'utf8').replace(/\n\/\/# sourceMappingURL=.*\n?$/, '\n'));
   }

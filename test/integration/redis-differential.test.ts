@@ -10,6 +10,7 @@ import { engine, Node } from './harness.js';
 import { collections } from './redis-collections.js';
 import { databases, questions, scripts, subscribers, trackers, transactions } from './redis-commands.js';
 import { functions } from './redis-function-calls.js';
+import { luaIntegers } from './redis-lua-integers.js';
 import { luaValues } from './redis-lua-values.js';
 import { places } from './redis-places.js';
 import { comparable, typeCases } from './redis-types.js';
@@ -344,6 +345,7 @@ describe('beside a real Redis', { skip }, () => {
     databases,
     functions,
     'scripts that convert values': luaValues,
+    'scripts with large integers': luaIntegers,
     questions,
     scripts,
     subscribers,

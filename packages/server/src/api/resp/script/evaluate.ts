@@ -1,3 +1,4 @@
+import type { LuaHost, LuaSource, LuaWriter } from '@dcache/lua';
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import { briefly } from '../allowance.js';
 import { integer, textOf } from '../arguments.js';
@@ -11,8 +12,7 @@ import { runOn } from '../run.js';
 import { checkSubcommand, hasArity } from '../subcommands.js';
 import { mayCall } from './acl-check.js';
 import type { FunctionFlag } from './function-libraries.js';
-import type { LuaHost, LuaSource } from './lua-machine.js';
-import type { LuaWriter } from './lua-values.js';
+import { writeReply, writeTypedReply } from './lua-values.js';
 import { sha1 } from './scripts.js';
 
 export type Table = () => CommandTable<RespCommand>;
@@ -117,15 +117,15 @@ export function evaluate(
       } catch (error) {
         reply = failureOf(error);
       }
-      if (isTyped) result.typedReply(reply);
-      else result.reply(reply);
+      if (isTyped) writeTypedReply(result, reply);
+      else writeReply(result, reply);
       return reply instanceof RespError;
     },
     ask: (name, given, result) => {
-      if (name === 'acl') return void result.reply(mayCall(given, isReadOnly, all()));
+      if (name === 'acl') return writeReply(result, mayCall(given, isReadOnly, all()));
       if (name !== 'setresp') return answer(name, given, result, source, entries);
       isTyped = textOf(given[0]!) === '3';
-      result.reply(undefined);
+      writeReply(result, undefined);
     },
   };
   return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host);
@@ -141,12 +141,12 @@ export function answer(
 ): void {
   switch (name) {
     case 'sha1':
-      result.reply(sha1(args[0]!));
+      writeReply(result, sha1(args[0]!));
       return;
     case 'log': {
       const [level, text] = [logLevels[Number(textOf(args[0]!))]!, textOf(args[1]!)];
       later(() => server.logger[level]({ script }, text));
-      result.reply(undefined);
+      writeReply(result, undefined);
       return;
     }
     default:

@@ -1,3 +1,4 @@
+import type { LuaSource } from '@dcache/lua';
 import {
   CommandType,
   DcacheError,
@@ -27,7 +28,6 @@ import {
   libraryName,
   sourceOf,
 } from './function-libraries.js';
-import type { LuaSource } from './lua-machine.js';
 import { sha1 } from './scripts.js';
 
 type Read = Pick<Entries, 'find' | 'server'>;

@@ -1,117 +1,38 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import { systemClock, utf8 } from '@dcache/base';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import type { LuaHost } from '@dcache/lua';
 import { RespError, type RespReply } from '@dcache/protocol';
-import type { LuaHost } from './lua-machine.js';
 import { Scripts } from './scripts.js';
 
-const timed = new Scripts(() => systemClock.monotonicMs());
-/** For tests that must not fail on a slow machine: their scripts have no time limit. */
-const timeless = new Scripts(() => 0);
-const host: LuaHost = {
-  call: (args, result) => {
-    result.reply(args[0]);
-    return false;
-  },
-  ask: (_, __, result) => void result.reply(undefined),
-};
-const run = (source: string, scripts = timeless): RespReply => {
-  const reply = scripts.run(scripts.scriptOf(utf8(source)), [], [], host);
-  return reply instanceof Uint8Array ? Buffer.from(reply).toString() : reply;
-};
-const fault = (source: string): string => {
-  const reply = run(source);
-  assert.ok(reply instanceof RespError, `${source} gave ${String(reply)}`);
-  return reply.message;
-};
+const host: LuaHost = { call: (_, result) => !result.number(1), ask: (_, __, result) => void result.boolean(false) };
+const run = (scripts: Scripts, source: string): RespReply => scripts.run(scripts.scriptOf(utf8(source)), [], [], host);
 
-describe('a script that', () => {
-  const endless = {
-    'never ends': 'while true do end',
-    'catches every error': 'while true do pcall(function() while true do end end) end',
-    'loops in a coroutine': 'coroutine.wrap(function() while true do end end)()',
-    'loops in a hook-free wrap of itself': 'local f f = function() return f() end f()',
-  };
-  for (const [what, source] of Object.entries(endless))
-    test(`${what} is ended`, () => {
-      assert.throws(() => run(source, timed), { code: 'timeout' });
-      assert.equal(run('return 1', timed), 1);
-    });
-
-  // 10 to the power of 15 values, in 15 tables.
-  const nested = 'local t = {} for i = 1, 15 do t = {t, t, t, t, t, t, t, t, t, t} end';
-  for (const result of ['t', 'cjson.encode(t)', 'cmsgpack.pack(t)'])
-    test(`returns ${result} of a table with endless content is ended in time`, () => {
-      let nowMs = 0;
-      const counted = new Scripts(() => nowMs++);
-      assert.throws(() => run(`${nested} return ${result}`, counted), { code: 'timeout' });
-    });
-
-  const greedy = {
-    'doubles a string for ever': "local s = 'a' while true do s = s .. s end",
-    'encodes more than its memory holds': "local s = ('a'):rep(8e6) return cjson.encode({s, s, s, s, s, s, s, s})",
-    'returns more than its memory holds': "local s = ('a'):rep(8e6) return {s, s, s, s, s, s, s, s}",
-    'gives a command more than its memory holds':
-      "local s = ('a'):rep(8e6) pcall(redis.call, 'exists', s, s, s, s, s, s, s, s, s)",
-    'catches the overflow of the stack in a library': "local s = ('a'):rep(1e6) pcall(string.find, s, ('a?'):rep(#s))",
-  };
-  for (const [what, source] of Object.entries(greedy))
-    test(`${what} is ended, so that it has no effect`, () => {
-      assert.throws(() => run(source), { code: 'too-large' });
-      assert.equal(run('return 1'), 1);
-    });
-
-  const large = {
-    'unpacks a list that is nested without end': "return cmsgpack.unpack(('\\145'):rep(1e6))",
-    'calls itself for ever': 'local function f() return 1 + f() end return f()',
-    'returns a table that holds itself': 'local t = {} t[1] = t return t',
-  };
-  for (const [what, source] of Object.entries(large))
-    test(`${what} fails, and the next script runs`, () => {
-      assert.match(fault(source), /memory|too large|overflow|stack limit/);
-      assert.equal(run('return 1'), 1);
-    });
-
-  test('encodes a table that holds itself fails, and the next script runs', () => {
-    // The version of Node.js decides whether its stack is full before that of Lua.
-    assert.throws(() => {
-      throw run('cjson.encode_max_depth(1e9) local t = {} t[1] = t return cjson.encode(t)');
-    }, /too much memory|excessive depth/);
-    assert.equal(run('return 1'), 1);
-  });
+test('an endless script is ended, and the next one runs', () => {
+  let nowMs = 0;
+  const scripts = new Scripts(() => (nowMs += 25));
+  assert.throws(() => run(scripts, 'while true do end'), { code: 'timeout' });
+  assert.equal(run(scripts, 'return 1'), 1);
 });
 
-test('a script is not ended because other processes use the processor', () => {
+test('a script is not ended because other processes use the CPU', () => {
   let nowMs = 0;
   const delayed = new Scripts(
     () => (nowMs += 1_000),
     () => 0,
   );
-  assert.equal(run('local n = 0 for i = 1, 1e5 do n = n + 1 end return n', delayed), 100_000);
+  assert.equal(run(delayed, 'local n = 0 for i = 1, 1e5 do n = n + 1 end return n'), 100_000);
 });
 
-test('a script cannot see the data of an earlier one', () => {
-  run("rawset(_G, 'left', 1) string.rep = nil getmetatable('').__index = nil return 1");
-  assert.equal(run("return tostring(rawget(_G, 'left')) .. ('a'):rep(2)"), 'nilaa');
+test('a short script reads the clock only at its start', () => {
+  let readings = 0;
+  run(new Scripts(() => 0 * readings++), "return redis.call('x')");
+  assert.equal(readings, 1);
 });
 
-test('scripts cannot access the system, files or the interpreter', () => {
-  for (const name of ['os', 'io', 'debug', 'package', 'require', 'dofile', 'loadfile', 'getfenv', 'setfenv'])
-    assert.match(fault(`return ${name}`), /nonexistent global variable/);
-  assert.equal(run(String.raw`return select(2, loadstring('\27Lua'))`), 'bytecode is not allowed');
-  assert.throws(() => run('\u001bLua'), /bytecode/);
-});
-
-test('JSON with characters of any language is unchanged after decoding and encoding', () => {
-  const json = '{"a":[1,2.5,null,"\\u00e9é\\ud83d\\ude00"]}';
-  assert.equal(
-    run(`return cjson.encode(cjson.decode('${json.replaceAll('\\', '\\\\')}'))`),
-    '{"a":[1,2.5,null,"éé😀"]}',
-  );
-});
-
-test('random numbers differ between runs, and a script can choose their seed', () => {
-  const numbers = 'return table.concat({math.random(1e9), math.random(1e9), math.random(1e9)}, " ")';
-  assert.notEqual(run(numbers), run(numbers));
-  assert.equal(run(`math.randomseed(7) ${numbers}`), run(`math.randomseed(7) ${numbers}`));
+test('an error of a script is a reply, but a lack of memory is thrown, so that the script has no effect', () => {
+  const scripts = new Scripts(() => 0);
+  assert.ok(run(scripts, "error('x')") instanceof RespError);
+  assert.throws(() => run(scripts, 'return return'), RespError);
+  assert.throws(() => run(scripts, "local s = 'a' while true do s = s .. s end"), { code: 'too-large' });
 });

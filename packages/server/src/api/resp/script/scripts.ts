@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto';
+import { LuaError, type LuaHost, LuaMachine, type LuaSource } from '@dcache/lua';
 import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
+import { redisVersion, redisVersionNumber } from '../version.js';
 import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-libraries.js';
-import { type LuaHost, LuaMachine, type LuaSource } from './lua-machine.js';
-import { ScriptCache } from './script-cache.js';
+import { typedReplies } from './lua-values.js';
+import { ScriptCache, writers } from './script-cache.js';
 
 /**
  * Limit for the processor time of a script, in milliseconds. It blocks the node, including the heartbeats of Raft. Time
@@ -24,7 +26,7 @@ export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
   readonly #monotonicMs: () => number;
   readonly #processorMs: () => number;
-  #machine: LuaMachine | undefined;
+  #machine: LuaMachine<RespReply> | undefined;
   /** The libraries that were decoded last, and their bytes. */
   #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
 
@@ -63,7 +65,11 @@ export class Scripts {
 
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
   check(script: Script): void {
-    this.#ready().check(script.source, this.#limit());
+    try {
+      this.#ready().check(script.source, this.#limit());
+    } catch (error) {
+      throw translated(error);
+    }
   }
 
   /**
@@ -71,7 +77,11 @@ export class Scripts {
    * then none of its writes are applied.
    */
   run(script: LuaSource, keys: readonly Uint8Array[], args: readonly Uint8Array[], host: LuaHost): RespReply {
-    return this.#ready().run(script, { keys, args }, host, this.#limit());
+    try {
+      return this.#ready().run(script, { keys, args }, host, this.#limit());
+    } catch (error) {
+      throw translated(error);
+    }
   }
 
   /** Returns a function that throws when the time of a script that starts now is over. */
@@ -92,10 +102,26 @@ export class Scripts {
     };
   }
 
-  #ready(): LuaMachine {
-    if (!this.#machine || this.#machine.isWorn) this.#machine = new LuaMachine();
+  #ready(): LuaMachine<RespReply> {
+    this.#machine ??= new LuaMachine({
+      version: redisVersion,
+      versionNumber: redisVersionNumber,
+      typed: typedReplies,
+      // Readers must not make the scripts of writers compile again. Only writers can load a library.
+      isGuest: ({ sha, isLibrary }) => {
+        const script = this.cache.get(sha);
+        return !isLibrary && !(script && this.cache.ownersOf(script).includes(writers));
+      },
+    });
     return this.#machine;
   }
+}
+
+/** A lack of memory is no reply, so that the writes of the script are not applied. */
+function translated(error: unknown): unknown {
+  if (!(error instanceof LuaError)) return error;
+  if (error.code === 'invalid') return new RespError(error.message);
+  return new DcacheError('too-large', `${error.message}; nothing was done`);
 }
 
 export function sha1(text: Uint8Array): string {

@@ -1,6 +1,6 @@
 /**
  * The part of the debugger that runs in the interpreter, in Lua 5.1. It is loaded before each run of a debugged script, and returns
- * the function that `lua/debug.c` calls. That one executes the requests of `Replay`: lists with a name and arguments.
+ * the function that the hook of `LuaMachine` calls. That one executes the requests of `Replay`: lists with a name and arguments.
  *
  * `redis.debug` and `eval` run again in each replay. They must use the same memory each time, so they do not depend on `maxlen`.
  */

@@ -1,4 +1,5 @@
 import { ByteWriter } from '@dcache/base';
+import type { LuaDebugger, LuaHost, LuaWriter } from '@dcache/lua';
 import { keyWithoutDatabase, RespError, type RespReply, writeCommand } from '@dcache/protocol/commands';
 import { nameOf } from '../../../../state/key-name.js';
 import type { Arguments, Entries } from '../../definition.js';
@@ -6,8 +7,7 @@ import { failureOf } from '../../errors.js';
 import { quoted } from '../../monitors.js';
 import { mayCall } from '../acl-check.js';
 import { answer, call, type Evaluated, type Table } from '../evaluate.js';
-import type { LuaDebugger, LuaHost } from '../lua-machine.js';
-import type { LuaWriter } from '../lua-values.js';
+import { writeReply, writeTypedReply } from '../lua-values.js';
 import { inspector } from './inspector.js';
 import { Output, type View } from './output.js';
 import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
@@ -113,8 +113,8 @@ export class Replay implements LuaHost, LuaDebugger {
     }
     const writes: Uint8Array[] = [];
     const reply = this.#run(args, isRepeated ? this.messages : this.reports, writes);
-    if (this.#isTyped) result.typedReply(reply);
-    else result.reply(reply);
+    if (this.#isTyped) writeTypedReply(result, reply);
+    else writeReply(result, reply);
     this.bytes += writes.reduce((sum, one) => sum + one.length + overheadBytes, result.length + overheadBytes);
     recording.checkRoom(this.bytes);
     const isError = reply instanceof RespError;
@@ -127,10 +127,10 @@ export class Replay implements LuaHost, LuaDebugger {
 
   ask(name: string, args: Arguments, result: LuaWriter): void {
     const { all, script } = this.#debugged;
-    if (name === 'request') result.reply(this.#nextRequest());
-    else if (name === 'acl') result.reply(mayCall(args, script.allowed.isReadOnly, all()));
-    else if (name === 'quote') result.reply(quoted(args[0]!));
-    else if (this.#hear(name, args[0] ? nameOf(args[0]) : '')) result.reply(undefined);
+    if (name === 'request') writeReply(result, this.#nextRequest());
+    else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, all()));
+    else if (name === 'quote') writeReply(result, quoted(args[0]!));
+    else if (this.#hear(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
     else {
       const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
       answer(name, args, result, script.source, { ...this.#entries, later });

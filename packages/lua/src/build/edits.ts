@@ -1,0 +1,96 @@
+import { layout } from '../layout.js';
+import { type Code, code, op } from './instructions.js';
+
+/* Changes of single functions. The module has no names, so the numbers of functions and locals are those of its disassembly. */
+
+/** Imports that only the libraries `os` and `io` call, and that have the right type. They get these names and meanings. */
+export const hostImports = { refuel: 5, formatNumber: 7, formatInteger: 8, parseInteger: 14 } as const;
+
+const functions = {
+  lua_tointeger: 48,
+  luaL_checkinteger: 111,
+  luaL_optinteger: 112,
+  luaB_tonumber: 160,
+  luaO_str2d: 347,
+  str_byte: 391,
+  str_find_aux: 396,
+  str_format: 397,
+  str_sub: 409,
+  /** `sprintf` without floating-point numbers. */
+  siprintf: 497,
+  sprintf: 498,
+  strtoul: 517,
+} as const;
+
+/** Functions that first call the host with their arguments, and return 1 if it has done the work. See `number-text.ts`. */
+export const shortcuts: ReadonlyMap<number, number> = new Map([
+  [functions.luaO_str2d, hostImports.parseInteger],
+  [functions.siprintf, hostImports.formatInteger],
+  [functions.sprintf, hostImports.formatNumber],
+]);
+
+export interface Edit {
+  readonly function: number;
+  readonly instruction: Code;
+  /** How often the function has this instruction. */
+  readonly count: number;
+  readonly replacement: Code;
+}
+
+const edit = (name: keyof typeof functions, instruction: Code, count: number, replacement: Code): Edit => ({
+  function: functions[name],
+  instruction,
+  count,
+  replacement,
+});
+
+/**
+ * The result of `lua_tointeger` for a number beyond 32 bits, which is in local 3. Redis converts it to 64 bits, where x86 gives
+ * -2^63 for all that do not fit. Most callers then keep the lowest 32 bits. The others want a position in a string.
+ */
+const fits = [...code.get(3), op.f64Abs, ...code.f64(2 ** 63), op.f64Lt];
+const wideInteger = [
+  ...code.storeI32(
+    layout.position,
+    code.choose(
+      [...fits, ...code.get(3), ...code.f64(0), op.f64Gt, op.i32And],
+      code.i32(2 ** 30),
+      code.i32(-(2 ** 30)),
+    ),
+  ),
+  ...code.choose(fits, [...code.get(3), op.i64TruncF64S, op.i32WrapI64], code.i32(0)),
+];
+
+/** Calls a function that returns an integer argument, and prefers the position that `wideInteger` has stored. */
+function position(name: keyof typeof functions, callee: keyof typeof functions, count: number): Edit {
+  const call = code.call(functions[callee]);
+  const stored = code.loadI32(layout.position);
+  return edit(name, call, count, [
+    ...code.storeI32(layout.position, code.i32(0)),
+    ...[...call, ...stored, ...stored, op.i32Eqz, op.select],
+  ]);
+}
+
+const wideResult = [op.drop, ...code.loadF64(layout.wideNumber)];
+
+/** C has a `long` and a `ptrdiff_t` of 32 bits here, and of 64 bits in Redis. */
+export const edits: readonly Edit[] = [
+  edit('lua_tointeger', code.i32(-(2 ** 31)), 1, wideInteger),
+  position('str_sub', 'luaL_checkinteger', 1),
+  position('str_sub', 'luaL_optinteger', 1),
+  position('str_byte', 'luaL_optinteger', 2),
+  position('str_find_aux', 'luaL_optinteger', 1),
+  // `strtoul` computes with 64 bits in local 11, and only its limit and its result are narrower.
+  edit('strtoul', code.i64(2n ** 32n - 1n), 4, code.i64(-1n)),
+  edit('strtoul', [op.i32WrapI64], 1, [
+    op.i32WrapI64,
+    ...code.storeF64(layout.wideNumber, [...code.get(11), op.f64ConvertI64U]),
+  ]),
+  edit('luaB_tonumber', [op.f64ConvertI32U], 1, wideResult),
+  edit('luaO_str2d', [op.f64ConvertI32U], 1, wideResult),
+  // The argument of a conversion is in local 12.
+  edit('str_format', code.call(functions.siprintf), 4, [
+    ...code.storeF64(layout.wideNumber, code.get(12)),
+    ...code.call(functions.siprintf),
+  ]),
+];

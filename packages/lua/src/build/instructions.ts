@@ -1,0 +1,114 @@
+import { unsigned } from '../encoding.js';
+
+/* The instructions that the patch adds or looks for, with the names of the text format. */
+
+export type Code = readonly number[];
+
+/** A signed number in LEB128. */
+function signed(value: bigint): number[] {
+  const low = Number(value & 127n);
+  return value >= -64n && value < 64n ? [low] : [128 | low, ...signed(value >> 7n)];
+}
+
+const i32Const = (value: number): Code => [0x41, ...signed(BigInt(value))];
+
+export const op = {
+  unreachable: 0x00,
+  loop: 0x03,
+  return: 0x0f,
+  drop: 0x1a,
+  select: 0x1b,
+  i32Eqz: 0x45,
+  i32LtS: 0x48,
+  f64Lt: 0x63,
+  f64Gt: 0x64,
+  i32Sub: 0x6b,
+  i32And: 0x71,
+  f64Abs: 0x99,
+  i32WrapI64: 0xa7,
+  i64TruncF64S: 0xb0,
+  f64ConvertI32U: 0xb8,
+  f64ConvertI64U: 0xba,
+} as const;
+
+export const code = {
+  call: (index: number): Code => [0x10, ...unsigned(index)],
+  get: (local: number): Code => [0x20, ...unsigned(local)],
+  set: (local: number): Code => [0x21, ...unsigned(local)],
+  getGlobal: (index: number): Code => [0x23, index],
+  setGlobal: (index: number): Code => [0x24, index],
+  i32: (value: number): Code => i32Const(value),
+  i64: (value: bigint): Code => [0x42, ...signed(value)],
+  f64: (value: number): Code => {
+    const bytes = Buffer.alloc(8);
+    bytes.writeDoubleLE(value);
+    return [0x44, ...bytes];
+  },
+  loadI32: (address: number): Code => [...i32Const(address), 0x28, 2, 0],
+  loadF64: (address: number): Code => [...i32Const(address), 0x2b, 3, 0],
+  storeI32: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x36, 2, 0],
+  storeF64: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x39, 3, 0],
+  when: (condition: Code, body: Code): Code => [...condition, 0x04, 0x40, ...body, 0x0b],
+  /** The result is an i32. */
+  choose: (condition: Code, one: Code, other: Code): Code => [...condition, 0x04, 0x7f, ...one, 0x05, ...other, 0x0b],
+} as const;
+
+/** Reads a module, or a part of it. */
+export class Reader {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at >= this.#bytes.length;
+  }
+
+  byte(): number {
+    return this.#bytes[this.#at++]!;
+  }
+
+  number(): number {
+    const byte = this.byte();
+    return byte < 128 ? byte : byte - 128 + 128 * this.number();
+  }
+
+  take(count: number): Uint8Array {
+    this.#at += count;
+    return this.#bytes.subarray(this.#at - count, this.#at);
+  }
+
+  /** Bytes behind their count. */
+  sized(): Uint8Array {
+    return this.take(this.number());
+  }
+
+  vector<Item>(read: (at: number) => Item): Item[] {
+    return Array.from({ length: this.number() }, (_, at) => read(at));
+  }
+
+  /** The next instruction with its operands. Throws for one that could copy memory without spending fuel, or is unknown. */
+  instruction(): Uint8Array {
+    const start = this.#at;
+    const first = this.byte();
+    const within = (low: number, high: number): boolean => first >= low && first <= high;
+    // br_table
+    if (first === 0x0e) this.#skip(this.number() + 1);
+    // f32.const and f64.const
+    else if (within(0x43, 0x44)) this.take(first === 0x43 ? 4 : 8);
+    // call_indirect, loads and stores
+    else if (first === 0x11 || within(0x28, 0x3e)) this.#skip(2);
+    // Blocks, branches, call, variables, memory.size and integer constants
+    else if (within(0x02, 0x04) || within(0x0c, 0x0d) || within(0x20, 0x24) || [0x10, 0x3f, 0x41, 0x42].includes(first))
+      this.#skip(1);
+    else if (![0x00, 0x01, 0x05, 0x0b, 0x0f, 0x1a, 0x1b].includes(first) && !within(0x45, 0xc4))
+      throw new Error(`unknown instruction 0x${first.toString(16)}`);
+    return this.#bytes.subarray(start, this.#at);
+  }
+
+  #skip(numbers: number): void {
+    for (let left = numbers; left > 0; left--) this.number();
+  }
+}

@@ -1,0 +1,111 @@
+import { createHash } from 'node:crypto';
+import { header, i32, name, Section, sized, unsigned, vector } from '../encoding.js';
+import { layout } from '../layout.js';
+import { edits, hostImports, shortcuts } from './edits.js';
+import { type Code, code, op, Reader } from './instructions.js';
+
+/** The SHA-256 of `liblua5.1.wasm` in wasmoon-lua5.1 1.18.10. */
+const digest = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
+/** A function takes one unit of fuel for this number of iterations. It counts them in a local variable, which is faster. */
+const iterationsOfUnit = 16;
+const stackPointer = 0;
+/** Functions without calls use the stack without moving its pointer. */
+const stackReserveBytes = 65_536;
+
+/** `if (!left) { if (!fuel) fuel = refuel(); fuel--; left = iterationsOfUnit; } left--;` */
+function countIteration(left: number): Code {
+  const fuel = code.loadI32(layout.fuel);
+  const minusOne = [...code.i32(1), op.i32Sub];
+  return [
+    ...code.when(
+      [...code.get(left), op.i32Eqz],
+      [
+        ...code.when([...fuel, op.i32Eqz], code.storeI32(layout.fuel, code.call(hostImports.refuel))),
+        ...code.storeI32(layout.fuel, [...fuel, ...minusOne]),
+        ...[...code.i32(iterationsOfUnit), ...code.set(left)],
+      ],
+    ),
+    ...[...code.get(left), ...minusOne, ...code.set(left)],
+  ];
+}
+
+/** The stack grows towards the variables, so an overflow would overwrite them without a trap. */
+const guardStack = code.when(
+  [...code.getGlobal(stackPointer), ...code.i32(layout.variablesEnd + stackReserveBytes), op.i32LtS],
+  [op.unreachable],
+);
+
+/**
+ * Returns the module of `wasmoon-lua5.1` with three additions: every loop spends fuel, so that no code runs for long without a call
+ * of the host; an overflow of the stack traps; and the changes of `edits.ts`. Throws for any other module.
+ */
+export function patch(module: Uint8Array): Uint8Array {
+  if (createHash('sha256').update(module).digest('hex') !== digest)
+    throw new Error('this is not the module of wasmoon-lua5.1 1.18.10; run npm ci');
+  const input = new Reader(module.subarray(header.length));
+  let output = [...header];
+  let parametersOfType: readonly number[] = [];
+  let types: readonly number[] = [];
+  let imported = 0;
+  while (!input.isAtEnd) {
+    const id = input.byte();
+    const bytes = input.sized();
+    const section = new Reader(bytes);
+    let items: readonly Code[] | undefined;
+    if (id === Section.type) parametersOfType = section.vector(() => readParameters(section));
+    if (id === Section.function) types = section.vector(() => section.number());
+    if (id === Section.import) {
+      items = section.vector((at) => patchImport(section, at));
+      imported = items.length;
+    }
+    if (id === Section.code)
+      items = section.vector((at) => sized(patchBody(section.sized(), imported + at, parametersOfType[types[at]!]!)));
+    output = output.concat(id, sized(items ? vector(items) : [...bytes]));
+  }
+  return Uint8Array.from(output);
+}
+
+function readParameters(section: Reader): number {
+  section.byte();
+  const [parameters] = [section.sized(), section.sized()];
+  return parameters.length;
+}
+
+/** All imports are functions. They move to one module, `host`. */
+function patchImport(section: Reader, index: number): Code {
+  const [, field] = [section.sized(), section.sized()];
+  const own = Object.entries(hostImports).find(([, at]) => at === index)?.[0];
+  return [
+    ...name('host'),
+    ...name(own ?? Buffer.from(field).toString()),
+    section.byte(),
+    ...unsigned(section.number()),
+  ];
+}
+
+function patchBody(body: Uint8Array, index: number, parameters: number): Code {
+  const input = new Reader(body);
+  // Groups of local variables: a count and a type. The counter of iterations is added as the last one.
+  const locals = input.vector(() => [input.number(), input.byte()] as const);
+  const inLoop = countIteration(locals.reduce((sum, [count]) => sum + count, parameters));
+  const output = vector([...locals.map(([count, type]) => [...unsigned(count), type]), [1, i32]]);
+  const shortcut = shortcuts.get(index);
+  if (shortcut !== undefined) {
+    const args = Array.from({ length: parameters }, (_, at) => code.get(at)).flat();
+    output.push(...code.when([...args, ...code.call(shortcut)], [...code.i32(1), op.return]));
+  }
+  const open = edits.filter((edit) => edit.function === index).map((edit) => ({ ...edit, found: 0 }));
+  const setsStack = code.setGlobal(stackPointer);
+  while (!input.isAtEnd) {
+    const instruction = input.instruction();
+    const is = (other: Code): boolean => other.every((byte, at) => instruction[at] === byte);
+    const edit = open.find((one) => is(one.instruction));
+    if (edit) edit.found++;
+    output.push(...(edit?.replacement ?? instruction));
+    if (instruction[0] === op.loop) output.push(...inLoop);
+    if (is(setsStack)) output.push(...guardStack);
+  }
+  for (const { instruction, count, found } of open)
+    if (found !== count) throw new Error(`function ${index} has [${instruction}] ${found} times instead of ${count}`);
+  return output;
+}

@@ -1,0 +1,123 @@
+import { Index, LuaType, type State } from './c-api.js';
+import { tooMuchMemory } from './errors.js';
+import type { LuaHost } from './host.js';
+import { asciiBytes, bytesAt, setError, textOf } from './strings.js';
+import { fullFuel, type Vm } from './vm.js';
+import { Kind, LuaWriter } from './writer.js';
+
+/** Limits for the arguments of one call. Each is copied, and thousands of them can be the same long string. */
+const maxArguments = 8_000;
+const maxArgumentBytes = 67_108_864;
+/** A call can take any time. But reading the clock after each one would slow down short scripts. */
+const callFuel = fullFuel / 4;
+
+/** Passes the calls of a script to the host, and its results to the script. */
+export class Calls {
+  host: LuaHost | undefined;
+  /** Whether an exception comes from the host. */
+  isInHost = false;
+  readonly #vm: Vm;
+  readonly #writer = new LuaWriter();
+  readonly #names: Readonly<Record<'ok' | 'err' | 'null' | 'tooDeep', number>>;
+  /** The address of the next value to push. */
+  #at = 0;
+
+  constructor(vm: Vm) {
+    this.#vm = vm;
+    const tooDeep = vm.name('a reply is nested too deep');
+    this.#names = { ok: vm.name('ok'), err: vm.name('err'), null: vm.name('null'), tooDeep };
+  }
+
+  /** Replaces the arguments on the stack by the result. Returns whether it is an error. */
+  answer(L: State, isCommand: boolean): boolean {
+    const vm = this.#vm;
+    const args = this.#arguments(L);
+    if (typeof args === 'string') {
+      setError(vm, L, args);
+      return true;
+    }
+    const result = this.#writer.begin();
+    let isError = false;
+    this.isInHost = true;
+    if (isCommand) isError = this.host!.call(args, result);
+    else this.host!.ask(textOf(args[0]!), args.slice(1), result);
+    this.isInHost = false;
+    this.#at = vm.output.set(result.buffer, result.length);
+    vm.spend(callFuel);
+    vm.pop(L, args.length);
+    this.#push(L);
+    return isError;
+  }
+
+  /** Returns the message of an error if they are invalid. */
+  #arguments(L: State): Uint8Array[] | string {
+    const vm = this.#vm;
+    const count = vm.count(L);
+    if (count === 0) return 'ERR Please specify at least one argument for this redis lib call';
+    if (count > maxArguments) return 'ERR too many arguments';
+    const args = new Array<Uint8Array>(count);
+    for (let i = 0, bytes = 0; i < count; i++) {
+      const slot = vm.slot(L, i + 1);
+      const type = vm.typeAt(slot);
+      if (type === LuaType.string) {
+        bytes += vm.lengthAt(slot);
+        if (bytes > maxArgumentBytes) throw tooMuchMemory();
+        args[i] = bytesAt(vm, slot);
+      } else if (type === LuaType.number) args[i] = asciiBytes(vm.numberText(L, vm.numberAt(slot), 17));
+      else return 'ERR Lua redis lib command arguments must be strings or integers';
+    }
+    return args;
+  }
+
+  /** Pushes a value of `LuaWriter`. */
+  #push(L: State): void {
+    const vm = this.#vm;
+    const kind = vm.bytes[this.#at++];
+    switch (kind) {
+      case Kind.string:
+        return this.#pushString(L);
+      case Kind.number:
+        this.#at += 8;
+        return vm.pushNumber(L, vm.view.getFloat64(this.#at - 8, true));
+      case Kind.true:
+      case Kind.false:
+        return vm.pushBoolean(L, kind === Kind.true);
+      case Kind.null:
+        return vm.c.lua_getfield(L, Index.registry, this.#names.null);
+      default:
+        return this.#pushTable(L, kind);
+    }
+  }
+
+  #pushTable(L: State, kind: number | undefined): void {
+    const { c } = this.#vm;
+    c.luaL_checkstack(L, 4, this.#names.tooDeep);
+    if (kind === Kind.status || kind === Kind.error) {
+      c.lua_createtable(L, 0, 1);
+      this.#pushString(L);
+      return c.lua_setfield(L, -2, kind === Kind.status ? this.#names.ok : this.#names.err);
+    }
+    const count = this.#count();
+    const isList = kind === Kind.list;
+    c.lua_createtable(L, isList ? count : 0, isList ? 0 : count);
+    for (let place = 1; place <= count; place++) {
+      this.#push(L);
+      if (isList) c.lua_rawseti(L, -2, place);
+      else {
+        this.#push(L);
+        c.lua_rawset(L, -3);
+      }
+    }
+  }
+
+  #pushString(L: State): void {
+    const length = this.#count();
+    this.#at += length;
+    this.#vm.c.lua_pushlstring(L, this.#at - length, length);
+  }
+
+  #count(): number {
+    this.#at += 4;
+    return this.#vm.view.getInt32(this.#at - 4, true);
+  }
+}

@@ -1,0 +1,52 @@
+import { type State, Status } from './c-api.js';
+import { LuaError } from './errors.js';
+import { bytesAt, textOf } from './strings.js';
+import type { Vm } from './vm.js';
+
+const bytecodeMark = 0x1b;
+
+const notCompiled = (reason: string): LuaError =>
+  new LuaError('invalid', `ERR Error compiling script (new function): ${reason}`);
+
+/**
+ * Compiles sources to bytecode, and loads it. The compiler leaves more garbage than code, and all memory in use is copied before
+ * each run. So bytecode is loaded into memory that the compiler has not used. All methods throw a `LuaError`.
+ */
+export class Compiler {
+  readonly #vm: Vm;
+  readonly #write: number;
+
+  constructor(vm: Vm) {
+    this.#vm = vm;
+    const run = (_: State, from: number, count: number): number => {
+      vm.output.addRange(from, count);
+      return 0;
+    };
+    this.#write = vm.addressOf({ run, parameters: 4, hasResult: true });
+  }
+
+  compile(L: State, source: Uint8Array, name: string): Uint8Array {
+    const vm = this.#vm;
+    if (source[0] === bytecodeMark) throw notCompiled('bytecode is not allowed');
+    this.load(L, source, name);
+    const output = vm.output.clear();
+    vm.c.lua_dump(L, this.#write, 0);
+    return vm.bytes.slice(output.start, output.end);
+  }
+
+  /** Pushes the function of a source or of bytecode. */
+  load(L: State, code: Uint8Array, name: string): void {
+    const vm = this.#vm;
+    this.check(L, vm.c.luaL_loadbuffer(L, vm.output.set(code), code.length, vm.name(name)));
+  }
+
+  check(L: State, status: number): void {
+    if (status !== Status.ok) throw notCompiled(this.message(L));
+  }
+
+  /** The error on top of the stack. */
+  message(L: State): string {
+    const vm = this.#vm;
+    return vm.c.lua_tolstring(L, -1, 0) ? textOf(bytesAt(vm, vm.slot(L, -1))) : '';
+  }
+}

@@ -1,0 +1,51 @@
+/* The binary format of WebAssembly: https://webassembly.github.io/spec/core/binary/ */
+
+export const Section = { type: 1, import: 2, function: 3, export: 7, code: 10 } as const;
+export const i32 = 0x7f;
+export const header: readonly number[] = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
+
+/** An unsigned number in LEB128. */
+export function unsigned(value: number): number[] {
+  return value < 128 ? [value] : [128 | (value & 127), ...unsigned(value >>> 7)];
+}
+
+/** Bytes behind their count. */
+export function sized(bytes: readonly number[]): number[] {
+  return unsigned(bytes.length).concat(bytes);
+}
+
+export function vector(items: readonly (readonly number[])[]): number[] {
+  return unsigned(items.length).concat(...(items as number[][]));
+}
+
+export function name(text: string): number[] {
+  return sized([...Buffer.from(text)]);
+}
+
+/** A function of JavaScript whose parameters and result are integers of 32 bits. */
+export interface Callback {
+  readonly run: (...args: never[]) => unknown;
+  readonly parameters: number;
+  readonly hasResult: boolean;
+}
+
+/** Returns functions that can be stored in a table of WebAssembly. A small module imports and exports them. */
+export function wrap(callbacks: readonly Callback[]): readonly unknown[] {
+  const section = (id: number, encode: (callback: Callback, at: number) => number[]): number[] => [
+    id,
+    ...sized(vector(callbacks.map(encode))),
+  ];
+  const named = (at: number): number[] => [...name(String(at)), 0, ...unsigned(at)];
+  const bytes = Uint8Array.from([
+    ...header,
+    ...section(Section.type, ({ parameters, hasResult }) => [
+      0x60,
+      ...sized(new Array(parameters).fill(i32)),
+      ...sized(hasResult ? [i32] : []),
+    ]),
+    ...section(Section.import, (_, at) => [...name(''), ...named(at)]),
+    ...section(Section.export, (_, at) => named(at)),
+  ]);
+  const imports = { '': Object.fromEntries(callbacks.map(({ run }, at) => [at, run])) };
+  return Object.values(new WebAssembly.Instance(new WebAssembly.Module(bytes), imports).exports);
+}

@@ -1,0 +1,61 @@
+import { Collector, Index, type State } from './c-api.js';
+import type { Compiler } from './compiler.js';
+import { offsets } from './layout.js';
+import type { Library } from './libraries/library.js';
+import { Vm } from './vm.js';
+
+const standard = ['base', 'table', 'string', 'math', 'debug'] as const;
+/** What a usual script needs while it runs. Without this reserve, each run would repeat the same collection or resizing. */
+const spare = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
+
+/** Links the module, and creates the state with which all scripts begin. The result of the prelude is on its stack. */
+export function createState(vm: Vm, compiler: Compiler, libraries: readonly Library[], prelude: string): State {
+  const { c } = vm;
+  // Through `vm`, so that the table does not keep the first instance alive.
+  const openers = standard.map((name) => vm.addressOf((L) => vm.c[`luaopen_${name}`](L)));
+  vm.link();
+  vm.saveVariables();
+  const unused = vm.bytes.slice(Vm.imageStart, vm.heapEnd);
+  const bytecode = compiler.compile(c.luaL_newstate(), Buffer.from(prelude), '=redis');
+  vm.bytes.set(unused, Vm.imageStart);
+  vm.restoreVariables();
+  const L = c.luaL_newstate();
+  for (const open of openers) {
+    c.lua_pushcclosure(L, open, 0);
+    c.lua_call(L, 0, 0);
+  }
+  c.lua_getfield(L, Index.globals, vm.name('string'));
+  c.lua_getfield(L, -1, vm.name('format'));
+  vm.format = c.lua_tocfunction(L, -1);
+  for (const open of libraries) open(L);
+  c.lua_settop(L, 0);
+  compiler.load(L, bytecode, '=redis');
+  compiler.check(L, c.lua_pcall(L, 0, 1, 0));
+  c.lua_gc(L, Collector.collect, 0);
+  enlargeStrings(vm, L);
+  return L;
+}
+
+/** Completes a state that will be restored many times. */
+export function seal(vm: Vm, L: State): void {
+  vm.output.release();
+  vm.c.lua_checkstack(L, spare.slots);
+  const global = vm.word(L + offsets.state.global);
+  vm.words[(global + offsets.global.threshold) >> 2] = vm.word(global + offsets.global.totalBytes) + spare.bytes;
+  vm.saveVariables();
+  vm.refuel();
+}
+
+/** The C API cannot resize the table of strings. So this creates strings until Lua does. */
+function enlargeStrings(vm: Vm, L: State): void {
+  const global = vm.word(L + offsets.state.global);
+  const slots = (): number => vm.word(global + offsets.global.stringSlots);
+  const before = slots();
+  if (vm.word(global + offsets.global.strings) + spare.strings <= before) return;
+  vm.c.lua_gc(L, Collector.stop, 0);
+  for (let count = 0; slots() === before; count++) {
+    vm.pushText(L, `#${count}`);
+    vm.pop(L, 1);
+  }
+  vm.c.lua_gc(L, Collector.collect, 0);
+}

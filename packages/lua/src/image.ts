@@ -1,0 +1,99 @@
+/** Bytes that are compared and stored together. */
+const blockBytes = 1_024;
+/** Limits for the memory of the kept differences, in bytes: those of guests, and all others. */
+const maxGuestBytes = 4_194_304;
+const maxOwnBytes = 16_777_216;
+/** Limit for the names of scripts that have run once. */
+const maxSeen = 10_000;
+
+/** The memory after a script was compiled. */
+interface Compiled {
+  /** All of it. The parts that have not changed are views of the base state. */
+  readonly parts: readonly { readonly at: number; readonly bytes: Uint8Array }[];
+  /** The size of the other parts. */
+  readonly bytes: number;
+}
+
+/** Compiled scripts up to a limit, above which the oldest are deleted. */
+class CompiledCache {
+  readonly kept: Map<string, Compiled> = new Map();
+  bytes = 0;
+  /** Scripts that have run once. Storing the difference costs more than compiling, so it is done at the second run. */
+  readonly #seen = new Set<string>();
+  readonly #maxBytes: number;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  offer(id: string, create: () => Compiled): void {
+    if (!this.#seen.delete(id)) {
+      if (this.#seen.size >= maxSeen) this.#seen.clear();
+      this.#seen.add(id);
+      return;
+    }
+    const compiled = create();
+    if (compiled.bytes > this.#maxBytes) return;
+    this.kept.set(id, compiled);
+    this.bytes += compiled.bytes;
+    for (const [oldest, { bytes }] of this.kept) {
+      if (this.bytes <= this.#maxBytes) break;
+      this.kept.delete(oldest);
+      this.bytes -= bytes;
+    }
+  }
+}
+
+/**
+ * The memory of the interpreter before a script runs. Each script starts with the same one, so it sees nothing of earlier
+ * scripts. A script that runs again is not compiled again: the difference that compiling it makes is kept.
+ */
+export class LuaImage {
+  readonly #from: number;
+  readonly #base: Uint8Array;
+  readonly #own = new CompiledCache(maxOwnBytes);
+  readonly #guests = new CompiledCache(maxGuestBytes);
+
+  /** Copies the memory between two addresses. */
+  constructor(memory: Uint8Array, from: number, to: number) {
+    this.#from = from;
+    this.#base = memory.slice(from, to);
+  }
+
+  get bytes(): number {
+    return this.#base.length + this.#own.bytes + this.#guests.bytes;
+  }
+
+  /** Restores the state in which a script is compiled. If it is not known, restores the base state and returns false. */
+  restore(memory: Uint8Array, id: string | undefined): boolean {
+    const known = id === undefined ? undefined : (this.#own.kept.get(id) ?? this.#guests.kept.get(id));
+    if (!known) memory.set(this.#base, this.#from);
+    else for (const { at, bytes } of known.parts) memory.set(bytes, at);
+    return known !== undefined;
+  }
+
+  /** Call it after compiling a script. `to` is the end of the heap. A guest evicts only other guests. */
+  keep(memory: Uint8Array, id: string, to: number, isGuest: boolean): void {
+    (isGuest ? this.#guests : this.#own).offer(id, () => this.#difference(memory, to));
+  }
+
+  #difference(memory: Uint8Array, to: number): Compiled {
+    const from = this.#from;
+    const end = Math.max(to, from + this.#base.length);
+    const baseOf = (start: number, stop: number): Uint8Array => this.#base.subarray(start - from, stop - from);
+    const isChanged = (at: number): boolean => {
+      const stop = Math.min(at + blockBytes, end);
+      return Buffer.compare(memory.subarray(at, stop), baseOf(at, stop)) !== 0;
+    };
+    const parts: { at: number; bytes: Uint8Array }[] = [];
+    let bytes = 0;
+    for (let at = from, stop = from; at < end; at = stop) {
+      const isOwn = isChanged(at);
+      do stop = Math.min(stop + blockBytes, end);
+      while (stop < end && isChanged(stop) === isOwn);
+      parts.push({ at, bytes: isOwn ? memory.slice(at, stop) : baseOf(at, stop) });
+      if (isOwn) bytes += stop - at;
+    }
+    return { parts, bytes };
+  }
+}

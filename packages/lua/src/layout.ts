@@ -1,0 +1,33 @@
+/*
+ * The memory of the module of `wasmoon-lua5.1`. The addresses belong to one file, whose digest `build/patch.ts` checks.
+ *
+ *   0       16     1024        26,096      30,272                                      4,224,576
+ *   | unused | ours | constants | variables | stack, growing down | output | names | copy | heap, growing up
+ *
+ * We take the top of the stack for a buffer, for constant texts, and for a copy of the variables. With this copy, everything that
+ * a script can change is one range of addresses.
+ */
+export const layout = {
+  /** i32: the units of work until the host is called. */
+  fuel: 16,
+  /** i32: the nearest position in a string for the last integer beyond 32 bits. */
+  position: 20,
+  /** f64: a number that C passes on with only 32 bits. */
+  wideNumber: 24,
+  /** The text `%.14g`. */
+  numberFormat: 3_715,
+  variables: 26_096,
+  /** i32: the end of the heap, as `sbrk` keeps it. */
+  heapEnd: 26_556,
+  variablesEnd: 30_272,
+  heap: 4_224_576,
+} as const;
+
+/** Offsets in the structures of Lua 5.1 with pointers of 32 bits. */
+export const offsets = {
+  state: { top: 8, base: 12, global: 16 },
+  global: { strings: 4, stringSlots: 8, threshold: 64, totalBytes: 68 },
+  value: { type: 8, bytes: 16 },
+  string: { length: 12, text: 16 },
+  debug: { source: 16, line: 20 },
+} as const;

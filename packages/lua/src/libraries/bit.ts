@@ -1,0 +1,54 @@
+import { type LuaFunction, LuaType, type State } from '../c-api.js';
+import type { Vm } from '../vm.js';
+import { type Library, library } from './library.js';
+
+/** The library `bit` of Redis: operations on integers of 32 bits. All results are signed. */
+export function bitLibrary(vm: Vm): Library {
+  // A sum with 2^52 + 2^51 rounds to an integer, which is in the lowest bits of its fraction.
+  const sum = new Float64Array(1);
+  const words = new Int32Array(sum.buffer);
+  const bitsOf = (L: State, index: number): number => {
+    sum[0] = vm.c.luaL_checknumber(L, index) + 6_755_399_441_055_744;
+    return words[0]!;
+  };
+  const result = (L: State, bits: number): number => {
+    vm.pushNumber(L, bits | 0);
+    return 1;
+  };
+  const combining =
+    (combine: (one: number, other: number) => number): LuaFunction =>
+    (L) => {
+      const count = vm.count(L);
+      let bits = bitsOf(L, 1);
+      vm.spend(count >> 2);
+      for (let index = 2; index <= count; index++) bits = combine(bits, bitsOf(L, index));
+      return result(L, bits);
+    };
+  const shifting =
+    (shift: (bits: number, count: number) => number): LuaFunction =>
+    (L) =>
+      result(L, shift(bitsOf(L, 1), bitsOf(L, 2) & 31));
+  return library(vm, 'bit', {
+    tobit: (L) => result(L, bitsOf(L, 1)),
+    bnot: (L) => result(L, ~bitsOf(L, 1)),
+    band: combining((one, other) => one & other),
+    bor: combining((one, other) => one | other),
+    bxor: combining((one, other) => one ^ other),
+    lshift: shifting((bits, count) => bits << count),
+    rshift: shifting((bits, count) => bits >>> count),
+    arshift: shifting((bits, count) => bits >> count),
+    rol: shifting((bits, count) => (bits << count) | (bits >>> (32 - count))),
+    ror: shifting((bits, count) => (bits >>> count) | (bits << (32 - count))),
+    bswap: (L) => {
+      const bits = bitsOf(L, 1);
+      return result(L, (bits << 24) | ((bits & 0xff00) << 8) | ((bits >> 8) & 0xff00) | (bits >>> 24));
+    },
+    // The last digits, at most eight. A negative number of digits means capitals.
+    tohex: (L) => {
+      const all = (bitsOf(L, 1) >>> 0).toString(16).padStart(8, '0');
+      const digits = vm.c.lua_type(L, 2) <= LuaType.nil ? 8 : bitsOf(L, 2);
+      const text = all.slice(8 - Math.min(8, Math.abs(digits)));
+      return vm.pushText(L, digits < 0 ? text.toUpperCase() : text);
+    },
+  });
+}

@@ -1,0 +1,218 @@
+import { Index, type State } from '../c-api.js';
+import { isDigit, maxExactDigits } from '../number-text.js';
+import type { Vm } from '../vm.js';
+import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
+import { Setting, settingsOf } from './json-settings.js';
+
+/** The names of tokens in the errors of Redis. */
+const signs = '{}[]:,\0';
+const signNames = ['T_OBJ_BEGIN', 'T_OBJ_END', 'T_ARR_BEGIN', 'T_ARR_END', 'T_COLON', 'T_COMMA', 'T_END'];
+/** What `strtod` takes. */
+const numeral = /^[-+]?(?:0x[\da-f]+\.?[\da-f]*(?:p[-+]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan)/i;
+
+const endsNumber = (byte: number): boolean =>
+  byte <= 0x20 || byte === Char.comma || byte === Char.arrayEnd || byte === Char.objectEnd;
+
+/** `cjson.decode`. As in Redis, strings may contain control characters. The input ends with a zero, as all strings of Lua do. */
+export class JsonDecoder {
+  readonly #vm: Vm;
+  readonly #nullName: number;
+  #settings = 0;
+  #start = 0;
+  #at = 0;
+
+  constructor(vm: Vm) {
+    this.#vm = vm;
+    this.#nullName = vm.name('null');
+  }
+
+  decode(L: State): number {
+    this.#settings = settingsOf(this.#vm, L);
+    this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, 0);
+    this.#value(L, 1);
+    if (this.#next() !== 0) this.#unexpected(L, 'the end');
+    return 1;
+  }
+
+  /** Skips white space, and returns the next byte. */
+  #next(): number {
+    const { bytes } = this.#vm;
+    let byte = bytes[this.#at]!;
+    if (byte > 0x20) return byte;
+    const from = this.#at;
+    while (byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09) byte = bytes[++this.#at]!;
+    this.#vm.spend((this.#at - from) >> 4);
+    return byte;
+  }
+
+  #value(L: State, depth: number): void {
+    const first = this.#next();
+    this.#vm.spend(2);
+    if (first === Char.objectBegin || first === Char.arrayBegin) this.#table(L, first === Char.objectBegin, depth);
+    else if (this.#simple(L, 'value') === undefined) this.#unexpected(L, 'value');
+  }
+
+  #table(L: State, isObject: boolean, depth: number): void {
+    const vm = this.#vm;
+    const { c } = vm;
+    const last = isObject ? Char.objectEnd : Char.arrayEnd;
+    this.#at++;
+    if (depth > this.#setting(Setting.maxDecodedDepth) || !c.lua_checkstack(L, 4))
+      vm.fail(L, `Found too many nested data structures (${depth}) at character ${this.#at - this.#start}`);
+    c.lua_createtable(L, 0, 0);
+    if (this.#next() !== last)
+      for (let position = 1; ; position++, this.#at++) {
+        if (isObject) this.#key(L);
+        this.#value(L, depth + 1);
+        if (isObject) c.lua_rawset(L, -3);
+        else c.lua_rawseti(L, -2, position);
+        const next = this.#next();
+        if (next === last) break;
+        if (next !== Char.comma) this.#unexpected(L, isObject ? 'comma or object end' : 'comma or array end');
+      }
+    this.#at++;
+  }
+
+  #key(L: State): void {
+    if (this.#next() !== Char.quote) this.#unexpected(L, 'object key string');
+    this.#string(L, 'object key string');
+    if (this.#next() !== Char.colon) this.#unexpected(L, 'colon');
+    this.#at++;
+  }
+
+  /** Pushes a value that is no object or array. Returns the name of its token, or undefined if there is none. */
+  #simple(L: State, expected: string): string | undefined {
+    const vm = this.#vm;
+    const first = vm.bytes[this.#at];
+    if (first === Char.quote) return this.#string(L, expected);
+    if (isDigit(first) || first === Char.minus) return this.#number(L, expected);
+    const isTrue = this.#word('true');
+    if (isTrue || this.#word('false')) {
+      vm.pushBoolean(L, isTrue);
+      return 'T_BOOLEAN';
+    }
+    if (this.#word('null')) {
+      vm.c.lua_getfield(L, Index.registry, this.#nullName);
+      return 'T_NULL';
+    }
+    const isNumber = this.#setting(Setting.decodesInvalid) && /^(\+|inf|nan)/i.test(vm.latin1(this.#at, 3));
+    return isNumber ? this.#number(L, expected) : undefined;
+  }
+
+  #word(word: string): boolean {
+    const { bytes } = this.#vm;
+    for (let i = 0; i < word.length; i++) if (bytes[this.#at + i] !== word.charCodeAt(i)) return false;
+    this.#at += word.length;
+    return true;
+  }
+
+  #string(L: State, expected: string): string {
+    const vm = this.#vm;
+    const first = ++this.#at;
+    for (vm.output.clear(); ; this.#escape(L, expected)) {
+      const { bytes } = vm;
+      const plain = this.#at;
+      let end = plain;
+      let byte = bytes[end];
+      while (byte !== Char.quote && byte !== Char.backslash && byte !== 0) byte = bytes[++end];
+      this.#at = end;
+      vm.spend(1 + ((end - plain) >> 4));
+      if (byte === 0) this.#refuse(L, expected, 'unexpected end of string');
+      if (byte === Char.quote && plain === first) {
+        vm.c.lua_pushlstring(L, plain, end - plain);
+        break;
+      }
+      vm.output.addRange(plain, end - plain);
+      if (byte === Char.quote) {
+        vm.output.push(L);
+        break;
+      }
+    }
+    this.#at++;
+    return 'T_STRING';
+  }
+
+  /** Writes an escaped character, or a pair of surrogates, in UTF-8. */
+  #escape(L: State, expected: string): void {
+    const { bytes, output } = this.#vm;
+    const letter = String.fromCharCode(bytes[this.#at + 1]!);
+    const known = escapeLetters.indexOf(letter);
+    if (known !== -1) {
+      this.#at += 2;
+      return output.addByte(escapedCharacters.charCodeAt(known));
+    }
+    if (letter !== 'u') this.#refuse(L, expected, 'invalid escape code');
+    const unit = this.#unitAt(this.#at);
+    const isPair = unit >> 10 === 0xd800 >> 10;
+    const low = isPair ? this.#unitAt(this.#at + 6) : unit;
+    if (unit < 0 || (low >> 10 === 0xdc00 >> 10) !== isPair) this.#refuse(L, expected, 'invalid unicode escape code');
+    this.#at += isPair ? 12 : 6;
+    const code = isPair ? 0x1_0000 + (((unit & 0x3ff) << 10) | (low & 0x3ff)) : unit;
+    let more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
+    output.addByte(more === 0 ? code : (0xff80 >> more) | (code >> (6 * more)));
+    while (more-- > 0) output.addByte(0x80 | ((code >> (6 * more)) & 0x3f));
+  }
+
+  /** The value of `\uXXXX`, or -1. */
+  #unitAt(at: number): number {
+    const { bytes } = this.#vm;
+    if (bytes[at] !== Char.backslash || bytes[at + 1] !== 0x75) return -1;
+    let unit = 0;
+    for (let i = 2; i < 6; i++) {
+      const byte = bytes[at + i]!;
+      const letter = (byte | 0x20) - 0x61;
+      if (!isDigit(byte) && (letter < 0 || letter > 5)) return -1;
+      unit = 16 * unit + (isDigit(byte) ? byte - Char.zero : 10 + letter);
+    }
+    return unit;
+  }
+
+  #number(L: State, expected: string): string {
+    const vm = this.#vm;
+    const { bytes } = vm;
+    const start = this.#at;
+    const digits = bytes[start] === Char.minus ? start + 1 : start;
+    const second = bytes[digits + 1]!;
+    const isInvalid =
+      !isDigit(bytes[digits]) || (bytes[digits] === Char.zero && (isDigit(second) || (second | 0x20) === 0x78));
+    if (isInvalid && !this.#setting(Setting.decodesInvalid)) this.#refuse(L, expected, 'invalid number');
+    let end = digits;
+    let whole = 0;
+    for (; isDigit(bytes[end]) && end - digits < maxExactDigits; end++) whole = 10 * whole + bytes[end]! - Char.zero;
+    if (end > digits && endsNumber(bytes[end]!)) {
+      vm.pushNumber(L, digits > start ? -whole : whole);
+      this.#at = end;
+      return 'T_NUMBER';
+    }
+    while (!endsNumber(bytes[end]!)) end++;
+    vm.spend(4 + ((end - start) >> 2));
+    const [text] = numeral.exec(vm.latin1(start, end - start)) ?? this.#refuse(L, expected, 'invalid number');
+    this.#at += text.length;
+    vm.pushNumber(L, /[xn]/i.test(text) ? this.#convertInC(L, start, text.length) : Number(text));
+    return 'T_NUMBER';
+  }
+
+  #convertInC(L: State, text: number, length: number): number {
+    const vm = this.#vm;
+    vm.c.lua_pushlstring(L, text, length);
+    const number = vm.c.lua_tonumber(L, -1);
+    vm.pop(L, 1);
+    return number;
+  }
+
+  /** Reports the next token. */
+  #unexpected(L: State, expected: string): never {
+    const at = this.#at;
+    const name = signNames[signs.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#simple(L, expected);
+    this.#at = at;
+    return this.#refuse(L, expected, name ?? 'invalid token');
+  }
+
+  #refuse(L: State, expected: string, found: string): never {
+    return this.#vm.fail(L, `Expected ${expected} but found ${found} at character ${this.#at - this.#start + 1}`);
+  }
+
+  #setting(setting: Setting): number {
+    return this.#vm.words[this.#settings + setting]!;
+  }
+}

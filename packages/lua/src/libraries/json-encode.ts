@@ -1,0 +1,145 @@
+import { LuaType, type State } from '../c-api.js';
+import type { Vm } from '../vm.js';
+import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
+import { Invalid, Setting, settingsOf } from './json-settings.js';
+import { positionOfKey } from './library.js';
+
+const typeNames = ['nil', 'boolean', 'userdata', 'number', 'string', 'table', 'function', 'userdata', 'thread'];
+
+/** For each byte its escape, or an empty text. */
+const escapes = Array.from({ length: 256 }, (_, byte) => {
+  const known = escapedCharacters.indexOf(String.fromCharCode(byte));
+  if (known !== -1) return `\\${escapeLetters[known]}`;
+  return byte < 0x20 || byte === 0x7f ? `\\u${byte.toString(16).padStart(4, '0')}` : '';
+});
+const isPlain = Uint8Array.from(escapes, (text) => Number(text === ''));
+const maxEscapeBytes = 6;
+/** A string is encoded in parts of this length, each of which spends fuel. */
+const partBytes = 1_024;
+
+/** `cjson.encode` */
+export class JsonEncoder {
+  readonly #vm: Vm;
+  #settings = 0;
+
+  constructor(vm: Vm) {
+    this.#vm = vm;
+  }
+
+  encode(L: State): number {
+    const vm = this.#vm;
+    this.#settings = settingsOf(vm, L);
+    vm.output.clear();
+    this.#value(L, 1);
+    return vm.output.push(L);
+  }
+
+  /** Writes the value on top of the stack, and removes it. */
+  #value(L: State, depth: number): void {
+    const vm = this.#vm;
+    const slot = vm.slot(L, -1);
+    const type = vm.typeAt(slot);
+    vm.spend(1);
+    if (type === LuaType.string) this.#string(slot);
+    else if (type === LuaType.number) this.#number(L, vm.numberAt(slot));
+    else if (type === LuaType.boolean) vm.output.addText(vm.isTrueAt(slot) ? 'true' : 'false');
+    else if (type === LuaType.table) this.#table(L, depth);
+    // A script sees no other userdata than `cjson.null`.
+    else if (type === LuaType.nil || type === LuaType.userdata) vm.output.addText('null');
+    else this.#refuse(L, type, 'type not supported');
+    vm.pop(L, 1);
+  }
+
+  #string(slot: number): void {
+    const vm = this.#vm;
+    const { output } = vm;
+    let from = vm.textAt(slot);
+    const end = from + vm.lengthAt(slot);
+    output.addByte(Char.quote);
+    while (from < end) {
+      const stop = Math.min(end, from + partBytes);
+      output.ensure(maxEscapeBytes * (stop - from));
+      vm.spend((stop - from) >> 4);
+      const { bytes } = vm;
+      let to = output.end;
+      for (; from < stop; from++) {
+        const byte = bytes[from]!;
+        if (isPlain[byte]) bytes[to++] = byte;
+        else for (let i = 0, text = escapes[byte]!; i < text.length; i++) bytes[to++] = text.charCodeAt(i);
+      }
+      output.length = to - output.start;
+    }
+    output.addByte(Char.quote);
+  }
+
+  #number(L: State, number: number): void {
+    const vm = this.#vm;
+    const invalid = Number.isFinite(number) ? Invalid.written : this.#setting(Setting.invalidNumbers);
+    if (invalid === Invalid.refused) this.#refuse(L, LuaType.number, 'must not be NaN or Infinity');
+    vm.output.addText(invalid === Invalid.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)));
+  }
+
+  #table(L: State, depth: number): void {
+    const vm = this.#vm;
+    const { c, output } = vm;
+    if (depth > this.#setting(Setting.maxDepth) || !c.lua_checkstack(L, 4))
+      vm.fail(L, `Cannot serialise, excessive depth (${depth})`);
+    const table = vm.count(L);
+    const length = this.#lengthOf(L, table);
+    if (length === 0) return this.#object(L, table, depth);
+    for (let position = 1; position <= length; position++) {
+      output.addByte(position === 1 ? Char.arrayBegin : Char.comma);
+      c.lua_rawgeti(L, table, position);
+      this.#value(L, depth + 1);
+    }
+    output.addByte(Char.arrayEnd);
+  }
+
+  #object(L: State, table: number, depth: number): void {
+    const vm = this.#vm;
+    const { c, output } = vm;
+    output.addByte(Char.objectBegin);
+    c.lua_pushnil(L);
+    for (let count = 0; c.lua_next(L, table); count++) {
+      if (count > 0) output.addByte(Char.comma);
+      const key = vm.slot(L, -2);
+      const type = vm.typeAt(key);
+      if (type === LuaType.string) this.#string(key);
+      else if (type === LuaType.number) {
+        output.addByte(Char.quote);
+        this.#number(L, vm.numberAt(key));
+        output.addByte(Char.quote);
+      } else this.#refuse(L, type, 'table key must be a number or string');
+      output.addByte(Char.colon);
+      this.#value(L, depth + 1);
+    }
+    output.addByte(Char.objectEnd);
+  }
+
+  /** The highest key of a table whose keys are all positive integers. Otherwise 0. */
+  #lengthOf(L: State, table: number): number {
+    const vm = this.#vm;
+    let last = 0;
+    let count = 0;
+    for (vm.c.lua_pushnil(L); vm.c.lua_next(L, table); vm.pop(L, 1), count++) {
+      const position = positionOfKey(vm, L);
+      if (position === 0) {
+        vm.pop(L, 2);
+        return 0;
+      }
+      last = Math.max(last, position);
+    }
+    const ratio = this.#setting(Setting.sparseRatio);
+    const isDense = ratio === 0 || last <= this.#setting(Setting.sparseSafe) || last <= ratio * count;
+    if (isDense && last < 2 ** 31) return last;
+    return this.#setting(Setting.convertsSparse) ? 0 : this.#refuse(L, LuaType.table, 'excessively sparse array');
+  }
+
+  #setting(setting: Setting): number {
+    return this.#vm.words[this.#settings + setting]!;
+  }
+
+  #refuse(L: State, type: number, reason: string): never {
+    return this.#vm.fail(L, `Cannot serialise ${typeNames[type]}: ${reason}`);
+  }
+}

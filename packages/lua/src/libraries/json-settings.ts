@@ -1,0 +1,84 @@
+import { Index, type LuaFunction, LuaType, type State } from '../c-api.js';
+import type { Vm } from '../vm.js';
+
+/**
+ * The settings of `cjson`, or of a result of `cjson.new`, by their place among the words of a userdata. Its functions have it as
+ * their upvalue, so the settings are restored with the memory.
+ */
+export const Setting = {
+  maxDepth: 0,
+  maxDecodedDepth: 1,
+  digits: 2,
+  /** An array is too sparse if its highest key is above `sparseSafe`, and above `sparseRatio` times the number of its items. */
+  convertsSparse: 3,
+  sparseRatio: 4,
+  sparseSafe: 5,
+  /** One of `Invalid`. */
+  invalidNumbers: 6,
+  decodesInvalid: 7,
+  /** It has no effect. */
+  keepsBuffer: 8,
+} as const;
+export type Setting = (typeof Setting)[keyof typeof Setting];
+
+export const defaultSettings: readonly number[] = [1_000, 1_000, 14, 0, 2, 10, 0, 1, 1];
+
+/** What `encode` does with NaN and the infinities. */
+export const Invalid = { refused: 0, written: 1, null: 2 } as const;
+
+/** The index of the first setting of the running function in `vm.words`. */
+export function settingsOf(vm: Vm, L: State): number {
+  return vm.c.lua_touserdata(L, Index.firstUpvalue) >> 2;
+}
+
+/** The functions that change a setting if they get an argument, and return it. */
+export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> {
+  const maxInteger = 2 ** 31 - 1;
+  const integer =
+    (setting: Setting, min: number, max: number, index = 1): LuaFunction =>
+    (L) => {
+      const at = settingsOf(vm, L) + setting;
+      if (vm.c.lua_type(L, index) > LuaType.nil) {
+        const value = vm.c.luaL_checkinteger(L, index);
+        if (value < min || value > max) vm.failArgument(L, 1, `expected integer between ${min} and ${max}`);
+        vm.words[at] = value;
+      }
+      vm.pushNumber(L, vm.words[at]!);
+      return 1;
+    };
+  // The argument is a boolean or one of the names, which begin with those of false and true.
+  const choice =
+    (setting: Setting, names: readonly string[] = ['off', 'on']): LuaFunction =>
+    (L) => {
+      const at = settingsOf(vm, L) + setting;
+      const type = vm.c.lua_type(L, 1);
+      if (type === LuaType.boolean) vm.words[at] = vm.c.lua_toboolean(L, 1);
+      else if (type > LuaType.nil) {
+        const name = vm.latin1(vm.c.luaL_checklstring(L, 1, 0), Math.min(100, vm.lengthAt(vm.slot(L, 1))));
+        if (!names.includes(name)) vm.failArgument(L, 1, `invalid option '${name}'`);
+        vm.words[at] = names.indexOf(name);
+      }
+      const value = vm.words[at]!;
+      if (value > 1) return vm.pushText(L, names[value]!);
+      vm.pushBoolean(L, value === 1);
+      return 1;
+    };
+  const sparse = [
+    choice(Setting.convertsSparse),
+    integer(Setting.sparseRatio, 0, maxInteger, 2),
+    integer(Setting.sparseSafe, 0, maxInteger, 3),
+  ];
+  return {
+    encode_max_depth: integer(Setting.maxDepth, 1, maxInteger),
+    decode_max_depth: integer(Setting.maxDecodedDepth, 1, maxInteger),
+    encode_number_precision: integer(Setting.digits, 1, 17),
+    encode_invalid_numbers: choice(Setting.invalidNumbers, ['off', 'on', 'null']),
+    decode_invalid_numbers: choice(Setting.decodesInvalid),
+    encode_keep_buffer: choice(Setting.keepsBuffer),
+    encode_sparse_array: (L) => {
+      vm.c.lua_settop(L, sparse.length);
+      for (const set of sparse) set(L);
+      return sparse.length;
+    },
+  };
+}

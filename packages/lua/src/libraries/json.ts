@@ -1,0 +1,45 @@
+import { Index, type LuaFunction, type State } from '../c-api.js';
+import type { Vm } from '../vm.js';
+import { JsonDecoder } from './json-decode.js';
+import { JsonEncoder } from './json-encode.js';
+import { defaultSettings, settingFunctions } from './json-settings.js';
+import type { Library } from './library.js';
+
+/** The library `cjson` of Redis (RFC 8259). `cjson.null` is a userdata, which is also in the registry. */
+export function jsonLibrary(vm: Vm): Library {
+  const encoder = new JsonEncoder(vm);
+  const decoder = new JsonDecoder(vm);
+  const nullName = vm.name('null');
+  const withOneArgument =
+    (run: LuaFunction): LuaFunction =>
+    (L) =>
+      vm.count(L) === 1 ? run(L) : vm.failArgument(L, 1, 'expected 1 argument');
+  /** Pushes the library with the default settings. */
+  const create = (L: State): number => {
+    const { c } = vm;
+    c.lua_createtable(L, 0, 0);
+    const settings = c.lua_newuserdata(L, 4 * defaultSettings.length);
+    vm.words.set(defaultSettings, settings >> 2);
+    for (const [name, address] of functions) {
+      c.lua_pushvalue(L, -1);
+      c.lua_pushcclosure(L, address, 1);
+      c.lua_setfield(L, -3, name);
+    }
+    vm.pop(L, 1);
+    c.lua_getfield(L, Index.registry, nullName);
+    c.lua_setfield(L, -2, nullName);
+    return 1;
+  };
+  const functions = Object.entries({
+    encode: withOneArgument((L) => encoder.encode(L)),
+    decode: withOneArgument((L) => decoder.decode(L)),
+    new: create,
+    ...settingFunctions(vm),
+  }).map(([name, run]) => [vm.name(name), vm.addressOf(run)] as const);
+  return (L) => {
+    vm.c.lua_newuserdata(L, 0);
+    vm.c.lua_setfield(L, Index.registry, nullName);
+    create(L);
+    vm.c.lua_setfield(L, Index.globals, vm.name('cjson'));
+  };
+}

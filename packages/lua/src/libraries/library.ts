@@ -1,0 +1,28 @@
+import { Index, type LuaFunction, LuaType, type State } from '../c-api.js';
+import type { Vm } from '../vm.js';
+
+/** Opens a library in a state. It may leave values on the stack. */
+export type Library = (L: State) => void;
+
+/** Sets functions in the global table with this name, which is created if it is missing. */
+export function library(vm: Vm, name: string, functions: Readonly<Record<string, LuaFunction>>): Library {
+  const addresses = Object.entries(functions).map(([field, run]) => [vm.name(field), vm.addressOf(run)] as const);
+  return (L) => {
+    const { c } = vm;
+    c.lua_getfield(L, Index.globals, vm.name(name));
+    if (c.lua_type(L, -1) === LuaType.nil) c.lua_createtable(L, 0, 0);
+    for (const [field, address] of addresses) {
+      c.lua_pushcclosure(L, address, 0);
+      c.lua_setfield(L, -2, field);
+    }
+    c.lua_setfield(L, Index.globals, vm.name(name));
+  };
+}
+
+/** The key below the value on top of the stack, as `lua_next` leaves them. 0 if it is no positive integer. */
+export function positionOfKey(vm: Vm, L: State): number {
+  const slot = vm.slot(L, -2);
+  const key = vm.typeAt(slot) === LuaType.number ? vm.numberAt(slot) : 0;
+  vm.spend(1);
+  return key >= 1 && key === Math.floor(key) ? key : 0;
+}

@@ -1,0 +1,20 @@
+import { LuaType, type State } from '../c-api.js';
+import { toLong } from '../number-text.js';
+import type { Vm } from '../vm.js';
+import { type Library, library } from './library.js';
+import { Packer } from './msgpack-pack.js';
+import { Unpacker } from './msgpack-unpack.js';
+
+/** The library `cmsgpack` of Redis, after the specification of MessagePack. */
+export function msgpackLibrary(vm: Vm): Library {
+  const packer = new Packer(vm);
+  const unpacker = new Unpacker(vm);
+  const long = (L: State, index: number): number => Number(toLong(vm.c.luaL_checknumber(L, index)));
+  const offset = (L: State, index: number): number => (vm.c.lua_type(L, index) <= LuaType.nil ? 0 : long(L, index));
+  return library(vm, 'cmsgpack', {
+    pack: (L) => packer.pack(L),
+    unpack: (L) => unpacker.unpack(L, 0, 0),
+    unpack_one: (L) => unpacker.unpack(L, 1, offset(L, 2)),
+    unpack_limit: (L) => unpacker.unpack(L, long(L, 2), offset(L, 3)),
+  });
+}

@@ -1,0 +1,57 @@
+import { randomInt } from 'node:crypto';
+import type { State } from '../c-api.js';
+import type { Vm } from '../vm.js';
+import { type Library, library } from './library.js';
+
+const maxValue = 2 ** 31 - 1;
+const half = 2 ** 24;
+/** The factor 0x5deece66d in halves of 24 bits, whose products are exact. */
+const [factorHigh, factorLow] = [0x5de, 0xece66d];
+
+/** The generator of `lrand48` in POSIX, which Redis uses. So a seed gives the same numbers as there. */
+export class Rand48 {
+  #high = 0;
+  #low = 0;
+  #isSeeded = false;
+
+  /** Without a seed, the next call of `next` chooses one. Most scripts never need it. */
+  seed(seed: number | undefined): void {
+    this.#isSeeded = seed !== undefined;
+    this.#high = (seed ?? 0) >>> 8;
+    this.#low = (((seed ?? 0) & 0xff) << 16) | 0x330e;
+  }
+
+  /** From 0 to below 1. */
+  next(): number {
+    if (!this.#isSeeded) this.seed(randomInt(2 ** 32));
+    const low = this.#low * factorLow + 0xb;
+    this.#high = (this.#high * factorLow + this.#low * factorHigh + Math.floor(low / half)) % half;
+    this.#low = low % half;
+    return ((this.#high * 128 + (this.#low >> 17)) % maxValue) / maxValue;
+  }
+}
+
+/** Replaces `math.random` and `math.randomseed`. */
+export function randomLibrary(vm: Vm, generator: Rand48): Library {
+  const draw = (L: State): number => {
+    const fraction = generator.next();
+    const count = vm.count(L);
+    if (count === 0) return fraction;
+    if (count > 2) vm.fail(L, 'wrong number of arguments');
+    const first = count === 1 ? 1 : vm.c.luaL_checkinteger(L, 1);
+    const last = vm.c.luaL_checkinteger(L, count);
+    if (first > last) vm.failArgument(L, count, 'interval is empty');
+    // The size of the interval has 32 bits, as in C.
+    return Math.floor(fraction * ((last - first + 1) | 0)) + first;
+  };
+  return library(vm, 'math', {
+    random: (L) => {
+      vm.pushNumber(L, draw(L));
+      return 1;
+    },
+    randomseed: (L) => {
+      generator.seed(vm.c.luaL_checkinteger(L, 1));
+      return 0;
+    },
+  });
+}

@@ -1,0 +1,53 @@
+import { Index, lineHook, type State, Status } from './c-api.js';
+import type { Calls } from './calls.js';
+import { offsets } from './layout.js';
+import type { Vm } from './vm.js';
+
+export const scriptName = '@user_script';
+
+/** Lets the debugger inspect a script before its lines. Only a script that is debugged has the hook. */
+export class LineHook {
+  readonly #vm: Vm;
+  readonly #calls: Calls;
+  readonly #address: number;
+  /** Lua calls no hook during a hook, except in a coroutine. */
+  #isInspecting = false;
+
+  constructor(vm: Vm, calls: Calls) {
+    this.#vm = vm;
+    this.#calls = calls;
+    const run = (L: State, event: number): void => this.#onLine(L, event);
+    this.#address = vm.addressOf({ run, parameters: 2, hasResult: false });
+  }
+
+  /** Runs the code of the debugger, which is on top of the stack. `ask` is the address of that function. Returns a status. */
+  attach(L: State, ask: number): number {
+    const vm = this.#vm;
+    const { c } = vm;
+    this.#isInspecting = false;
+    c.lua_pushcclosure(L, ask, 0);
+    c.lua_getfield(L, Index.registry, vm.name('_LOADED'));
+    const status = c.lua_pcall(L, 2, 1, 0);
+    if (status !== Status.ok) return status;
+    c.lua_setfield(L, Index.registry, vm.name('inspect'));
+    // Coroutines inherit it.
+    c.lua_sethook(L, this.#address, lineHook, 0);
+    return status;
+  }
+
+  #onLine(L: State, event: number): void {
+    const vm = this.#vm;
+    const { c } = vm;
+    if (this.#isInspecting || !c.lua_getinfo(L, vm.name('S'), event)) return;
+    if (vm.latin1(vm.word(event + offsets.debug.source), scriptName.length + 1) !== `${scriptName}\0`) return;
+    const calls = this.#calls;
+    calls.isInHost = true;
+    const isInspected = calls.host!.debugger!.beginLine(vm.word(event + offsets.debug.line));
+    calls.isInHost = false;
+    if (!isInspected) return;
+    this.#isInspecting = true;
+    c.lua_getfield(L, Index.registry, vm.name('inspect'));
+    if (c.lua_pcall(L, 0, 0, 0) !== Status.ok) vm.pop(L, 1);
+    this.#isInspecting = false;
+  }
+}

@@ -1,0 +1,194 @@
+import { Index, type State, Status } from './c-api.js';
+import { Calls } from './calls.js';
+import { Compiler } from './compiler.js';
+import { LuaError, tooMuchMemory } from './errors.js';
+import { createState, seal } from './first-state.js';
+import type { LuaHost, LuaInput, LuaResult, LuaSource, LuaTyped } from './host.js';
+import { LuaImage } from './image.js';
+import { bitLibrary } from './libraries/bit.js';
+import { jsonLibrary } from './libraries/json.js';
+import { library } from './libraries/library.js';
+import { msgpackLibrary } from './libraries/msgpack.js';
+import { Rand48, randomLibrary } from './libraries/random.js';
+import { LineHook, scriptName } from './line-hook.js';
+import { prelude, type RedisVersion } from './prelude.js';
+import { ResultReader } from './result.js';
+import { Vm } from './vm.js';
+
+export interface LuaOptions<Typed> extends RedisVersion {
+  readonly typed: LuaTyped<Typed>;
+  /** Whether the compiled form of a script goes to a second cache, where it evicts no other scripts. Default: never. */
+  readonly isGuest?: (script: LuaSource) => boolean;
+}
+
+/** The host while a library is loaded to call one of its functions. The code of the library then has no effect. */
+const silentHost: LuaHost = {
+  call: () => {
+    throw new Error('a library has run a command');
+  },
+  ask: (_, __, result) => void result.boolean(false),
+};
+
+/** The index of the function that explains errors. The prelude has left it on the stack. */
+const explain = 1;
+
+/**
+ * Lua 5.1, the version of Redis. Before each script, the memory is restored to the same state. So no script sees data of another
+ * one, and an interrupted script leaves nothing behind.
+ */
+export class LuaMachine<Typed> {
+  readonly #options: LuaOptions<Typed>;
+  readonly #vm = new Vm();
+  readonly #calls = new Calls(this.#vm);
+  readonly #compiler = new Compiler(this.#vm);
+  readonly #hook = new LineHook(this.#vm, this.#calls);
+  readonly #random = new Rand48();
+  readonly #names = { keys: this.#vm.name('KEYS'), args: this.#vm.name('ARGV') };
+  readonly #reader: ResultReader<Typed>;
+  readonly #image: LuaImage;
+  readonly #state: State;
+  readonly #ask: number;
+  #input: LuaInput | undefined;
+  #result: LuaResult<Typed>;
+
+  constructor(options: LuaOptions<Typed>) {
+    const vm = this.#vm;
+    const calls = this.#calls;
+    const answering = (isCommand: boolean) => (L: State) => {
+      calls.answer(L, isCommand);
+      return 1;
+    };
+    const call = (L: State): number => (calls.answer(L, true) ? vm.c.lua_error(L) : 1);
+    const host = library(vm, 'host', { call, pcall: answering(true), ask: answering(false) });
+    const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
+    const main = vm.addressOf((L) => this.#main(L));
+    this.#options = options;
+    this.#ask = vm.addressOf(answering(false));
+    this.#reader = new ResultReader(vm, options.typed);
+    this.#state = createState(vm, this.#compiler, libraries, prelude(options));
+    vm.c.lua_pushcclosure(this.#state, main, 0);
+    seal(vm, this.#state);
+    this.#image = new LuaImage(vm.bytes, Vm.imageStart, vm.heapEnd);
+  }
+
+  /** The memory that is kept between scripts. */
+  get bytes(): number {
+    return this.#image.bytes;
+  }
+
+  /** Compiles a script without running it. Throws as `run` does. */
+  check(source: Uint8Array, look: () => void): void {
+    this.#vm.look = look;
+    try {
+      this.#restore();
+      this.#compiler.compile(this.#state, source, scriptName);
+    } catch (error) {
+      throw this.#thrown(error);
+    } finally {
+      this.#end();
+    }
+  }
+
+  /**
+   * Runs a script. Its errors are returned as the type `err`. `look` is called regularly, and may throw to end the script.
+   * Throws a `LuaError`, or what `look` and `host` throw.
+   */
+  run(script: LuaSource, input: LuaInput, host: LuaHost, look: () => void): LuaResult<Typed> {
+    const vm = this.#vm;
+    const L = this.#state;
+    vm.look = look;
+    try {
+      this.#prepare(script, input, host);
+      this.#calls.host = host;
+      this.#input = input;
+      this.#random.seed(host.debugger?.seed);
+      if (host.debugger) {
+        this.#compiler.load(L, host.debugger.source, '=redis');
+        this.#compiler.check(L, this.#hook.attach(L, this.#ask));
+      }
+      const status = vm.c.lua_pcall(L, 1, 0, explain);
+      if (status === Status.ok) return this.#result;
+      if (status === Status.outOfMemory) throw tooMuchMemory();
+      const { text, place = `${scriptName}:1` } = this.#explained(status);
+      return this.#options.typed.err(`${text} script: ${script.name}, on ${place}.`);
+    } catch (error) {
+      throw this.#thrown(error);
+    } finally {
+      this.#end();
+    }
+  }
+
+  /** The stack of the module or of Node.js can be full at any place. */
+  #thrown(error: unknown): unknown {
+    const isOverflow = error instanceof WebAssembly.RuntimeError || error instanceof RangeError;
+    return isOverflow && !this.#calls.isInHost ? tooMuchMemory() : error;
+  }
+
+  #end(): void {
+    this.#calls.host = this.#input = this.#result = undefined;
+    this.#calls.isInHost = false;
+    if (this.#vm.hasGrown) this.#vm.renew();
+  }
+
+  /** Restores the state in which a script is compiled. If it is not known, restores the first state and returns false. */
+  #restore(id?: string): boolean {
+    const vm = this.#vm;
+    const isKnown = this.#image.restore(vm.bytes, id);
+    vm.restoreVariables();
+    vm.begin();
+    return isKnown;
+  }
+
+  /** Leaves the function of the script on top of the stack. */
+  #prepare(script: LuaSource, { args }: LuaInput, host: LuaHost): void {
+    const { source, sha, isLibrary } = script;
+    const vm = this.#vm;
+    const L = this.#state;
+    // The same text can be a script and a library.
+    const id = isLibrary ? `library ${sha}` : sha;
+    if (this.#restore(id)) return;
+    if (isLibrary) {
+      // Without the name of a function, a client loads the library with FUNCTION LOAD.
+      this.#calls.host = args.at(-1)!.length === 0 ? host : silentHost;
+      vm.c.lua_getfield(L, Index.registry, vm.name('library'));
+      vm.c.lua_pushlstring(L, vm.output.set(source), source.length);
+      const status = vm.c.lua_pcall(L, 1, 1, explain);
+      if (status !== Status.ok) throw new LuaError('invalid', this.#explained(status).text);
+    } else {
+      const bytecode = this.#compiler.compile(L, source, scriptName);
+      this.#restore();
+      this.#compiler.load(L, bytecode, scriptName);
+    }
+    seal(vm, L);
+    // The state must fit into the memory of a new instance.
+    if (vm.heapEnd <= vm.firstBytes)
+      this.#image.keep(vm.bytes, id, vm.heapEnd, this.#options.isGuest?.(script) ?? false);
+  }
+
+  /** The prelude explains an error as a place, a line break and a text. */
+  #explained(status: number): { readonly text: string; readonly place?: string } {
+    const text = this.#compiler.message(this.#state);
+    const end = status === Status.runtimeError ? text.indexOf('\n') : -1;
+    return end === -1 ? { text: `ERR ${text}` } : { text: text.slice(end + 1), place: text.slice(0, end) };
+  }
+
+  /** Runs the function in its argument, in protected mode. */
+  #main(L: State): number {
+    this.#setStrings(L, this.#names.keys, this.#input!.keys);
+    this.#setStrings(L, this.#names.args, this.#input!.args);
+    this.#vm.c.lua_call(L, 0, 1);
+    this.#result = this.#reader.read(L);
+    return 0;
+  }
+
+  #setStrings(L: State, name: number, strings: readonly Uint8Array[]): void {
+    const { c, output } = this.#vm;
+    c.lua_pushstring(L, name);
+    c.lua_createtable(L, strings.length, 0);
+    for (let at = 0; at < strings.length; at++) {
+      c.lua_pushlstring(L, output.set(strings[at]!), strings[at]!.length);
+      c.lua_rawseti(L, -2, at + 1);
+    }
+    c.lua_rawset(L, Index.globals);
+  }
+}

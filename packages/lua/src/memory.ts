@@ -1,0 +1,85 @@
+import { fromLatin1 } from '@dcache/base';
+import { LuaType, type State } from './c-api.js';
+import { offsets } from './layout.js';
+
+const { state, value, string } = offsets;
+
+/**
+ * Views of the memory of the module. Values are read from the structures of Lua directly, which saves most calls. A slot is the
+ * address of a value on the stack. Any call that allocates can replace the views and move the slots.
+ */
+export class Memory {
+  bytes: Uint8Array = new Uint8Array();
+  words: Int32Array = new Int32Array();
+  doubles: Float64Array = new Float64Array();
+  view: DataView = new DataView(new ArrayBuffer(0));
+
+  /** Call it whenever the memory has grown. */
+  protected see(buffer: ArrayBuffer): void {
+    this.bytes = new Uint8Array(buffer);
+    this.words = new Int32Array(buffer);
+    this.doubles = new Float64Array(buffer);
+    this.view = new DataView(buffer);
+  }
+
+  word(address: number): number {
+    return this.words[address >> 2]!;
+  }
+
+  latin1(from: number, length: number): string {
+    return fromLatin1(this.bytes.subarray(from, from + length));
+  }
+
+  /** `lua_gettop` */
+  count(L: State): number {
+    return (this.word(L + state.top) - this.word(L + state.base)) >> 4;
+  }
+
+  /** The index must be valid. */
+  slot(L: State, index: number): number {
+    return index > 0
+      ? this.word(L + state.base) + value.bytes * (index - 1)
+      : this.word(L + state.top) + value.bytes * index;
+  }
+
+  pop(L: State, count: number): void {
+    this.words[(L + state.top) >> 2]! -= value.bytes * count;
+  }
+
+  pushNumber(L: State, number: number): void {
+    this.doubles[this.#push(L, LuaType.number) >> 3] = number;
+  }
+
+  pushBoolean(L: State, isTrue: boolean): void {
+    this.words[this.#push(L, LuaType.boolean) >> 2] = isTrue ? 1 : 0;
+  }
+
+  typeAt(slot: number): number {
+    return this.word(slot + value.type);
+  }
+
+  numberAt(slot: number): number {
+    return this.doubles[slot >> 3]!;
+  }
+
+  isTrueAt(slot: number): boolean {
+    return this.word(slot) !== 0;
+  }
+
+  /** The address of the bytes of a string. A zero follows them. */
+  textAt(slot: number): number {
+    return this.word(slot) + string.text;
+  }
+
+  lengthAt(slot: number): number {
+    return this.word(this.word(slot) + string.length);
+  }
+
+  #push(L: State, type: number): number {
+    const { words } = this;
+    const slot = words[(L + state.top) >> 2]!;
+    words[(L + state.top) >> 2] = slot + value.bytes;
+    words[(slot + value.type) >> 2] = type;
+    return slot;
+  }
+}

@@ -1,0 +1,95 @@
+import { layout } from './layout.js';
+import type { Memory } from './memory.js';
+
+/*
+ * Conversions that the host does for C. Each returns 1 if it has done the work. The library of C emulates numbers of 128 bits,
+ * which takes microseconds, and most numbers of scripts are integers.
+ */
+
+const [minus, zero, letterL] = [0x2d, 0x30, 0x6c];
+/** Integers with this number of digits are exact. */
+export const maxExactDigits = 15;
+
+export function isDigit(byte: number | undefined): boolean {
+  return byte! >= zero && byte! <= zero + 9;
+}
+
+/** `luaO_str2d` for short integers. */
+export function parseInteger(memory: Memory, text: number, result: number): number {
+  const { bytes } = memory;
+  const first = bytes[text] === minus ? text + 1 : text;
+  let at = first;
+  let whole = 0;
+  for (; isDigit(bytes[at]) && at - first < maxExactDigits; at++) whole = 10 * whole + bytes[at]! - zero;
+  if (at === first || bytes[at] !== 0) return 0;
+  memory.view.setFloat64(result, first === text ? whole : -whole, true);
+  return 1;
+}
+
+/** `sprintf` with `%.14g` for integers. */
+export function formatNumber(memory: Memory, text: number, format: number, values: number): number {
+  const number = memory.numberAt(values);
+  if (format !== layout.numberFormat || !isWrittenInFull(number, 14)) return 0;
+  const { bytes } = memory;
+  if (number < 0) bytes[text++] = minus;
+  // Two halves of seven digits, because integers of 32 bits divide faster.
+  const high = (Math.abs(number) / 1e7) | 0;
+  let rest = (Math.abs(number) - high * 1e7) | 0;
+  let count = high > 0 ? 8 : 1;
+  for (let left = high || rest; left >= 10; left = (left / 10) | 0) count++;
+  bytes[text + count] = 0;
+  for (let place = 1; place <= count; place++) {
+    bytes[text + count - place] = zero + (rest % 10);
+    rest = place === 7 ? high : (rest / 10) | 0;
+  }
+  return 1;
+}
+
+/** Whether `%g` with this precision gives the same text as `String`. */
+export function isWrittenInFull(number: number, digits: number): boolean {
+  const limit = digits >= 17 ? 2 ** 53 : digits >= 14 ? 1e14 : 1;
+  return Number.isInteger(number) && Math.abs(number) < limit && !Object.is(number, -0);
+}
+
+/** `sprintf` for a conversion of `string.format`, such as `%08lx`, whose argument does not fit into 31 bits. */
+export function formatInteger(memory: Memory, text: number, format: number): number {
+  const number = memory.numberAt(layout.wideNumber);
+  if (number >= 0 && number < 2 ** 31) return 0;
+  const { bytes } = memory;
+  const end = bytes.indexOf(0, format);
+  if (bytes[end - 2] !== letterL) return 0;
+  const isPlain = end - format === 3 && bytes[end - 1] === 0x64 && Number.isSafeInteger(number);
+  const result = isPlain ? String(number) : integerText(memory.latin1(format, end - format), number);
+  for (let i = 0; i < result.length; i++) bytes[text + i] = result.charCodeAt(i);
+  bytes[text + result.length] = 0;
+  return 1;
+}
+
+/** Converts a double to a `long` as x86 does. */
+export function toLong(number: number): bigint {
+  return Math.abs(number) < 2 ** 63 ? BigInt(Math.trunc(number)) : -(2n ** 63n);
+}
+
+function toUnsignedLong(number: number): bigint {
+  if (number >= 2 ** 63) return number < 2 ** 64 ? BigInt(number) : 0n;
+  return BigInt.asUintN(64, toLong(number));
+}
+
+/** C11 §7.21.6.1 for `d`, `i`, `o`, `u`, `x` and `X`. Lua has checked the format. */
+function integerText(format: string, number: number): string {
+  const [, flags = '', width, precision, letter = ''] = /^%([-+ #0]*)(\d*)(?:\.(\d*))?l(.)$/.exec(format)!;
+  const isSigned = letter === 'd' || letter === 'i';
+  const isHex = letter === 'x' || letter === 'X';
+  const value = isSigned ? toLong(number) : toUnsignedLong(number);
+  const magnitude = (value < 0n ? -value : value).toString(isHex ? 16 : letter === 'o' ? 8 : 10);
+  let digits = (value === 0n ? '' : magnitude).padStart(Number(precision ?? 1), '0');
+  let prefix = '';
+  if (isSigned) prefix = value < 0n ? '-' : flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
+  if (flags.includes('#') && isHex && value !== 0n) prefix = '0x';
+  if (flags.includes('#') && letter === 'o' && !digits.startsWith('0')) digits = `0${digits}`;
+  const isLeft = flags.includes('-');
+  if (flags.includes('0') && !isLeft && precision === undefined)
+    digits = digits.padStart(Number(width) - prefix.length, '0');
+  const text = isLeft ? (prefix + digits).padEnd(Number(width)) : (prefix + digits).padStart(Number(width));
+  return letter === 'X' ? text.toUpperCase() : text;
+}

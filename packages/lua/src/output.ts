@@ -1,0 +1,111 @@
+import { copyBytes } from '@dcache/base';
+import type { CApi, State } from './c-api.js';
+import { tooMuchMemory } from './errors.js';
+
+/** Up to this length, a loop is faster than `copyWithin`. */
+const loopBytes = 32;
+
+export interface OutputParts {
+  readonly c: Pick<CApi, 'malloc' | 'free' | 'lua_pushlstring'>;
+  readonly bytes: Uint8Array;
+  spendBytes(count: number): void;
+}
+
+/**
+ * A buffer in the memory of the module, in which a function builds a string for Lua. There is only one, so no code of the script
+ * may run meanwhile. It begins outside of the heap, and moves there when it grows.
+ */
+export class Output {
+  start: number;
+  length = 0;
+  readonly #vm: OutputParts;
+  readonly #firstStart: number;
+  readonly #firstCapacity: number;
+  #capacity: number;
+
+  constructor(vm: OutputParts, start: number, capacity: number) {
+    this.#vm = vm;
+    this.start = this.#firstStart = start;
+    this.#capacity = this.#firstCapacity = capacity;
+  }
+
+  get end(): number {
+    return this.start + this.length;
+  }
+
+  /** Returns to the first place. Call it when the heap has been replaced. */
+  reset(): void {
+    this.start = this.#firstStart;
+    this.#capacity = this.#firstCapacity;
+    this.length = 0;
+  }
+
+  /** Frees the memory in the heap, if there is any. */
+  release(): void {
+    if (this.start !== this.#firstStart) this.#vm.c.free(this.start);
+    this.reset();
+  }
+
+  clear(): this {
+    this.length = 0;
+    return this;
+  }
+
+  /** Makes room for more bytes. Throws a `LuaError`. */
+  ensure(count: number): void {
+    const { length } = this;
+    if (length + count <= this.#capacity) return;
+    const capacity = 2 * (length + count);
+    const start = capacity < 2 ** 30 ? this.#vm.c.malloc(capacity) : 0;
+    if (start === 0) throw tooMuchMemory();
+    this.#vm.bytes.copyWithin(start, this.start, this.end);
+    this.release();
+    this.start = start;
+    this.length = length;
+    this.#capacity = capacity;
+  }
+
+  /** Adds bytes that the caller fills, and returns their address. */
+  reserve(count: number): number {
+    this.ensure(count);
+    this.length += count;
+    return this.end - count;
+  }
+
+  addByte(byte: number): void {
+    const at = this.reserve(1);
+    this.#vm.bytes[at] = byte;
+  }
+
+  /** Each character is one byte. */
+  addText(text: string): this {
+    const at = this.reserve(text.length);
+    const { bytes } = this.#vm;
+    for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
+    return this;
+  }
+
+  /** Adds bytes from the memory of the module. */
+  addRange(from: number, count: number): void {
+    const at = this.reserve(count);
+    const { bytes } = this.#vm;
+    if (count <= loopBytes) for (let i = 0; i < count; i++) bytes[at + i] = bytes[from + i]!;
+    else {
+      bytes.copyWithin(at, from, from + count);
+      this.#vm.spendBytes(count);
+    }
+  }
+
+  /** Replaces the content, and returns its address. */
+  set(source: Uint8Array, length: number = source.length): number {
+    const at = this.clear().reserve(length);
+    copyBytes(source, 0, this.#vm.bytes, at, length);
+    return at;
+  }
+
+  /** Pushes the content as a string. Returns 1, the number of results. */
+  push(L: State): number {
+    this.#vm.c.lua_pushlstring(L, this.start, this.length);
+    return 1;
+  }
+}

@@ -1,0 +1,132 @@
+import { LuaType, type State } from './c-api.js';
+import { tooMuchMemory } from './errors.js';
+import type { LuaResult, LuaTyped, LuaTypes } from './host.js';
+import { toLong } from './number-text.js';
+import { bytesAt, setError, textOf } from './strings.js';
+import type { Vm } from './vm.js';
+
+/** In the order in which Redis looks for them. */
+const fields = [
+  ['err', LuaType.string],
+  ['ok', LuaType.string],
+  ['double', LuaType.number],
+  ['map', LuaType.table],
+  ['set', LuaType.table],
+  ['big_number', LuaType.string],
+  ['verbatim_string', LuaType.table],
+] as const;
+
+const maxDepth = 1_000;
+/** Limit for a result, in bytes. A few tables can refer to each other so that they stand for any size. */
+const maxBytes = 33_554_432;
+const valueBytes = 9;
+
+/** Converts the result of a script. It ignores metatables, as Redis does. */
+export class ResultReader<Typed> {
+  readonly #vm: Vm;
+  readonly #typed: LuaTyped<Typed>;
+  readonly #names: readonly number[];
+  #bytes = 0;
+
+  constructor(vm: Vm, typed: LuaTyped<Typed>) {
+    this.#vm = vm;
+    this.#typed = typed;
+    this.#names = fields.map(([field]) => vm.name(field));
+  }
+
+  /** Converts the value on top of the stack, and removes it. */
+  read(L: State): LuaResult<Typed> {
+    this.#bytes = 0;
+    return this.#value(L, 1);
+  }
+
+  #value(L: State, depth: number): LuaResult<Typed> {
+    const vm = this.#vm;
+    const slot = vm.slot(L, -1);
+    const type = vm.typeAt(slot);
+    const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
+    this.#bytes += valueBytes + bytes;
+    if (this.#bytes > maxBytes) throw tooMuchMemory();
+    vm.spend(1 + (bytes >> 8));
+    let result: LuaResult<Typed>;
+    if (type === LuaType.string) result = bytesAt(vm, slot);
+    else if (type === LuaType.number) result = toInteger(vm.numberAt(slot));
+    else if (type === LuaType.table) result = this.#table(L, depth);
+    else if (type === LuaType.boolean && vm.isTrueAt(slot)) result = 1;
+    vm.pop(L, 1);
+    return result;
+  }
+
+  #table(L: State, depth: number): LuaResult<Typed> {
+    const vm = this.#vm;
+    const { c } = vm;
+    const table = vm.count(L);
+    if (depth > maxDepth || !c.lua_checkstack(L, 8)) {
+      setError(vm, L, 'ERR reached lua stack limit');
+      c.lua_error(L);
+    }
+    for (let at = 0; at < fields.length; at++) {
+      const field = fields[at]!;
+      const isThere = this.#pushField(L, table, this.#names[at]!) === field[1];
+      const result = isThere ? this.#typedValue(L, field[0], depth) : undefined;
+      vm.pop(L, vm.count(L) - table);
+      if (result !== undefined) return result;
+    }
+    const items: LuaResult<Typed>[] = [];
+    for (;;) {
+      c.lua_rawgeti(L, table, items.length + 1);
+      if (vm.typeAt(vm.slot(L, -1)) === LuaType.nil) break;
+      items.push(this.#value(L, depth + 1));
+    }
+    vm.pop(L, 1);
+    return items;
+  }
+
+  /** Returns its type. */
+  #pushField(L: State, table: number, name: number): number {
+    const vm = this.#vm;
+    vm.c.lua_pushstring(L, name);
+    vm.c.lua_rawget(L, table);
+    return vm.typeAt(vm.slot(L, -1));
+  }
+
+  /** The content of the field is on top of the stack. Undefined if it is invalid. */
+  #typedValue(L: State, field: keyof LuaTypes<Typed>, depth: number): Typed | undefined {
+    const vm = this.#vm;
+    const typed = this.#typed;
+    switch (field) {
+      case 'double':
+        return typed.double(vm.numberAt(vm.slot(L, -1)));
+      case 'map':
+        return typed.map(this.#entries(L, depth, (key) => [key, this.#value(L, depth + 1)] as const));
+      case 'set':
+        return typed.set(
+          this.#entries(L, depth, (key) => {
+            vm.pop(L, 1);
+            return key;
+          }),
+        );
+      case 'verbatim_string':
+        if (this.#pushField(L, vm.count(L), vm.name('string')) !== LuaType.string) return undefined;
+    }
+    return typed[field](textOf(this.#value(L, depth) as Uint8Array));
+  }
+
+  /** `take` receives each key of the table on top of the stack, and must remove its value from there. */
+  #entries<Entry>(L: State, depth: number, take: (key: LuaResult<Typed>) => Entry): Entry[] {
+    const { c } = this.#vm;
+    const table = this.#vm.count(L);
+    const entries: Entry[] = [];
+    for (c.lua_pushnil(L); c.lua_next(L, table); ) {
+      c.lua_pushvalue(L, -2);
+      entries.push(take(this.#value(L, depth + 1)));
+    }
+    return entries;
+  }
+}
+
+function toInteger(value: number): number | bigint {
+  const whole = Math.trunc(value);
+  // The sum turns -0 into 0.
+  return Number.isSafeInteger(whole) ? whole + 0 : toLong(whole);
+}

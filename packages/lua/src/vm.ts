@@ -1,0 +1,222 @@
+import { readFileSync } from 'node:fs';
+import { assert } from '@dcache/base';
+import type { CApi, LuaFunction, State } from './c-api.js';
+import { type Callback, wrap } from './encoding.js';
+import { layout } from './layout.js';
+import { Memory } from './memory.js';
+import { formatInteger, formatNumber, isWrittenInFull, parseInteger } from './number-text.js';
+import { Output } from './output.js';
+
+/** Limit for the memory of a script, in bytes. The stack of the module takes 4 MiB more, of which scripts touch little. */
+const maxHeapBytes = 63 * 1_048_576;
+const growthBytes = 4_194_304;
+const pageBytes = 65_536;
+/** The fuel lasts for some tens of microseconds. */
+export const fullFuel = 2_000;
+/** A copy of 2^8 bytes takes one unit of fuel. */
+const copyShift = 8;
+
+/** The places at the top of the stack: see `layout.ts`. */
+const copyOfVariables = layout.heap - (layout.variablesEnd - layout.variables);
+const names = copyOfVariables - 8_192;
+const outputBytes = 262_144;
+const stackTop = names - outputBytes - 16;
+
+/** Thrown through the module for errors of Lua, in place of `longjmp`. */
+const longJump = Symbol('an error of Lua');
+
+let compiled: WebAssembly.Module | undefined;
+
+/** The module of Lua: its C API, its memory, its fuel, and the functions of JavaScript that it can call. */
+export class Vm extends Memory {
+  /** The first address of the memory that scripts can change, after `saveVariables`. */
+  static readonly imageStart: number = copyOfVariables;
+  c: CApi;
+  readonly output: Output = new Output(this, names - outputBytes, outputBytes);
+  /** Called when the fuel is used up. May throw to end the script. */
+  look: () => void = () => {};
+  /** WebAssembly cannot reduce its memory, so only `renew` returns it. */
+  hasGrown = false;
+  /** The size of the memory of a new instance. */
+  readonly firstBytes: number;
+  /** The address of `string.format`. */
+  format = 0;
+  readonly #names = new Map<string, number>();
+  #namesEnd = names;
+  readonly #callbacks: Callback[] = [];
+  readonly #firstCallback: number;
+  #wrapped: readonly unknown[] = [];
+
+  constructor() {
+    super();
+    this.c = this.#instantiate();
+    this.firstBytes = this.bytes.length;
+    this.#firstCallback = this.c.__indirect_function_table.length;
+    this.begin();
+  }
+
+  get heapEnd(): number {
+    return this.word(layout.heapEnd);
+  }
+
+  /** Replaces the instance by one with little memory. Functions and names keep their addresses. */
+  renew(): void {
+    // A new instance has no fuel, and its start must not be ended.
+    this.look = () => {};
+    const texts = this.bytes.slice(names, this.#namesEnd);
+    this.c = this.#instantiate();
+    this.bytes.set(texts, names);
+    this.hasGrown = false;
+    this.#fillTable();
+  }
+
+  /** Forgets a run that was ended. */
+  begin(): void {
+    this.c.stackRestore(stackTop);
+    this.output.reset();
+    this.refuel();
+  }
+
+  saveVariables(): void {
+    this.bytes.copyWithin(copyOfVariables, layout.variables, layout.variablesEnd);
+  }
+
+  restoreVariables(): void {
+    this.bytes.copyWithin(layout.variables, copyOfVariables, layout.heap);
+  }
+
+  refuel(): void {
+    this.words[layout.fuel >> 2] = fullFuel;
+  }
+
+  /** Every loop in JavaScript whose length a script decides must call this. A unit is about 16 simple steps. */
+  spend(units: number): void {
+    const left = this.word(layout.fuel) - units;
+    this.words[layout.fuel >> 2] = left < 0 ? fullFuel : left;
+    if (left < 0) this.look();
+  }
+
+  spendBytes(copied: number): void {
+    this.spend(copied >>> copyShift);
+  }
+
+  /** Returns the address of a function for C. It is valid after `link`. */
+  addressOf(run: LuaFunction | Callback): number {
+    const callback = typeof run === 'function' ? { run, parameters: 1, hasResult: true } : run;
+    return this.#firstCallback + this.#callbacks.push(callback) - 1;
+  }
+
+  /** Call it once, after the last `addressOf`. */
+  link(): void {
+    this.#wrapped = wrap(this.#callbacks);
+    this.#fillTable();
+  }
+
+  /** The address of a constant text. Never pass a text of a script: the memory is not freed. */
+  name(text: string): number {
+    let address = this.#names.get(text);
+    if (address === undefined) {
+      address = this.#namesEnd;
+      this.#namesEnd += text.length + 1;
+      assert(this.#namesEnd <= copyOfVariables, 'the constant texts fit into their place');
+      this.bytes.set(Buffer.from(`${text}\0`), address);
+      this.#names.set(text, address);
+    }
+    return address;
+  }
+
+  /** Each character is one byte. Returns 1, the number of results. */
+  pushText(L: State, text: string): number {
+    return this.output.clear().addText(text).push(L);
+  }
+
+  /** `luaL_error` */
+  fail(L: State, text: string): never {
+    this.c.luaL_where(L, 1);
+    this.pushText(L, text);
+    this.c.lua_concat(L, 2);
+    return this.c.lua_error(L);
+  }
+
+  failArgument(L: State, index: number, text: string): never {
+    this.pushText(L, text);
+    return this.c.luaL_argerror(L, index, this.textAt(this.slot(L, -1)));
+  }
+
+  /** `%.*g`. Fractions are left to C, because `toPrecision` rounds ties differently. */
+  numberText(L: State, number: number, digits: number): string {
+    if (isWrittenInFull(number, digits)) return String(number);
+    const { c } = this;
+    c.luaL_checkstack(L, 3, this.name('too many arguments'));
+    c.lua_pushcclosure(L, this.format, 0);
+    c.lua_pushstring(L, this.name(`%.${digits}g`));
+    this.pushNumber(L, number);
+    c.lua_call(L, 2, 1);
+    const slot = this.slot(L, -1);
+    this.pop(L, 1);
+    return this.latin1(this.textAt(slot), this.lengthAt(slot));
+  }
+
+  #fillTable(): void {
+    const table = this.c.__indirect_function_table;
+    for (const one of this.#wrapped) table.set(table.grow(1), one);
+  }
+
+  #instantiate(): CApi {
+    compiled ??= new WebAssembly.Module(readFileSync(new URL('./lua.wasm', import.meta.url)));
+    const protectedFunctions: ((L: State, data: number) => void)[] = [];
+    const provided: Readonly<Record<string, (...args: [number, number, number]) => unknown>> = {
+      refuel: () => {
+        this.look();
+        return fullFuel;
+      },
+      parseInteger: (text, result) => parseInteger(this, text, result),
+      formatNumber: (text, format, values) => formatNumber(this, text, format, values),
+      formatInteger: (text, format) => formatInteger(this, text, format),
+      _emscripten_throw_longjmp: () => {
+        throw longJump;
+      },
+      invoke_vii: (run, L, data) => {
+        const top = c.stackSave();
+        try {
+          protectedFunctions[run] ??= c.__indirect_function_table.get(run);
+          protectedFunctions[run]!(L, data);
+        } catch (error) {
+          // A script may catch only errors of Lua. Others can interrupt the allocator or the collector, and leave the heap invalid.
+          if (error !== longJump) throw error;
+          c.stackRestore(top);
+          c.setThrew(1, 0);
+        }
+      },
+      emscripten_memcpy_js: (to, from, count) => {
+        this.spendBytes(count);
+        this.bytes.copyWithin(to, from, from + count);
+      },
+      emscripten_resize_heap: (bytes) => Number(this.#grow(bytes >>> 0)),
+      // An error: there are no environment variables.
+      environ_sizes_get: () => 1,
+    };
+    // The other imports serve `os` and `io`, which are never opened.
+    const refusing = (name: string) => (): never => {
+      throw new Error(`the interpreter has called ${name}`);
+    };
+    const imports = WebAssembly.Module.imports(compiled).map(({ name }) => [name, provided[name] ?? refusing(name)]);
+    const { exports } = new WebAssembly.Instance(compiled, { host: Object.fromEntries(imports) });
+    // The copy has faster properties.
+    const c = { ...exports } as unknown as CApi;
+    this.see(c.memory.buffer);
+    c.__wasm_call_ctors();
+    return c;
+  }
+
+  /** The module has no instruction that enlarges its memory, so this is the limit. */
+  #grow(wantedBytes: number): boolean {
+    const maxBytes = layout.heap + maxHeapBytes;
+    if (wantedBytes > maxBytes) return false;
+    const { memory } = this.c;
+    memory.grow(Math.ceil((Math.min(maxBytes, wantedBytes + growthBytes) - this.bytes.length) / pageBytes));
+    this.hasGrown = true;
+    this.see(memory.buffer);
+    return true;
+  }
+}

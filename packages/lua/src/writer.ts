@@ -1,0 +1,128 @@
+import { putBytes, utf8 } from '@dcache/base';
+
+/*
+ * Values for a script. Each begins with its kind. Lengths and counts are u32, numbers are f64, both little-endian:
+ *
+ *   string, status, error    length | bytes
+ *   number                   value
+ *   list                     count | count x value
+ *   table                    count | count x (key | value)
+ *   true, false, null        nothing
+ */
+export const Kind = {
+  string: 0,
+  status: 1,
+  error: 2,
+  number: 3,
+  list: 4,
+  table: 5,
+  true: 6,
+  false: 7,
+  null: 8,
+} as const;
+
+const okBytes = utf8('OK');
+const firstBytes = 65_536;
+/** A larger buffer is released after its use. */
+const maxKeptBytes = 1_048_576;
+
+/** Encodes values for Lua in a buffer that it uses again. So the host runs without calls of Lua, and can record its results. */
+export class LuaWriter {
+  #buffer = new Uint8Array(firstBytes);
+  #view = new DataView(this.#buffer.buffer);
+  #at = 0;
+
+  /** The encoded values are its first `length` bytes. Valid until the next change. */
+  get buffer(): Uint8Array {
+    return this.#buffer;
+  }
+
+  get length(): number {
+    return this.#at;
+  }
+
+  begin(): this {
+    if (this.#buffer.length > maxKeptBytes) this.#use(new Uint8Array(firstBytes));
+    this.#at = 0;
+    return this;
+  }
+
+  /** Adds values that were encoded earlier. */
+  encoded(bytes: Uint8Array): this {
+    this.#ensure(bytes.length);
+    putBytes(this.#buffer, this.#at, bytes);
+    this.#at += bytes.length;
+    return this;
+  }
+
+  string(value: Uint8Array | string): this {
+    return this.#bytes(Kind.string, typeof value === 'string' ? utf8(value) : value);
+  }
+
+  /** `{ ok = text }` */
+  status(text: string): this {
+    return this.#bytes(Kind.status, text === 'OK' ? okBytes : utf8(text));
+  }
+
+  /** `{ err = text }` */
+  error(text: string): this {
+    return this.#bytes(Kind.error, utf8(text));
+  }
+
+  number(value: number): this {
+    this.#kind(Kind.number).#ensure(8);
+    this.#view.setFloat64(this.#at, value, true);
+    this.#at += 8;
+    return this;
+  }
+
+  boolean(isTrue: boolean): this {
+    return this.#kind(isTrue ? Kind.true : Kind.false);
+  }
+
+  /** Becomes `nil` after `redis.setresp(3)`. */
+  null(): this {
+    return this.#kind(Kind.null);
+  }
+
+  /** The next `count` values are its items. */
+  list(count: number): this {
+    return this.#head(Kind.list, count);
+  }
+
+  /** The next `count` pairs of values are its keys and values. */
+  table(count: number): this {
+    return this.#head(Kind.table, count);
+  }
+
+  #kind(kind: number): this {
+    this.#ensure(1);
+    this.#buffer[this.#at++] = kind;
+    return this;
+  }
+
+  #head(kind: number, count: number): this {
+    this.#ensure(5);
+    this.#buffer[this.#at] = kind;
+    this.#view.setUint32(this.#at + 1, count, true);
+    this.#at += 5;
+    return this;
+  }
+
+  #bytes(kind: number, bytes: Uint8Array): this {
+    return this.#head(kind, bytes.length).encoded(bytes);
+  }
+
+  #ensure(bytes: number): void {
+    const needed = this.#at + bytes;
+    if (needed <= this.#buffer.length) return;
+    const larger = new Uint8Array(2 * needed);
+    larger.set(this.#buffer.subarray(0, this.#at));
+    this.#use(larger);
+  }
+
+  #use(buffer: Uint8Array<ArrayBuffer>): void {
+    this.#buffer = buffer;
+    this.#view = new DataView(buffer.buffer);
+  }
+}
