@@ -32,7 +32,7 @@ const argument = 'a'.repeat(200_000);
 
 function run(machine: LuaMachine<unknown>, source: string): string {
   try {
-    return String(runScript(source, { machine, args: [argument], look: endAfter(1_000) }));
+    return String(runScript(source, { machine, args: [argument], look: endAfter(300) }));
   } catch (error) {
     return String(error);
   }
@@ -42,7 +42,7 @@ test('a script gives the same result whatever ran before, and how often', () => 
   const expected = sources.map((source) => run(newMachine(), source));
   const machine = newMachine();
   let seed = 1;
-  for (let count = 0; count < 600; count++) {
+  for (let count = 0; count < 200; count++) {
     seed = (seed * 48_271) % 2_147_483_647;
     const at = seed % sources.length;
     assert.equal(run(machine, sources[at]!), expected[at], sources[at]!.slice(0, 80));

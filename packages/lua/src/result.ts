@@ -1,3 +1,4 @@
+import { spend } from '@dcache/base';
 import { LuaType, type State } from './c-api.js';
 import { tooMuchMemory } from './errors.js';
 import type { LuaResult, LuaTyped, LuaTypes } from './host.js';
@@ -20,6 +21,8 @@ const maxDepth = 1_000;
 /** Limit for a result, in bytes. A few tables can refer to each other so that they stand for any size. */
 const maxBytes = 33_554_432;
 const valueBytes = 9;
+/** The approximate memory of a value in the reply, for the meter of the request. */
+const replyBytes = 64;
 
 /** Converts the result of a script. It ignores metatables, as Redis does. */
 export class ResultReader<Typed> {
@@ -47,6 +50,7 @@ export class ResultReader<Typed> {
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
     this.#bytes += valueBytes + bytes;
     if (this.#bytes > maxBytes) throw tooMuchMemory();
+    spend(replyBytes);
     vm.spend(1 + (bytes >> 8));
     let result: LuaResult<Typed>;
     if (type === LuaType.string) result = bytesAt(vm, slot);
