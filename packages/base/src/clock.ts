@@ -81,12 +81,15 @@ export function callAt(clock: Pick<Clock, 'after' | 'monotonicMs'>, atMs: number
   }
 }
 
+/** About 24 days. Node.js runs a timer with a longer delay at once. */
+const maxTimerMs = 2 ** 31 - 1;
+
 /** The clock of the machine. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run) {
-    const timer = setTimeout(run, delayMs);
+    const timer = setTimeout(run, Math.min(delayMs, maxTimerMs));
     timer.unref();
     return () => clearTimeout(timer);
   },

@@ -15,8 +15,16 @@ export interface Sorting {
 /** What decides the place of an element. Undefined if it has no such value. */
 type Weigh = (element: Uint8Array) => Uint8Array | undefined;
 
-/** Reads a weight as a number. Undefined if it is none. */
-type ToNumber = (text: string) => number | undefined;
+/** The rules in which the operation `sort` of the log differs from Redis. */
+export interface SortRules {
+  /** Reads a weight as a number. Undefined if it is none. */
+  readonly toNumber: (text: string) => number | undefined;
+  /** The types that `isDescending` reverses if there is no order. */
+  readonly reversedTypes: readonly unknown[];
+}
+
+/** Stored entries must keep their results, so these must not change. */
+export const rulesOfLog: SortRules = { toNumber: numberInLog, reversedTypes: [CollectionType.sortedSet] };
 
 /** Elements that are read in one step. */
 const stepItems = 1_000;
@@ -31,16 +39,16 @@ export const sortableTypes: readonly unknown[] = [CollectionType.list, Collectio
 export function* sortingElements(
   collection: Collection | undefined,
   sorting: Sorting,
-  toNumber: ToNumber,
+  { toNumber, reversedTypes }: SortRules,
   weigh?: Weigh,
 ): Steps<readonly Uint8Array[] | undefined> {
   const { order, isDescending, offset, most } = sorting;
-  let elements: readonly Uint8Array[] | undefined = yield* readingElements(
-    collection,
-    order === 'none' && isDescending,
-  );
+  const isReverse = order === 'none' && isDescending && reversedTypes.includes(collection?.type);
+  const isSet = collection?.type === CollectionType.set;
+  let elements: readonly Uint8Array[] | undefined = yield* readingElements(collection, isReverse && !isSet);
   if (order !== 'none') elements = yield* ordering(elements, sorting, toNumber, weigh);
-  else if (collection?.type === CollectionType.set) elements = yield* mergeSort(elements, compareBytes);
+  else if (isSet)
+    elements = yield* ordering(elements, { ...sorting, order: 'text', isDescending: isReverse }, toNumber, undefined);
   const start = Math.max(0, offset);
   return elements?.slice(start, most < 0 ? undefined : start + most);
 }
@@ -50,9 +58,8 @@ function* readingElements(collection: Collection | undefined, isReverse: boolean
   const { size, type } = collection ?? { size: 0 };
   // The array has its final length from the beginning. Growing would copy all of it, in one long step.
   const elements = new Array<Uint8Array>(size);
-  const isBackwards = isReverse && type === CollectionType.sortedSet;
   for (let at = 0; at < size; at += stepItems) {
-    const items = isBackwards ? collection!.range(size - 1 - at, stepItems, -1) : collection!.range(at, stepItems);
+    const items = isReverse ? collection!.range(size - 1 - at, stepItems, -1) : collection!.range(at, stepItems);
     for (const [i, { member, value }] of items.entries())
       elements[at + i] = type === CollectionType.list ? value : member;
     yield;
@@ -63,7 +70,7 @@ function* readingElements(collection: Collection | undefined, isReverse: boolean
 function* ordering(
   elements: readonly Uint8Array[],
   { order, isDescending }: Sorting,
-  toNumber: ToNumber,
+  toNumber: SortRules['toNumber'],
   weigh: Weigh | undefined,
 ): Steps<readonly Uint8Array[] | undefined> {
   const direction = isDescending ? -1 : 1;
@@ -100,10 +107,9 @@ function* ordering(
 }
 
 /**
- * How the operation `sort` of the log reads a number. Stored entries must keep their results, so this must not change. Unlike
- * Redis, it refuses zero bytes, and hexadecimal numbers whose digits or power alone are beyond the range of doubles.
+ * Unlike Redis, it refuses zero bytes, and hexadecimal numbers whose digits or power alone are beyond the range of doubles.
  */
-export function numberInLog(element: string): number | undefined {
+function numberInLog(element: string): number | undefined {
   const text = element.trimStart();
   const [, sign, whole = '', fraction = '', power = '0'] =
     /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];

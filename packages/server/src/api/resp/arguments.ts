@@ -15,6 +15,12 @@ export function textOf(bytes: Uint8Array): string {
   return fromShortAscii(bytes) ?? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
+/** An argument as a string of C, which ends at a zero byte. Redis reads cursors and the ids of streams so. */
+export function stringOf(bytes: Uint8Array): string {
+  const end = bytes.indexOf(0);
+  return textOf(end === -1 ? bytes : bytes.subarray(0, end));
+}
+
 /** A signed 64-bit integer. Throws a `RespError` with the message. */
 export function integer(argument: Uint8Array | undefined, message: string = notInteger): bigint {
   const value = argument && parseInteger(argument);

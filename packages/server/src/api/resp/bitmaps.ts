@@ -62,9 +62,8 @@ function bitCount(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
   if (args.length === 2) return countBits(value, { from: 0, to: 8 * value.length });
   if (args.length !== 4 && args.length !== 5) throw syntaxError();
   const [first, last] = [integer(args[2]), integer(args[3])];
-  const range = rangeOf(value, first, last, args[4]);
   // In Redis, only BITCOUNT compares the ends before it converts them.
-  return first < 0n && last < 0n && first > last ? 0 : countBits(value, range);
+  return first < 0n && last < 0n && first > last ? 0 : countBits(value, rangeOf(value, first, last, args[4]));
 }
 
 function bitPosition(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
@@ -137,19 +136,20 @@ export const bitmapCommands: readonly RespCommand[] = define('bitmap', [
     read: bitPosition,
   },
   {
-    syntax: 'bitop operation destkey key ...',
+    syntax: 'bitop (AND | OR | XOR | NOT) destkey key ...',
     flags: 'write denyoom',
     summary: 'Combines the bits of values.',
     change: bitOperation,
   },
   {
-    syntax: 'bitfield key [operation ...]',
+    syntax:
+      'bitfield key [(GET (encoding offset) | SET (encoding offset value) | INCRBY (encoding offset increment) | OVERFLOW (WRAP | SAT | FAIL)) ...]',
     flags: 'write denyoom',
     summary: 'Reads and changes integers within a value.',
     change: bitfield,
   },
   {
-    syntax: 'bitfield_ro key [operation ...]',
+    syntax: 'bitfield_ro key [GET (encoding offset) ...]',
     flags: 'readonly fast',
     summary: 'Reads integers within a value.',
     read: bitfieldReadOnly,

@@ -1,6 +1,6 @@
 import type { Collection, CollectionType, Item } from '@dcache/base';
-import type { ItemsEvent, RespReply } from '@dcache/protocol/commands';
-import { syntaxError, word } from './arguments.js';
+import { type ItemsEvent, RespError, type RespReply } from '@dcache/protocol/commands';
+import { integer, syntaxError, word } from './arguments.js';
 import { changeOf, collectionOf, collectionsOf, remove } from './collections.js';
 import type { Definition } from './define.js';
 import type { Arguments, Entries, Listing } from './definition.js';
@@ -27,6 +27,9 @@ function randomItems(
   if (given && !option) throw syntaxError();
   const wanted = randomCount(amount!);
   if (more.length > 0 || (given && word(given) !== option)) throw syntaxError();
+  // As in Redis, the number of elements must fit into 63 bits.
+  if (given && (integer(amount) >= 2n ** 62n || integer(amount) <= -(2n ** 62n)))
+    throw new RespError('ERR value is out of range');
   // As in Redis, wrong arguments count before a key of another type.
   const found = find();
   return given ? randomListing(found, wanted, 'pairs', toPair!) : randomListing(found, wanted, 'array', nameOnly);

@@ -370,14 +370,15 @@ export class RespConnection implements QuickConnection {
   #runChecked(command: RespCommand | undefined, args: Arguments): RespReply | Promise<RespReply> {
     const { client } = this;
     const { transaction } = client;
+    const database = transaction?.database ?? client.database;
     let known: RespCommand;
+    let stored: Arguments;
     try {
       known = checked(command, args, client);
+      stored = withStoredKeys(known, args, database);
     } catch (error) {
       throw refusedIn(client, command, error);
     }
-    const database = transaction?.database ?? client.database;
-    const stored = withStoredKeys(known, args, database);
     client.server.accounting.usesKeys(known, stored);
     if (!transaction || (known.kind === 'session' && known.isImmediate)) {
       const claim = this.#delayed;

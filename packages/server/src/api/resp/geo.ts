@@ -56,7 +56,7 @@ function reply(found: readonly Found[], { shown, unit: meters }: Search): RespRe
   return found.map(({ member, distance, hash, place }) => {
     const parts: RespReply[] = [member];
     if (shown.has('WITHDIST')) parts.push((distance / meters).toFixed(4));
-    if (shown.has('WITHHASH')) parts.push(hash);
+    if (shown.has('WITHHASH')) parts.push(Math.floor(hash));
     if (shown.has('WITHCOORD')) parts.push(coordinates(place));
     return parts;
   });
@@ -83,7 +83,8 @@ function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, can
   const collection = collectionOf(entries, args[1]!, sortedSet);
   const search = newSearch();
   search.center = at === 4 ? placeIn(args[2]!, args[3]!) : placeOfMember(collection, args[2]!);
-  readRadius(search, args, at);
+  // As in Redis, the radius around a member of a missing key is not checked.
+  if (collection || at === 4) readRadius(search, args, at);
   readOptions(search, args, at + 2, collection, { canStore });
   return [collection, search];
 }

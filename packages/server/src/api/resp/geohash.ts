@@ -26,6 +26,25 @@ function interleave(odd: number, even: number): number {
   return result;
 }
 
+/** The two numbers that `interleave` has joined. */
+function separate(hash: number): readonly [odd: number, even: number] {
+  let [odd, even] = [0, 0];
+  for (let rest = hash, bit = 1; bit < parts; bit *= 2) {
+    even += (rest % 2) * bit;
+    rest = Math.floor(rest / 2);
+    odd += (rest % 2) * bit;
+    rest = Math.floor(rest / 2);
+  }
+  return [odd, even];
+}
+
+/** ZADD can give a member any score. Redis on x86-64 converts it to an unsigned integer of 64 bits in this way. */
+function separateAny(score: number): readonly [odd: number, even: number] {
+  const bits = score >= 2 ** 64 ? 0n : BigInt.asUintN(64, BigInt(Math.trunc(Math.max(score, -(2 ** 63)))));
+  const [low, high] = [separate(Number(BigInt.asUintN(52, bits))), separate(Number(bits >> 52n))];
+  return [low[0] + high[0] * parts, low[1] + high[1] * parts];
+}
+
 function partOf(value: number, most: number): number {
   return Math.min(parts - 1, Math.floor(((value + most) / (2 * most)) * parts));
 }
@@ -35,14 +54,8 @@ export function hashOf({ longitude, latitude }: Place, most: number = mostLatitu
 }
 
 /** The middle of the square that a number means. */
-export function placeOf(hash: number): Place {
-  let [x, y] = [0, 0];
-  for (let rest = hash, bit = 1; bit < parts; bit *= 2) {
-    y += (rest % 2) * bit;
-    rest = Math.floor(rest / 2);
-    x += (rest % 2) * bit;
-    rest = Math.floor(rest / 2);
-  }
+export function placeOf(score: number): Place {
+  const [x, y] = score >= 0 && score < parts * parts ? separate(Math.floor(score)) : separateAny(score);
   const middle = (part: number, most: number): number => {
     const [from, to] = [-most + (part / parts) * 2 * most, -most + ((part + 1) / parts) * 2 * most];
     return Math.max(-most, Math.min((from + to) / 2, most));

@@ -17,7 +17,7 @@ const nothing: Claim = { keys: [], writes: false };
 export function claimOf(command: RespCommand | undefined, args: Arguments): Claim | undefined {
   if (!command) return nothing;
   if (command.kind === 'session' || args.length > mostClaimed || command.canWait) return undefined;
-  return hasKnownKeys(command, args) ? new LateClaim(command, args) : undefined;
+  return hasKnownKeys(command, args) && !command.readsOtherKeys?.(args) ? new LateClaim(command, args) : undefined;
 }
 
 /** Finds the names of its keys when they are compared with others. That never happens to a client that waits for each reply. */

@@ -1,6 +1,6 @@
 import type { Collection, Item } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
-import { integer, syntaxError, textOf, word } from './arguments.js';
+import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
 import type { Arguments } from './definition.js';
 import { checkPattern, matches } from './glob.js';
 
@@ -16,10 +16,12 @@ export interface ScanOptions {
 
 /** The position in a cursor. Throws a `RespError`. */
 export function cursorOf(argument: Uint8Array): number {
-  const text = textOf(argument);
-  const place = Number(text);
-  if (!/^\d{1,20}$/.test(text) || place > Number.MAX_SAFE_INTEGER) throw new RespError('ERR invalid cursor');
-  return place;
+  const text = stringOf(argument);
+  const [, sign, digits] = /^([+-]?)0*([1-9]\d{0,19}|0)$/.exec(text || '0') ?? [];
+  if (digits === undefined || BigInt(digits) >= 2n ** 64n) throw new RespError('ERR invalid cursor');
+  // As in C, a negative number counts from 2^64. Such a place is behind all items.
+  const place = Number(BigInt.asUintN(64, BigInt(sign + digits)));
+  return Math.min(place, Number.MAX_SAFE_INTEGER);
 }
 
 /** The options of SCAN and its relatives from the argument `from` on. */

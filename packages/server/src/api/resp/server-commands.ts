@@ -112,7 +112,8 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     right: readsOnly('USAGE', 'HELP'),
     keys: [2, 2, 1],
     read: (args, { find }) => {
-      if (args.length !== 3 && (args.length !== 5 || word(args[3]) !== 'SAMPLES')) throw syntaxError();
+      for (let at = 3; at < args.length; at += 2)
+        if (word(args[at]) !== 'SAMPLES' || !args[at + 1] || integer(args[at + 1]) < 0n) throw syntaxError();
       const found = find(args[2]!);
       return found && args[2]!.length + (found.collection?.bytes ?? found.value.length) + 40;
     },

@@ -4,8 +4,10 @@ import { type Collection, CollectionType, finish, item, utf8 } from '@dcache/bas
 import { encodeRespReply, RespSet } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import { bulks } from './collections.js';
+import type { Entries, ReadCommand } from './definition.js';
 import { encodedIfLarge } from './listing.js';
 import { type Combine, combineInSteps, intersect, isLargeCombination, subtract, sum, unite } from './set-algebra.js';
+import { commands } from './table.js';
 
 /** The sets `a` with the numbers from 0 to 2999, and `b` with those from 1500 to 4499. */
 function sets(): { readonly store: Store; readonly find: (key: string) => Collection } {
@@ -20,6 +22,24 @@ function sets(): { readonly store: Store; readonly find: (key: string) => Collec
     });
   return { store, find: (key) => store.get(utf8(key))!.collection! };
 }
+
+test('a key that is named thousands of times is read once, or the command is refused', () => {
+  const { store } = sets();
+  let reads = 0;
+  const find = (key: Uint8Array): unknown => {
+    reads++;
+    return store.get(key);
+  };
+  const run = (...words: string[]): unknown =>
+    (commands.get(words[0]!) as ReadCommand).run(words.map(utf8), { find } as Entries, 0);
+  const keys = Array<string>(3_000).fill('b');
+  assert.equal((run('sunion', 'a', ...keys) as RespSet).items.length, 4_500);
+  assert.equal((run('sdiff', 'a', ...keys) as RespSet).items.length, 1_500);
+  assert.equal(run('sintercard', '3001', 'a', ...keys), 1_500);
+  assert.equal(run('zintercard', '3001', 'a', ...keys), 1_500);
+  assert.equal(reads, 8);
+  assert.throws(() => run('zunion', '3000', ...keys), /at most 16 times/);
+});
 
 test('sets that change meanwhile are combined as they were', async () => {
   for (const [combine, count] of [

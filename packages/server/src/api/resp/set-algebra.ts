@@ -1,4 +1,12 @@
-import { type Collection, CollectionType, finish, type Item, item, type KeptCollection } from '@dcache/base';
+import {
+  type Collection,
+  CollectionType,
+  type Combining,
+  finish,
+  type Item,
+  item,
+  type KeptCollection,
+} from '@dcache/base';
 import { parseInteger, RespError, type RespReply, type RespVersion } from '@dcache/protocol/commands';
 import { nameOf } from '../../state/key-name.js';
 import { Allowance } from './allowance.js';
@@ -8,6 +16,9 @@ import type { Arguments, Combination, ReadCommand } from './definition.js';
 
 /** Items between two checks of the time. */
 const stepItems = 1_000;
+
+/** In a difference, a set is small if the first one has at least this many times its items. */
+const smallShare = 8;
 
 /** A sorted set, or a set whose members have the score 1, and the factor for its scores. */
 export interface Operand {
@@ -74,13 +85,31 @@ export const intersect: Combine = function* (operands, most, aggregate) {
 
 export const subtract: Combine = function* ([first, ...others]) {
   const found: Item[] = [];
+  // Small sets are read once, and large ones are asked for each member. So the work is at most the number of all items.
+  const size = first!.items?.size ?? 0;
+  const large = others.filter(({ items }) => items && items.size * smallShare > size);
+  const excluded = new Set<string>();
+  for (const other of others)
+    if (other.items && other.items.size * smallShare <= size)
+      yield* forEach(other, ({ member }) => excluded.add(nameOf(member)).size > 0);
   yield* forEach(first!, (one) => {
-    if (others.every(({ items }) => !items?.has(one.member)))
+    const isExcluded = excluded.size > 0 && excluded.has(nameOf(one.member));
+    if (!isExcluded && large.every(({ items }) => !items!.has(one.member)))
       found.push(item(one.member, undefined, scoreIn(first!, one)));
     return true;
   });
   return found;
 };
+
+/** Each key once, in the order of the first occurrences. Otherwise, the work is the product of repetitions and items. */
+export function distinct(keys: Arguments): Arguments {
+  return [...new Map(keys.map((key) => [nameOf(key), key])).values()];
+}
+
+/** The keys of a combination, without repetitions that change nothing. A difference is empty if its first key occurs again. */
+export function neededKeys(how: Combining['how'], keys: Arguments): Arguments {
+  return how === 'difference' ? [keys[0]!, ...distinct(keys.slice(1))] : distinct(keys);
+}
 
 /** A command that reads several collections. */
 export function combining(

@@ -19,7 +19,9 @@ import {
   type Combine,
   combining,
   countingCommon,
+  distinct,
   intersect,
+  neededKeys,
   type Operand,
   subtract,
   sum,
@@ -42,7 +44,7 @@ function storing(
 ): readonly Definition[] {
   return [
     combining({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
-      collections: keys.map((key) => setOf(entries, key)),
+      collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
       *toSteps(sets) {
         return new RespSet(bulks(yield* combine(operands(sets), Number.POSITIVE_INFINITY, sum), 'member'));
       },
@@ -54,7 +56,7 @@ function storing(
       toCommand: ([, target, ...keys]) => {
         const operation = {
           type: ItemsOperationType.combine,
-          keys,
+          keys: neededKeys(how, keys),
           combining: { how, weights: [], aggregate: 'sum' },
         } as const;
         return changeOf(target!, set, event, operation, { replaces: true });
@@ -69,7 +71,7 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
   if (keyCount > BigInt(args.length - 2))
     throw new RespError("ERR Number of keys can't be greater than number of args");
   const end = 2 + Number(keyCount);
-  return countingCommon(args, end, () => args.slice(2, end).map((key) => setOf(entries, key)));
+  return countingCommon(args, end, () => distinct(args.slice(2, end)).map((key) => setOf(entries, key)));
 }
 
 export const setCommands: readonly RespCommand[] = define('set', [

@@ -8,7 +8,7 @@ import {
   parseDouble,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { type Sorting, sortableTypes, sortingElements } from '../../state/sorted-elements.js';
+import { type Sorting, type SortRules, sortableTypes, sortingElements } from '../../state/sorted-elements.js';
 import { briefly } from './allowance.js';
 import { checkRefused, count, notDouble, syntaxError, word, wrongType } from './arguments.js';
 import { changeOf, countOf } from './collections.js';
@@ -97,10 +97,11 @@ function sortingOf({ by, isText, isDescending, offset, most }: SortOptions): Sor
   return { order, isDescending, offset, most };
 }
 
-/** As in C, spaces before the number are skipped, and nothing is 0. */
-function numberOf(text: string): number | undefined {
-  return parseDouble(numberPartOf(text) || '0');
-}
+const rulesOfRedis: SortRules = {
+  // As in C, spaces before the number are skipped, and nothing is 0.
+  toNumber: (text) => parseDouble(numberPartOf(text) || '0'),
+  reversedTypes: sortableTypes,
+};
 
 /** `wanted` returns what a pattern means for an element. */
 function* sort(
@@ -110,7 +111,7 @@ function* sort(
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
   const { by, shown } = options;
   const weigh = by?.includes(star) ? (one: Uint8Array) => wanted(by, one) : undefined;
-  const selected = yield* sortingElements(collection, sortingOf(options), numberOf, weigh);
+  const selected = yield* sortingElements(collection, sortingOf(options), rulesOfRedis, weigh);
   if (!selected) throw notDouble();
   if (shown.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
@@ -149,9 +150,16 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
 
 /** If no values of other keys are needed, each node sorts the elements itself, so the log does not contain them. */
 function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
-  const options = optionsOf(args, true);
-  const { target, shown, by } = options;
-  if (!target || shown.length > 0 || by?.includes(star)) return undefined;
+  let options: SortOptions;
+  try {
+    options = optionsOf(args, true);
+  } catch {
+    // The connection asks this before the command runs. `sortAndStore` reports the error.
+    return undefined;
+  }
+  const { target, shown, by, isDescending } = options;
+  // The log does not reverse a list or a set that keeps its order: see `rulesOfLog`.
+  if (!target || shown.length > 0 || (by && (by.includes(star) || isDescending))) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
     toCommand: () => changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
@@ -163,6 +171,7 @@ const syntax = 'key [BY pattern] [LIMIT (offset count)] [GET pattern ...] [ASC |
 const described = {
   summary: 'Sorts the items of a key.',
   keysAt: sortedAt,
+  readsOtherKeys: (args: Arguments) => args.some((one, at) => at > 1 && one.includes(star)),
   categories: ['@set', '@sortedset', '@dangerous'],
 };
 

@@ -1,5 +1,6 @@
 import { type Collection, CollectionType, type Combining, compareBytes, type Item } from '@dcache/base';
 import { type ItemsEvent, ItemsOperationType, RespError } from '@dcache/protocol/commands';
+import { nameOf } from '../../state/key-name.js';
 import { integer, syntaxError, textOf, word, wrongType } from './arguments.js';
 import { changeOf } from './collections.js';
 import type { Definition } from './define.js';
@@ -10,7 +11,9 @@ import {
   type Combine,
   combining,
   countingCommon,
+  distinct,
   intersect,
+  neededKeys,
   type Operand,
   subtract,
   sum,
@@ -32,6 +35,7 @@ function aggregateIn(argument: Uint8Array | undefined): AggregateName | undefine
 }
 
 interface Asked {
+  readonly keys: Arguments;
   readonly collections: Combination['collections'];
   readonly weights: readonly number[];
   readonly aggregate: AggregateName;
@@ -51,6 +55,21 @@ function keysFrom(args: Arguments, at: number): Arguments {
   return args.slice(at + 1, at + 1 + keyCount);
 }
 
+/** Each occurrence of a key adds its scores again, so all of its items are read again. */
+const maxRepetitions = 16;
+
+/** Returns the keys. Throws a `RespError` if one occurs too often. */
+function withFewRepetitions(keys: Arguments): Arguments {
+  if (keys.length <= maxRepetitions) return keys;
+  const counts = new Map<string, number>();
+  for (const name of keys.map(nameOf)) {
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+    if (counts.get(name)! > maxRepetitions)
+      throw new RespError(`ERR the command can name a key at most ${maxRepetitions} times; give it a weight instead`);
+  }
+  return keys;
+}
+
 function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | undefined {
   const found = entries.find(key);
   const type = found?.collection?.type;
@@ -64,7 +83,8 @@ const nothing: Pick<Entries, 'find'> = { find: () => undefined };
 /** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. `hasOptions` is false for ZDIFF. */
 function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, hasOptions: boolean): Asked {
   const keys = keysFrom(args, at);
-  const found = keys.map((key) => inputOf(entries, key));
+  const read = hasOptions ? withFewRepetitions(keys) : neededKeys('difference', keys);
+  const found = read.map((key) => inputOf(entries, key));
   let weights: readonly number[] = [];
   let aggregate: AggregateName = 'sum';
   let withScores = false;
@@ -79,7 +99,7 @@ function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, ha
     else if (option === 'WITHSCORES' && at === 1) withScores = true;
     else throw syntaxError();
   }
-  return { collections: found, weights, aggregate, withScores };
+  return { keys: read, collections: found, weights, aggregate, withScores };
 }
 
 function sorted(items: readonly Item[]): readonly Item[] {
@@ -121,9 +141,9 @@ function storing(
       flags: 'write denyoom movablekeys',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: (args) => {
-        const { weights, aggregate } = askedIn(args, 2, nothing, hasOptions);
+        const { keys, weights, aggregate } = askedIn(args, 2, nothing, hasOptions);
         const combining = { how, weights, aggregate };
-        const operation = { type: ItemsOperationType.combine, keys: keysFrom(args, 2), combining } as const;
+        const operation = { type: ItemsOperationType.combine, keys, combining } as const;
         return changeOf(args[1]!, CollectionType.sortedSet, event, operation, { replaces: true });
       },
       // As in Redis, a key of a wrong type is reported before wrong options.
@@ -144,7 +164,7 @@ function storing(
 
 function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
   const keys = keysFrom(args, 1);
-  const collections = keys.map((key) => inputOf(entries, key));
+  const collections = distinct(keys).map((key) => inputOf(entries, key));
   return countingCommon(args, 2 + keys.length, () => collections);
 }
 

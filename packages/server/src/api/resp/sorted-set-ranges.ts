@@ -43,9 +43,9 @@ function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
     else if (option === 'LIMIT' && i + 2 < args.length) {
       [offset, most, hasLimit] = [count(args[i + 1]), count(args[i + 2]), true];
       i += 2;
-    } else if (option === 'REV' && kind.by === undefined) isReverse = true;
-    else if (option === 'BYLEX' && kind.by === undefined) by = 'member';
-    else if (option === 'BYSCORE' && kind.by === undefined) by = 'score';
+    } else if (option === 'REV' && kind.by === undefined && !isReverse) isReverse = true;
+    else if (option === 'BYLEX' && by === undefined) by = 'member';
+    else if (option === 'BYSCORE' && by === undefined) by = 'score';
     else throw syntaxError();
   }
   by ??= 'rank';

@@ -191,7 +191,7 @@ export class Stream {
     const value = new Uint8Array(4 + idBytes);
     writeWord(value, 0, number);
     writeId(value, 4, lastId);
-    const rest = new ByteWriter(16).varint(read === undefined ? 0 : read + 1).copy();
+    const rest = new ByteWriter(16).varint(read === undefined ? 0 : counter(read) + 1).copy();
     this.#puts.push(item(concatBytes([firstGroupKey, name]), concatBytes([value, rest])));
   }
 
@@ -202,7 +202,7 @@ export class Stream {
   putPending({ number }: Group, { id, consumer, deliveredMs, deliveries }: Pending): void {
     // Each pending entry contains the name of its consumer.
     spend(consumer.length + objectBytes);
-    const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(deliveries).copy();
+    const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(counter(deliveries)).copy();
     this.#puts.push(item(pendingKey(number, id), value));
   }
 
@@ -270,6 +270,11 @@ function keysFrom(from: Uint8Array, end: Uint8Array, most?: number): ItemsOperat
   return cut(range, most === undefined ? {} : { most });
 }
 
+/** Clients can set counters to any integer of 63 bits. They stop at the highest number that can be stored. */
+function counter(value: number): number {
+  return Math.min(value, Number.MAX_SAFE_INTEGER - 1);
+}
+
 function entryKey(id: StreamId): Uint8Array {
   const key = new Uint8Array(1 + idBytes);
   key[0] = Key.entry;
@@ -328,7 +333,7 @@ function aboutItem({ lastId, highestDeletedId, added, nextGroup }: About): Item 
   const ids = new Uint8Array(2 * idBytes);
   writeId(ids, 0, lastId);
   writeId(ids, idBytes, highestDeletedId);
-  emptyScratch().raw(ids).u64(added).u32(nextGroup);
+  emptyScratch().raw(ids).u64(counter(added)).u32(nextGroup);
   return item(aboutKey, takeScratch());
 }
 

@@ -142,7 +142,7 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
     leastIdleMs = Number(integer(options[1]));
     rest = options.slice(2);
   }
-  if (rest.length > 0 && (rest.length < 3 || rest.length > 4)) throw syntaxError();
+  if (options.length > 6 || (rest.length > 0 && rest.length < 3)) throw syntaxError();
   const [start, end, most, consumer] = rest;
   const [from, to] = start ? rangeOf(start, end!) : [0n, lastId];
   const count = most ? Math.max(0, Number(integer(most))) : 0;
@@ -216,7 +216,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
       const number = (): number => numberOf(value, `${option} option argument for XCLAIM`);
       if (option === 'IDLE') how = { ...how, deliveredMs: nowMs - number() };
       else if (option === 'TIME') how = { ...how, deliveredMs: number() };
-      else if (option === 'RETRYCOUNT') how = { ...how, deliveries: number() };
+      else if (option === 'RETRYCOUNT') how = { ...how, deliveries: number() < 0 ? undefined : number() };
       else if (option === 'LASTID') last = parseId(value);
       else throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
       at++;
@@ -266,8 +266,8 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
     const option = word(options[at]);
     if (option === 'JUSTID') isBrief = true;
     else if (option === 'COUNT' && at + 1 < options.length) {
-      most = Number(integer(options[++at]));
-      if (most < 1 || most > 2 ** 53) throw new RespError('ERR COUNT must be > 0');
+      most = Number(integer(options[++at], 'ERR COUNT must be > 0'));
+      if (most < 1 || most >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
     } else throw syntaxError();
   }
   const [stream, group] = groupIn(entries, key!, name!);

@@ -1,6 +1,6 @@
 import { copyBytes } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
-import { textOf } from './arguments.js';
+import { stringOf, textOf } from './arguments.js';
 
 /** The id of an entry in a stream: milliseconds and a sequence number, with 64 bits each. */
 export type StreamId = bigint;
@@ -10,6 +10,10 @@ const mostExact = BigInt(Number.MAX_SAFE_INTEGER);
 export const lastSequence: bigint = 2n ** half - 1n;
 /** The highest id. */
 export const lastId: StreamId = 2n ** 128n - 1n;
+
+const maxIdBytes = 127;
+/** As in C, white space and a plus sign can precede a number. */
+const idForm = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
 
 const invalidId = (): RespError => new RespError('ERR Invalid stream ID specified as stream command argument');
 
@@ -33,7 +37,7 @@ export function idText(id: StreamId): string {
 
 /** An id as `ms-sequence`, or `ms` alone with the given sequence number. Throws a `RespError`. */
 export function parseId(argument: Uint8Array, missingSequence = 0n): StreamId {
-  const [, ms, sequence] = /^(\d{1,20})(?:-(\d{1,20}))?$/.exec(textOf(argument)) ?? [];
+  const [, ms, sequence] = (argument.length <= maxIdBytes && idForm.exec(stringOf(argument))) || [];
   if (ms === undefined) throw invalidId();
   const [high, low] = [BigInt(ms), sequence === undefined ? missingSequence : BigInt(sequence)];
   if (high > lastSequence || low > lastSequence) throw invalidId();

@@ -4,6 +4,7 @@ import {
   ItemsOperationType,
   keyWithoutDatabase,
   nullArray,
+  parseAnyDouble,
   type Reply,
   RespDouble,
   RespError,
@@ -11,13 +12,13 @@ import {
   readItems,
   type UpdateCommand,
 } from '@dcache/protocol/commands';
-import { checkRefused } from './arguments.js';
+import { checkRefused, textOf } from './arguments.js';
 import { changeOf, collectionOf, cut, put } from './collections.js';
+import { checkDecimal } from './decimal.js';
 import { type Definition, define } from './define.js';
 import type { Arguments, Entries, RespCommand, WaitPlan } from './definition.js';
 import { allRanks, movedElement, moving, sideOf } from './lists.js';
 import { popArguments } from './pop-arguments.js';
-import { scoreOf } from './scores.js';
 
 const { list, sortedSet } = CollectionType;
 /** Longer timeouts are errors, as in Redis. */
@@ -27,10 +28,11 @@ const mostTimerMs = 2 ** 31 - 1;
 
 /** A timeout in seconds, in milliseconds. Throws a `RespError`. */
 function timeoutOf(argument: Uint8Array | undefined): number {
-  const ms = scoreOf(argument, 'ERR timeout is not a float or out of range') * 1_000;
+  checkDecimal(argument!, 'ERR timeout is not a float or out of range');
+  const ms = Math.ceil(parseAnyDouble(textOf(argument!))! * 1_000);
   if (ms < 0) throw new RespError('ERR timeout is negative');
   if (ms > mostTimeoutMs) throw new RespError('ERR timeout is out of range');
-  return ms > mostTimerMs ? 0 : Math.ceil(ms);
+  return ms > mostTimerMs ? 0 : ms;
 }
 
 type Taking = Pick<WaitPlan, 'type' | 'most' | 'take' | 'toReply' | 'giveBack'>;

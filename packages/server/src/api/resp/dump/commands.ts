@@ -1,4 +1,4 @@
-import { CollectionType } from '@dcache/base';
+import { CollectionType, finish } from '@dcache/base';
 import {
   CommandType,
   ExpireOnly,
@@ -110,8 +110,8 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
     syntax: 'dump key',
     summary: 'Returns a value in the format of Redis.',
     read: ([, key], { find }) => {
-      const value = find(key!)?.value;
-      return value && dumpString(value);
+      const found = find(key!);
+      return found?.collection ? finish(dumpCollection(found.collection)) : found && dumpString(found.value);
     },
     combine: ([, key], { find }) => {
       const found = find(key!)?.collection;

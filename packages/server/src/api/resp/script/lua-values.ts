@@ -40,7 +40,7 @@ export function writeReply(writer: LuaWriter, reply: RespReply): void {
   else if (reply === undefined || reply === nullArray || reply === noReply) writer.boolean(false);
   else if (reply instanceof RespSimple) writer.status(reply.text);
   else if (reply instanceof RespError) writer.error(reply.message);
-  else if (reply instanceof RespDouble) writer.string(formatDouble(reply.value));
+  else if (reply instanceof RespDouble) writer.string(reply.text ?? formatDouble(reply.value));
   else if (reply instanceof RespVerbatim) writer.string(reply.text);
   else if (reply instanceof RespBigNumber) writer.string(reply.digits);
   else if (reply instanceof RespMap && reply.isNested) writeList(writer, reply.pairs, writeReply);
