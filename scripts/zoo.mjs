@@ -4,6 +4,7 @@
 //   --seeds N     maximum number of seeds per bug (default 1000); a bug that needs more has escaped
 //   --only NAME   test only this bug; may be repeated
 //   --quick       test only the ten bugs that are found fastest
+//   --commands    test only the bugs of Redis commands, which `npm run fuzz:commands` must find
 //   --check       only check that the changes still fit the code
 //   --jobs N      number of parallel runs (default: one per processor)
 //
@@ -16,12 +17,14 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 import { changeBugs } from './zoo/change-bugs.mjs';
+import { commandBugs } from './zoo/command-bugs.mjs';
+import { huntWithCommands } from './zoo/command-search.mjs';
 import { raftBugs } from './zoo/raft-bugs.mjs';
 import { serverBugs } from './zoo/server-bugs.mjs';
 
 const packages = join(dirname(fileURLToPath(import.meta.url)), '..', 'packages');
 const entry = join(packages, 'sim', 'dist', 'index.js');
-const bugs = [...raftBugs, ...serverBugs, ...changeBugs];
+const bugs = [...raftBugs, ...serverBugs, ...changeBugs, ...commandBugs];
 /** These bugs are found within a few seeds. */
 const quick = new Set([
   ...['matches-its-own-end', 'commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'half-commits'],
@@ -37,6 +40,7 @@ function readOptions() {
       seeds: { type: 'string', default: '1000' },
       only: { type: 'string', multiple: true, default: [] },
       quick: { type: 'boolean', default: false },
+      commands: { type: 'boolean', default: false },
       check: { type: 'boolean', default: false },
       jobs: { type: 'string', default: String(availableParallelism()) },
     },
@@ -142,6 +146,7 @@ function misfits() {
 }
 
 async function hunt(bug, { seeds }, folder) {
+  if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
   const file = join(folder, `${bug.name}.mjs`);
   await bundle(file, bug);
   for (let from = 1; from <= seeds; ) {
@@ -177,6 +182,7 @@ try {
 
 const chosen = bugs.filter(({ name }) => {
   if (options.only.length > 0) return options.only.includes(name);
+  if (options.commands) return commandBugs.some((bug) => bug.name === name);
   return !options.quick || quick.has(name);
 });
 const folder = mkdtempSync(join(tmpdir(), 'dcache-zoo-'));

@@ -1,0 +1,54 @@
+// Bugs that only unusual arguments of Redis commands show. The generator of `npm run fuzz:commands` finds them.
+
+export const commandBugs = [
+  {
+    name: 'zero-times-infinity',
+    story: 'the number 0x0p2000 is read as NaN',
+    file: 'protocol/dist/resp/double.js',
+    edits: [['if (first === -1)\n        return 0;', 'if (first === -1)\n        return 0 * 2 ** power;']],
+  },
+  {
+    name: 'rank-fails-its-batch',
+    story: 'a rank of 2^52 or more cannot be encoded, and all writes of its log entry fail',
+    file: 'server/dist/api/resp/arguments.js',
+    edits: [['2 ** 52 - 1', 'Number.MAX_SAFE_INTEGER']],
+    also: { file: 'protocol/dist/check-command.js', edits: [['writeCommand(rehearsal, command);', '']] },
+  },
+  {
+    name: 'number-backtracks',
+    story: 'the pattern for numbers needs quadratic time on digits before a letter',
+    file: 'protocol/dist/resp/double.js',
+    edits: [[String.raw`(\d+(?:\.\d*)?|\.\d+)`, String.raw`(\d+\.?\d*|\.\d+)`]],
+  },
+  {
+    name: 'moves-to-a-long-key',
+    story: 'an item moves to a key that is too long, and no snapshot can be read afterwards',
+    file: 'protocol/dist/check-command.js',
+    edits: [['return checkKeySize(operation.to, limits);', 'return;']],
+  },
+  {
+    name: 'swaps-any-key',
+    story:
+      'SWAPDB moves a key into database 0 that looks like one of another database, or out of it although it is too long',
+    file: 'server/dist/api/resp/databases.js',
+    edits: [['checksKeys: true', 'checksKeys: false']],
+  },
+  {
+    name: 'marks-with-a-key',
+    story: 'a transaction checks that a marker key is absent, which a client can write; then EXEC writes nothing',
+    file: 'server/dist/log/feature-gate.js',
+    edits: [['forMembers(command) {', "forMembers(command) { if ('atomic' in command) return earlierForm(command);"]],
+  },
+  {
+    name: 'counts-to-infinity',
+    story: 'PFCOUNT of a damaged value answers with an integer that is not one',
+    file: 'server/dist/api/resp/hyperloglog.js',
+    edits: [['Number.isSafeInteger(estimate)', 'true']],
+  },
+  {
+    name: 'copies-without-limit',
+    story: 'a command that names one large value thousands of times takes gigabytes',
+    file: 'server/dist/api/resp/allowance.js',
+    edits: [['    #check(bytes) {', '    #check(bytes) { return;']],
+  },
+];

@@ -1,0 +1,113 @@
+// Where dcache and Redis 7.0 may differ. Everything else is a finding.
+
+import type { Mode } from './cases.js';
+import type { Reply } from './connection.js';
+import { fillCommands } from './generator.js';
+import { payloads } from './payloads.js';
+import type { Words } from './words.js';
+
+/** The errors for the limits in docs/redis.md, and for keys that the server keeps for itself. */
+const refusals =
+  /at most \d+|more than \d+|exceeds (maximum allowed size|proto-max-bulk-len)|the key begins|would be too long|SWAPDB .*(transaction|script)/;
+
+/** Whether the node has refused a command because of a limit that Redis does not have. */
+export function isRefusal({ type, text }: Reply): boolean {
+  return type === '-' && refusals.test(text!);
+}
+
+const isBeyondValues = (word: string): boolean => /^\d{7,10}$/.test(word);
+
+/** Has no effect, and is allowed everywhere. */
+const nothing: Words = ['PING'];
+
+/**
+ * The command that gives Redis the data that the node has after this reply. Undefined if that is the command itself, and
+ * `unknown` if there is none.
+ */
+export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolean): Words | 'unknown' | undefined {
+  const [name, key = ''] = words;
+  // The limit of a bit offset follows from that of a value.
+  if (isRefusal(reply) || (reply.text?.startsWith('ERR bit offset') && words.some(isBeyondValues))) return nothing;
+  // Redis trusts a payload with a correct checksum, and can crash later.
+  if (name === 'RESTORE' && !payloads.includes(words[3]!)) return reply.type === '-' ? nothing : 'unknown';
+  if (reply.type === '-') return undefined;
+  const texts = (reply.items ?? [reply]).flatMap(({ type, text }) => (type === '$' ? (text ?? []) : []));
+  if (name === 'SPOP' && texts.length > 0) return ['SREM', key, ...texts];
+  const line = lineOf(words);
+  // Redis leaves open what a range of members is if their scores differ, and the order of elements with equal weights in SORT.
+  const isLex = /^Z\w*LEX|^ZRANGE.* BYLEX/.test(line);
+  const isOpen = isLex
+    ? !hasEqualScores || words[name === 'ZRANGESTORE' ? 2 : 1] !== equalScoresKey
+    : /^SORT.* BY /.test(line) && (/ ALPHA/.test(line) || !key.startsWith('list'));
+  if (isOpen) return /^ZREM|STORE /.test(line) ? 'unknown' : nothing;
+  // Redis reads the patterns of SORT only up to a zero byte. ANY takes any places. A TTL of RESTORE overflows in Redis.
+  if (/^SORT.* (BY|GET) \S*\0|^GEO.* ANY|^RESTORE \S* \d{19}/.test(line))
+    return /STORE/.test(line) ? 'unknown' : nothing;
+  // `~` trims by the blocks of the server. The counters of a stream stop at 2^53.
+  if (/^X(ADD|TRIM) .* ~ | (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/.test(line)) return 'unknown';
+  const before = /^XADD \S* (?:(?:NOMKSTREAM|(?:MAXLEN|MINID)(?: =)? \S+) )*(?=\* )/.exec(line)?.[0];
+  return before && texts[0] ? words.with(before.split(' ').length - 1, texts[0]) : undefined;
+}
+
+/** The sorted set whose members begin with equal scores. */
+const equalScoresKey = 'sorted-set1';
+
+/** Whether a command can give the members of `equalScoresKey` different scores. */
+export function mayChangeScores(words: Words): boolean {
+  const isFill = fillCommands.some((fill) => lineOf(fill) === lineOf(words));
+  return !isFill && words.includes(equalScoresKey) && /ADD|INCR|STORE|^(GEO|RENAME|COPY|EVAL)/.test(words[0]!);
+}
+
+/** The same command for Redis. With one key, its PFCOUNT would write the estimate into the value. */
+export function equivalentOf(words: Words): Words {
+  return words[0] === 'PFCOUNT' && words.length === 2 ? [...words, words[1]!] : words;
+}
+
+/** A command in upper case, with spaces only between its words, and without the ends of long ones. */
+function lineOf(words: Words): string {
+  return words.map((word) => word.slice(0, 30).toUpperCase().replace(/\s/g, '_')).join(' ');
+}
+
+/** A command and its replies. */
+interface Exchange {
+  readonly words: Words;
+  readonly mode: Mode;
+  readonly ours: Reply;
+  readonly theirs: Reply;
+  readonly hasExactErrors: boolean;
+}
+
+export interface Difference {
+  readonly reason: string;
+  readonly applies: (exchange: Exchange) => boolean;
+  /** Whether the servers can have different data afterwards. */
+  readonly changesData?: true;
+}
+
+export const differences: readonly Difference[] = [
+  {
+    reason: 'both refuse: which of several faults is named, and how bytes are quoted, can differ',
+    applies: ({ ours, theirs, hasExactErrors }) => ours.type === '-' && theirs.type === '-' && !hasExactErrors,
+  },
+  {
+    reason: 'scripts may call XREAD with BLOCK, which does not wait there, and HELP of FUNCTION is refused',
+    applies: ({ words, mode, theirs }) =>
+      mode === 'script' && (/with BLOCK option/.test(theirs.text ?? '') || lineOf(words) === 'FUNCTION HELP'),
+    changesData: true,
+  },
+  {
+    reason:
+      'SORT of Redis also fails after an earlier number was out of range; SORT … STORE refuses some rare spellings',
+    applies: ({ words, ours, theirs }) =>
+      [theirs, lineOf(words).includes(' STORE ') && ours].some(
+        (one) => one && /converted into double/.test(one.text ?? ''),
+      ),
+    changesData: true,
+  },
+  {
+    reason: 'GT and LT depend on the millisecond for equal TTLs, and times after the year 287,396 are equal',
+    applies: ({ words, ours, theirs }) =>
+      ours.type === theirs.type && /^P?EXPIRE( |AT \S* \d{13}).* [GL]T\b/.test(lineOf(words)),
+    changesData: true,
+  },
+];

@@ -1,0 +1,72 @@
+/** A short run of `npm run fuzz:commands`, with fixed seeds. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SeededRandom } from '@dcache/base';
+import { Arena, whyNotFuzzed } from '../fuzz/arena.js';
+import { caseOf, describeCase } from '../fuzz/cases.js';
+import { CommandGenerator, dataCommands, fillCommands } from '../fuzz/generator.js';
+import { examine, runSeed } from '../fuzz/search.js';
+import { engine } from './harness.js';
+
+const skip = whyNotFuzzed || (engine !== undefined && 'an engine holds the data');
+const seeds = 50;
+
+test('a seed always gives the same case', () => {
+  assert.equal(describeCase(caseOf(1)), describeCase(caseOf(1)));
+  assert.notEqual(describeCase(caseOf(1)), describeCase(caseOf(2)));
+});
+
+test('with ordinary arguments, every command for data succeeds', { skip }, async (t) => {
+  const arena = new Arena();
+  t.after(() => arena.stop());
+  const generator = new CommandGenerator(new SeededRandom(1));
+  // These need a script or a function that was loaded before.
+  const wanted = dataCommands.filter(({ name }) => !/^(evalsha|fcall)/.test(name));
+  const missing = () => wanted.filter(({ name }) => !arena.counts.succeeded.has(name));
+  for (let round = 0; round < 30 && missing().length > 0; round++) {
+    const drafts = [fillCommands, ...missing().map((command) => [generator.draft(command)])];
+    const steps = drafts.map((some) => ({ database: 0, mode: 'pipeline', drafts: some }) as const);
+    assert.ifError(await examine(arena, { version: 2, steps }));
+  }
+  assert.deepEqual(
+    missing().map(({ name }) => name),
+    [],
+  );
+});
+
+/** Each text is a pipeline on the data of `fillCommands`. A semicolon separates its commands. */
+const boundaryCommands = [
+  'ZREMRANGEBYSCORE sorted-set1 0x0p2000 inf; ZADD z 0x0p2000 a; ZCOUNT z 0\0x 1',
+  'LTRIM list1 0 9223372036854775807; LSET list1 -9223372036854775808 a',
+  'ZRANGESTORE z sorted-set1 -inf inf BYSCORE LIMIT 0 9223372036854775807; ZRANGE z 0 1 REV REV',
+  'DUMP hash1; GEOPOS geo1 a b; ZADD geo1 inf a -1 b 1.5 c; GEOPOS geo1 a b c; GEOHASH geo1 c',
+  'LPUSH list1 1; SORT list1 STORE l FOO; SORT list1 BY nosort DESC STORE l; SORT list1 BY nosort DESC',
+  'SET w1 5; INCRBY w2 -9; SORT list1 BY w* GET w*; SET w1 -20; SORT list1 BY w*',
+  'SSCAN set1 -1; SCAN +0; MEMORY USAGE set1 SAMPLES x; HRANDFIELD hash1 4611686018427387904 WITHVALUES',
+  'XRANGE stream1 +1-+1 2\0; XCLAIM stream1 a b 0 1-1 RETRYCOUNT -1; XREAD BLOCK 2147483648 STREAMS stream1 $',
+  'BLPOP list1 1e-400; SDIFF set1 set1; SDIFF set1 s s; SINTERCARD 2 set1 set1; ZDIFFSTORE z 3 sorted-set1 set1 set1',
+  'SADD s 1 2 3 4 5 6 7 8 9; SADD t 1; SDIFF s t set1',
+  'SET a 1; SET \xff\xfedb\xfe\xff\0\x01a 1; SET b 1',
+  'XSETID stream1 9-9 ENTRIESADDED 9223372036854775807; XADD stream1 * a 1; XGROUP SETID stream1 a 0 ENTRIESREAD 9223372036854775807',
+];
+
+test('commands with boundary values pass all checks, in a pipeline, a transaction and a script', {
+  skip,
+}, async (t) => {
+  const arena = new Arena();
+  t.after(() => arena.stop());
+  for (const text of boundaryCommands)
+    for (const mode of ['pipeline', 'multi', 'script'] as const) {
+      const drafts = text.split('; ').map((line) => line.split(' '));
+      const filled = { database: 0, mode: 'pipeline', drafts: fillCommands } as const;
+      assert.ifError(await examine(arena, { version: 2, steps: [filled, { database: 0, mode, drafts }] }));
+    }
+});
+
+test('random commands with boundary values pass all checks', { skip }, async (t) => {
+  const arena = new Arena();
+  t.after(() => arena.stop());
+  for (let seed = 1; seed <= seeds; seed++) assert.ifError(await runSeed(arena, seed, 20_000));
+  const { commands, compared } = arena.counts;
+  assert.ok(compared > commands / 2, `only ${compared} replies to ${commands} commands were compared`);
+});
