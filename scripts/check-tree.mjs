@@ -69,7 +69,7 @@ const single = [
   },
   {
     what: 'which time to live a write gets by default',
-    looks: /\bwithDefaultTtl\((?!command: )/,
+    looks: /\bwithDefaultTtl\((?!command: |write, )/,
     home: 'packages/server/src/group/request-gate.ts',
   },
   {

@@ -4,6 +4,7 @@ import { Client } from '@dcache/client';
 import { until } from '@dcache/testing';
 import { Server } from 'dcache';
 import { clientBin, http, run } from './harness.js';
+import { RespWire } from './resp-wire.js';
 
 test('with a default ttl, a write can still request no expiry, in every protocol', async () => {
   const addr = '127.0.0.1:0';
@@ -44,6 +45,59 @@ test('with a default ttl, a write can still request no expiry, in every protocol
   const { code } = await run(process.execPath, [clientBin, '--addr', address, 'set', 'cli', 'v', '--ttl', 'none']);
   assert.equal(code, 0);
   assert.equal(await ttlOf('cli'), undefined);
+});
+
+test('every Redis command that creates a key gives it the default TTL, however it is sent', async (t) => {
+  await using server = new Server({
+    addr: '127.0.0.1:0',
+    rpcPort: 0,
+    resp: true,
+    defaultTtlMs: 100_000,
+    standalone: true,
+  });
+  await server.start();
+  await until('it is ready', () => server.isReady);
+  const wire = new RespWire(Number(server.rpcAddr.split(':')[1]));
+  t.after(() => wire.close());
+  const inScript = (command: string[]): string[] => ['EVAL', 'return redis.call(unpack(ARGV))', '0', ...command];
+  const ways: Record<string, (command: string[]) => string[][]> = {
+    alone: (command) => [command],
+    twice: (command) => [command, command],
+    'with writes': (command) => [['MULTI'], command, ['EXEC']],
+    'with reads': (command) => [['MULTI'], command, ['EXISTS', 'k'], ['EXEC']],
+    script: (command) => [inScript(command)],
+  };
+  const ttl = async (): Promise<number> => Number((await wire.send('TTL', 'k')).slice(1));
+  const changing = [
+    'INCR k',
+    'INCRBYFLOAT k 1',
+    'APPEND k 1',
+    'SETRANGE k 0 1',
+    'SETBIT k 7 1',
+    'SET k 1 KEEPTTL',
+    'PFADD k a',
+  ].concat(
+    'HSET k a 1',
+    'HINCRBYFLOAT k a 1',
+    'RPUSH k a',
+    'SADD k a',
+    'ZADD k 1 a',
+    'XADD k * a 1',
+    'LMOVE list k LEFT LEFT',
+  );
+  const replacing = ['SET k 1', 'SET k 1 GET', 'GETSET k 1', 'MSET k 1', 'SORT list STORE k', 'BITOP NOT k text'];
+  for (const line of [...changing, ...replacing])
+    for (const [way, toCommands] of Object.entries(ways)) {
+      const commands = toCommands(line.split(' '));
+      await wire.pipeline([['FLUSHALL'], ['RPUSH', 'list', '1', '2', '3', '4'], ['SET', 'text', 'a']]);
+      await wire.pipeline(commands);
+      assert.ok((await ttl()) > 0, `${line}, ${way}`);
+      await wire.send('PERSIST', 'k');
+      await wire.pipeline(commands);
+      assert.equal((await ttl()) === -1, changing.includes(line), `${line} after PERSIST, ${way}`);
+    }
+  await wire.send('EVAL', "redis.call('SET', 'k', 1) redis.call('PERSIST', 'k') redis.call('INCR', 'k')", '0');
+  assert.equal(await ttl(), -1, 'a script can remove the TTL');
 });
 
 test('keys that look like internal paths of the server can be used with an escape sequence', async () => {

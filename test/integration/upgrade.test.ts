@@ -3,8 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { Client } from '@dcache/client';
+import { encodeLogEntry } from '@dcache/protocol';
+import { RandomWrites } from '@dcache/sim';
 import { eventually } from '@dcache/testing';
+import { CacheStateMachine } from 'dcache';
 import { Cluster, clientBin, dcacheBin, http, Node, run } from './harness.js';
 import { Load } from './load.js';
 import { buildReleased, type Released, released, whyNotReleased } from './released.js';
@@ -124,6 +128,34 @@ test('a cluster of the released version can be upgraded node by node under load,
   }
 });
 
+test('a log has the same replies, changes and states as in the released version', {
+  skip: whyNotReleased(),
+}, async () => {
+  const { server } = await builtRelease();
+  const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
+    String(pathToFileURL(join(server, '../../dist/index.js')))
+  );
+  for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none', 'none'] as const).entries()) {
+    const random = new RandomWrites(seed);
+    const replicas = [CacheStateMachine, old.CacheStateMachine].map((Machine) => {
+      const machine = new Machine({ maxBytes: seed === 4 ? 15_000 : 50_000, eviction });
+      const changes: string[] = [];
+      machine.onChange = ({ kind, key, revision, by, isTimed }) =>
+        void changes.push(`${kind} ${key} ${revision} ${by} ${isTimed}`);
+      return { machine, changes };
+    });
+    for (let index = 1; index <= 3_000; index++) {
+      const data = encodeLogEntry({ stampMs: 5 * index, commands: [random.command(), random.command()] });
+      const [now, before] = replicas.map(({ machine, changes }) => [
+        machine.apply({ index, data }),
+        changes.splice(0),
+        machine.stateHash(),
+      ]);
+      assert.deepEqual(now, before, `${eviction}, entry ${index}`);
+    }
+  }
+});
+
 const prefix = '\xff\xfedb\xfe\xff';
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
@@ -137,7 +169,7 @@ for (const place of ['log', 'snapshot'])
       '--data-dir',
       join(folder, `damaged-${place}`),
     ]);
-    const long = 'k'.repeat(1_500_000);
+    const long = 'k'.repeat(70_000);
     let wire: RespWire | undefined;
     const send = async (...commands: (string | Buffer)[][]): Promise<string[]> => {
       wire = new RespWire(node.rpcPort);
@@ -171,7 +203,12 @@ for (const place of ['log', 'snapshot'])
       }
       // The script depends on the revision of the key, so every earlier entry must be applied as it was.
       await send(['SET', 'last', '1'], ['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'last']);
-      await send(['ZREMRANGEBYSCORE', 'z', '0x0p2000', 'inf']);
+      // Each of these stops the released version.
+      const fatal =
+        place === 'log'
+          ? ['ZREMRANGEBYSCORE', 'z', '0x0p2000', 'inf']
+          : ['BLMOVE', 'other', 'k'.repeat(1_500_000), 'LEFT', 'LEFT', '1'];
+      await send(['RPUSH', 'other', 'a'], fatal);
       assert.notEqual(await node.exited(), 0);
 
       node.bin = dcacheBin;
@@ -193,9 +230,10 @@ for (const place of ['log', 'snapshot'])
         '$1\r\n1\r\n',
         ':1\r\n',
       ]);
-      assert.match(node.output, /left out a write of the key \\"z\\" in database 0 in log entry \d+/);
+      if (place === 'log')
+        assert.match(node.output, /left out a write of the key \\"z\\" in database 0 in log entry \d+/);
       assert.match(node.output, /left out the entry with revision \d+ of the key \\"x\\" in database 2/);
-      if (place === 'snapshot') assert.match(node.output, /\(1500000 bytes\) in database 0 exceeds the limit/);
+      if (place === 'snapshot') assert.match(node.output, /\(70000 bytes\) in database 0 exceeds the limit/);
     } finally {
       await node.kill();
     }

@@ -9,6 +9,7 @@ import {
   type EntryWrite,
   type IdempotencyStamp,
   idempotencyBytes,
+  noTtl,
   type SessionStamp,
   type TransactionWrite,
   type WriteHead,
@@ -25,7 +26,7 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *   type:u8 | present:u8 | [condition] | [session] | [idempotency] | body
  *
  *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp,
- *              bit 3: a transaction ends with `atomic`, a swap has `checksKeys`
+ *              bit 3: a transaction ends with `atomic`, an update with newTtlMs:varint, a swap has `checksKeys`
  *   condition  type:u8 | revision:varint
  *   session    session:varint | sequence:varint | lowestUnanswered:varint
  *   idempotency  key:16 raw bytes | fingerprint:16 raw bytes
@@ -79,7 +80,11 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
   [CommandType.set]: {
     allows: hasCondition | hasSession | hasIdempotency,
     write(writer, { key, value, ttlMs, flags }) {
-      writer.bytes(key).bytes(value).varint(ttlMs).varint(checkFlags(flags));
+      writer
+        .bytes(key)
+        .bytes(value)
+        .varint(ttlMs === noTtl ? 0 : ttlMs)
+        .varint(checkFlags(flags));
     },
     read(reader, condition, session, idempotency) {
       const key = reader.bytes();
@@ -140,19 +145,15 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     bytes: ({ entries }) => entriesBytes(entries),
   },
   [CommandType.update]: {
-    allows: hasCondition | hasSession | hasIdempotency,
-    write(writer, { key, update }) {
+    allows: hasCondition | hasSession | hasIdempotency | isExtended,
+    write(writer, { key, update, newTtlMs }) {
       writeUpdate(writer.bytes(key), update);
+      if (newTtlMs !== undefined) writer.varint(newTtlMs);
     },
-    read(reader, condition, session, idempotency) {
-      return {
-        type: CommandType.update,
-        key: reader.bytes(),
-        update: readUpdate(reader),
-        condition,
-        session,
-        idempotency,
-      };
+    read(reader, condition, session, idempotency, hasNewTtl) {
+      const key = reader.bytes();
+      const command = { type: CommandType.update, key, update: readUpdate(reader), condition, session, idempotency };
+      return hasNewTtl ? { ...command, newTtlMs: reader.varint() } : command;
     },
     bytes: ({ key, update }) => key.length + updateBytes(update) + overheadBytes,
   },
@@ -261,9 +262,8 @@ export function writeCommand(
 ): void {
   const { type } = command;
   const { condition, idempotency } = command as WriteHead;
-  const extension = type === CommandType.transaction ? command.atomic : type === CommandType.swap && command.checksKeys;
   const stamps = (session ? hasSession : 0) | (idempotency ? hasIdempotency : 0);
-  const present = (condition ? hasCondition : 0) | stamps | (extension ? isExtended : 0);
+  const present = (condition ? hasCondition : 0) | stamps | (hasExtension(command) ? isExtended : 0);
   const definition = definitionOf(type);
   if (!definition) throw new BytesError(`unknown command type ${type as number}`);
   checkPresent(present, definition, type);
@@ -289,6 +289,12 @@ export function readCommand(reader: ByteReader): Command {
   const session = (present & hasSession) !== 0 ? readSession(reader) : undefined;
   const idempotency = (present & hasIdempotency) !== 0 ? readIdempotency(reader) : undefined;
   return definition.read(reader, condition, session, idempotency, (present & isExtended) !== 0);
+}
+
+function hasExtension(command: Command): boolean {
+  if (command.type === CommandType.update) return command.newTtlMs !== undefined;
+  if (command.type === CommandType.transaction) return command.atomic !== undefined;
+  return command.type === CommandType.swap && command.checksKeys === true;
 }
 
 function checkPresent(present: number, { allows }: Definition<Command>, type: CommandType): void {
@@ -323,7 +329,11 @@ function writeEntries(writer: ByteWriter, entries: readonly EntryWrite[]): void 
   for (const { condition, key, value, ttlMs, flags } of entries) {
     writer.u8(condition ? hasCondition : 0);
     if (condition) writeCondition(writer, condition);
-    writer.bytes(key).bytes(value).varint(ttlMs).varint(checkFlags(flags));
+    writer
+      .bytes(key)
+      .bytes(value)
+      .varint(ttlMs === noTtl ? 0 : ttlMs)
+      .varint(checkFlags(flags));
   }
 }
 

@@ -75,7 +75,7 @@ export interface IdempotencyStamp {
 /** Size of each field of an `IdempotencyStamp`. */
 export const idempotencyBytes = 16;
 
-/** The `ttlMs` of a write without a limit, even if the node has a default. Never occurs in the log. */
+/** The `ttlMs` of a write without a limit, even if the node has a default. The log has 0 instead. */
 export const noTtl: number = Number.MAX_SAFE_INTEGER;
 
 /**
@@ -220,6 +220,8 @@ export interface UpdateCommand extends WriteHead {
   readonly type: typeof CommandType.update;
   readonly key: Uint8Array;
   readonly update: Update;
+  /** The TTL of a value that the update creates without an expiry of its own, in milliseconds. */
+  readonly newTtlMs?: number | undefined;
 }
 
 /** A condition for one key in a transaction. */

@@ -157,6 +157,7 @@ export {
 } from './resp/request.js';
 export { ttlLeft } from './ttl.js';
 export {
+  atTime,
   ExpireOnly,
   type Expiry,
   ExpiryType,

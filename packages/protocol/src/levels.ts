@@ -1,6 +1,6 @@
 /** Feature levels: which version can read a command of the log. */
 
-import { type Command, CommandType, type EntryWrite } from './command.js';
+import { type Command, CommandType, type EntryWrite, type TransactionWrite } from './command.js';
 import { databaseOf, isLibrariesKey } from './database.js';
 import { withMarkerChecks } from './marker-checks.js';
 import { UpdateType } from './update.js';
@@ -11,7 +11,7 @@ export const databasesLevel = 5;
 export const renewalLevel = 6;
 /** Feature level for collections, moved entries, named changes and functions. */
 export const collectionsLevel = 7;
-/** Feature level for `TransactionCommand.atomic` and `SwapCommand.checksKeys`. */
+/** Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys` and `UpdateCommand.newTtlMs`. */
 export const atomicLevel = 8;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = atomicLevel;
@@ -33,6 +33,7 @@ export function levelOf(command: Command): number {
     case CommandType.delete:
       return levelOfKey(command.key, 1);
     case CommandType.update: {
+      if (command.newTtlMs !== undefined) return atomicLevel;
       const { type } = command.update;
       if (type === UpdateType.items || type === UpdateType.move || 'event' in command.update) return collectionsLevel;
       return levelOfKey(command.key, 2);
@@ -60,6 +61,14 @@ export function levelOf(command: Command): number {
 
 /** The command as version 0.2.0 writes it, for clusters that still have such a node. */
 export function earlierForm(command: Command): Command {
-  if (command.type === CommandType.transaction) return withMarkerChecks(command);
-  return command.type === CommandType.swap ? { ...command, checksKeys: undefined } : command;
+  switch (command.type) {
+    case CommandType.transaction:
+      return withMarkerChecks({ ...command, writes: command.writes.map(earlierForm) as TransactionWrite[] });
+    case CommandType.swap:
+      return { ...command, checksKeys: undefined };
+    case CommandType.update:
+      return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
+    default:
+      return command;
+  }
 }

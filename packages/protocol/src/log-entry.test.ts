@@ -16,6 +16,7 @@ import { ExpireOnly, ExpiryType, type Update, UpdateType } from './update.js';
 
 const bytes = fc.uint8Array({ maxLength: 40 });
 const number = fc.maxSafeNat();
+const ttlMs = fc.nat(Number.MAX_SAFE_INTEGER - 1);
 const condition = fc.option(record({ type: fc.constantFrom(...Object.values(ConditionType)), revision: number }), {
   nil: undefined,
 });
@@ -30,13 +31,13 @@ const set = record({
   type: fc.constant(CommandType.set),
   key: bytes,
   value: bytes,
-  ttlMs: number,
+  ttlMs,
   flags,
   condition,
   session,
   idempotency,
 });
-const entries = fc.array(record({ key: bytes, value: bytes, ttlMs: number, flags, condition }), {
+const entries = fc.array(record({ key: bytes, value: bytes, ttlMs, flags, condition }), {
   maxLength: 4,
 });
 const expiry = record({ type: fc.constantFrom(...Object.values(ExpiryType)), ms: number });
@@ -84,6 +85,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   record({ type: fc.constant(CommandType.load), entries, session }),
   record({ type: fc.constant(CommandType.clear), session }),
   updateCommand,
+  fc.tuple(updateCommand, number).map(([one, newTtlMs]) => ({ ...one, newTtlMs })),
   record({ type: fc.constant(CommandType.flush), database: fc.nat(15), session }),
   record({
     type: fc.constant(CommandType.swap),
@@ -300,6 +302,8 @@ test('an unknown format, entry type, command or bit causes an error and is not s
   }
 });
 
+const extensible: readonly CommandType[] = [CommandType.transaction, CommandType.swap, CommandType.update];
+
 test('a stamp or condition on a command that does not support it causes an error', () => {
   const entry = { key: utf8('k'), value: utf8('v'), ttlMs: 0, flags: 0 };
   const emptied = {
@@ -339,8 +343,8 @@ test('a stamp or condition on a command that does not support it causes an error
     for (const [bit, head] of heads) {
       const entryBytes = encodeLogEntry({ stampMs: 1, commands: [command] });
       const bytes = Uint8Array.from([...entryBytes.subarray(0, 14), bit, ...head, ...entryBytes.subarray(15)]);
-      // The test of their encodings covers the extension of these two.
-      if (bit === 8 && (command.type === CommandType.transaction || command.type === CommandType.swap)) continue;
+      // The test of their encodings covers the extension of these three.
+      if (bit === 8 && extensible.includes(command.type)) continue;
       if ((allowed & bit) !== 0) assert.equal(decodeLogEntry(bytes).commands[0]!.type, command.type);
       else assert.throws(() => decodeLogEntry(bytes), /this version takes/, `type ${command.type}, bit ${bit}`);
     }

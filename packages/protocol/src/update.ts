@@ -23,6 +23,11 @@ export interface Expiry {
 
 export const keepExpiry: Expiry = { type: ExpiryType.keep, ms: 0 };
 
+/** The expiry at a log time. 0 means never. */
+export function atTime(ms: number): Expiry {
+  return { type: ms === 0 ? ExpiryType.never : ExpiryType.at, ms };
+}
+
 // Append only: these numbers are in the log.
 export const UpdateType = {
   add: 1,

@@ -22,6 +22,7 @@ export { featureLevel, type PeerTime } from './peers/handshake.js';
 export { renewedBy } from './state/cache-content.js';
 export type { Change } from './state/changes.js';
 export { writeIdentity } from './state/directory.js';
+export { Overlay } from './state/overlay.js';
 export { CacheStateMachine, type StampListener } from './state/state-machine.js';
 export { isBefore, type Position, parsePosition } from './watch/position.js';
 export { WatchService } from './watch/watch-service.js';

@@ -19,6 +19,7 @@
  * Reading order: `raft/run.ts`, `raft/node.ts`, `raft/checkers.ts`, `raft/faults.ts`; `nodes/run.ts` for complete
  * nodes; then `history.ts`, `checker/search.ts`, `checker/explain.ts`.
  */
+export { RandomWrites } from './cache/random-writes.js';
 export type { CacheAction, CacheStep } from './checker/cache-model.js';
 export { checkLinearizable, type Verdict } from './checker/check.js';
 export type { Explanation } from './checker/explain.js';

@@ -206,6 +206,7 @@ function noCache(handler: CommandHandler, stats: EngineStats, clock: Clock): Res
     findNow: () => undefined,
     views: () => undefined,
     write: (command) => handler.write(command),
+    withDefaults: refuse,
     submit: refuse,
     store: {
       // INFO asks for the number of functions, which only the engine knows.

@@ -1,27 +1,66 @@
-import { type Command, CommandType, ExpiryType, noTtl, UpdateType } from '@dcache/protocol/commands';
+import {
+  type Command,
+  CommandType,
+  type EntryWrite,
+  ExpiryType,
+  isLibrariesKey,
+  noTtl,
+  type TransactionWrite,
+  type UpdateCommand,
+  UpdateType,
+} from '@dcache/protocol/commands';
 
-/** Adds the default time to live of this node to each write that has none. */
+/** Adds the default TTL of this node to each write that sets a whole value without a TTL, or that can create an entry. */
 export function withDefaultTtl(command: Command, defaultTtlMs: number): Command {
-  if (command.type === CommandType.set) {
-    const ttlMs = ttlOf(command.ttlMs, defaultTtlMs);
-    return ttlMs === command.ttlMs ? command : { ...command, ttlMs };
+  switch (command.type) {
+    case CommandType.set:
+      return withTtl(command, defaultTtlMs);
+    case CommandType.setMany:
+      // An import can have tens of thousands of entries, and most commands need no copy.
+      if (command.sets.every((entry) => ttlOf(entry, defaultTtlMs) === entry.ttlMs)) return command;
+      return { ...command, sets: command.sets.map((entry) => withTtl(entry, defaultTtlMs)) };
+    case CommandType.update:
+      return defaultTtlMs === 0 ? command : withNewTtl(command, defaultTtlMs);
+    case CommandType.transaction:
+      if (defaultTtlMs === 0) return command;
+      return {
+        ...command,
+        writes: command.writes.map((write) => withDefaultTtl(write, defaultTtlMs) as TransactionWrite),
+      };
+    default:
+      return command;
   }
-  if (command.type === CommandType.setMany) {
-    // An import can have tens of thousands of entries, and most commands need no copy.
-    if (command.sets.every(({ ttlMs }) => ttlOf(ttlMs, defaultTtlMs) === ttlMs)) return command;
-    return { ...command, sets: command.sets.map((entry) => ({ ...entry, ttlMs: ttlOf(entry.ttlMs, defaultTtlMs) })) };
-  }
-  if (command.type !== CommandType.update || defaultTtlMs === 0) return command;
-  // The default applies only if the update creates the entry.
-  const { update } = command;
-  if (update.type === UpdateType.items) return { ...command, update: { ...update, newTtlMs: defaultTtlMs } };
-  if (update.type === UpdateType.add) {
-    const expiry = { type: ExpiryType.after, ms: defaultTtlMs };
-    return update.expiry.type === ExpiryType.keep ? { ...command, update: { ...update, expiry } } : command;
-  }
-  return command;
 }
 
-function ttlOf(ttlMs: number, defaultTtlMs: number): number {
-  return ttlMs === 0 ? defaultTtlMs : ttlMs === noTtl ? 0 : ttlMs;
+function withTtl<Write extends EntryWrite>(write: Write, defaultTtlMs: number): Write {
+  const ttlMs = ttlOf(write, defaultTtlMs);
+  return ttlMs === write.ttlMs ? write : { ...write, ttlMs };
+}
+
+function ttlOf({ key, ttlMs }: EntryWrite, defaultTtlMs: number): number {
+  if (ttlMs !== 0) return ttlMs === noTtl ? 0 : ttlMs;
+  return isLibrariesKey(key) ? 0 : defaultTtlMs;
+}
+
+function withNewTtl(command: UpdateCommand, newTtlMs: number): UpdateCommand {
+  const { update } = command;
+  const expiry = { type: ExpiryType.after, ms: newTtlMs };
+  switch (update.type) {
+    case UpdateType.items:
+      return { ...command, update: { ...update, newTtlMs } };
+    case UpdateType.add:
+      return update.expiry.type === ExpiryType.keep ? { ...command, update: { ...update, expiry } } : command;
+    case UpdateType.replace:
+      if (update.expiry.type === ExpiryType.keep) return { ...command, newTtlMs };
+      // With an event, it is the result of a script or transaction, which has decided about the TTL.
+      return update.expiry.type === ExpiryType.never && !update.event
+        ? { ...command, update: { ...update, expiry } }
+        : command;
+    case UpdateType.append:
+    case UpdateType.setRange:
+      return { ...command, newTtlMs };
+    case UpdateType.expire:
+    case UpdateType.move:
+      return command;
+  }
 }

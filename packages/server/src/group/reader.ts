@@ -9,9 +9,9 @@ import {
   type RequestOptions,
 } from '@dcache/protocol/commands';
 import type { RaftStatus } from '@dcache/raft';
-import type { StoredValue } from '@dcache/store';
 import type { LogTime } from '../log/log-time.js';
 import { NotAppendedError, type ReplicatedLog } from '../log/replicated-log.js';
+import type { Find, FindView } from '../state/found.js';
 import type { CacheStateMachine } from '../state/state-machine.js';
 import { unlessExpired } from '../state/unless-expired.js';
 import type { LeaderDeadline, WaitLimit } from './leader-deadline.js';
@@ -23,12 +23,6 @@ export interface ReplicaView {
   readonly time: LogTime;
   readonly readConsistency: ReadLevel;
 }
-
-/** Returns the entry of a key. All calls within one read see the same state. */
-export type Find = (key: Uint8Array) => Found | undefined;
-
-/** The same without a copy of the value. The caller must copy it at once. See `Store.view`. */
-export type FindView = (key: Uint8Array) => StoredValue | undefined;
 
 /**
  * Maximum difference between the log times of the nodes, in milliseconds. If the log cannot expire an entry, nodes hide

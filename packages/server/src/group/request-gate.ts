@@ -94,7 +94,7 @@ export class RequestGate implements CommandHandler {
 
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void {
-    const timed = withDefaultTtl(command, this.#defaultTtlMs);
+    const timed = this.withDefaults(command);
     try {
       this.check();
       checkCommand(timed, this.#limits);
@@ -104,6 +104,11 @@ export class RequestGate implements CommandHandler {
       return;
     }
     this.#target.submit(timed, receiver, options);
+  }
+
+  /** Adds the default TTL of this node to a write. */
+  withDefaults(command: Command): Command {
+    return withDefaultTtl(command, this.#defaultTtlMs);
   }
 
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {

@@ -5,9 +5,9 @@ import type { Contention } from '../peers/contention.js';
 import type { JobLink } from '../peers/job-link.js';
 import type { TurnTaker } from '../peers/turn-taker.js';
 import type { ChangeListener } from '../state/changes.js';
+import type { Find, FindView } from '../state/found.js';
 import type { CacheStateMachine } from '../state/state-machine.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
-import type { Find, FindView } from './reader.js';
 import { RequestGate, type WriteSettings } from './request-gate.js';
 import type { Router } from './router.js';
 

@@ -25,8 +25,6 @@ import { LeaderDeadline, type WaitLimit } from './leader-deadline.js';
 import { limited } from './read-limit.js';
 import { isMember, Reader, type ReplicaView } from './reader.js';
 
-export type { Find, FindView } from './reader.js';
-
 export interface RouterOptions extends ReplicaView {
   readonly groupCommit: GroupCommit;
   readonly forwarder: Forwarder;

@@ -3,7 +3,7 @@ import type { Arguments, ReadCommand } from '../api/resp/definition.js';
 import type { Claim } from '../api/resp/key-claims.js';
 import type { EndCommand, Pipeline } from '../api/resp/pipeline.js';
 import type { Slot } from '../api/resp/reply-queue.js';
-import type { FindView } from '../group/router.js';
+import type { FindView } from '../state/found.js';
 
 /** The connection of the reads. */
 export interface ReadingClient {

@@ -3,17 +3,16 @@ import {
   type Command,
   type CommandHandler,
   type Found,
-  hasTypePrefix,
   ReadLevel,
   type ReadOptions,
   type Reply,
   type RequestOptions,
   type ServerInfo,
-  splitTyped,
 } from '@dcache/protocol/commands';
 import type { SharedReader, StoredValue } from '@dcache/store';
 import { smallBytes } from '../api/answer-room.js';
-import type { Find, FindView } from '../group/router.js';
+import type { Find, FindView } from '../state/found.js';
+import { foundOf } from '../state/found.js';
 import { unlessExpired } from '../state/unless-expired.js';
 import { LargeValues, type MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
@@ -166,8 +165,5 @@ export class ThreadCache implements CommandHandler {
 }
 
 function foundIn({ bytes, at, length, revision, expiresAtMs, flags }: StoredValue): Found {
-  const value = bytes.slice(at, at + length);
-  return hasTypePrefix(flags)
-    ? { ...splitTyped(value), revision, expiresAtMs, flags }
-    : { value, revision, expiresAtMs, flags };
+  return foundOf({ value: bytes.slice(at, at + length), revision, expiresAtMs, flags });
 }

@@ -1,14 +1,7 @@
 import { type Clock, pause } from '@dcache/base';
-import {
-  type Command,
-  CommandType,
-  ItemsOperationType,
-  type PrepareCommand,
-  type Reply,
-  UpdateType,
-} from '@dcache/protocol/commands';
+import { type Command, CommandType, type PrepareCommand, type Reply, UpdateType } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
-import { changedKeysOf } from '../state/changed-keys.js';
+import { changedKeysOf, usedKeysOf } from '../state/changed-keys.js';
 import { nameOf } from '../state/key-name.js';
 import { movedItems } from '../state/moved-items.js';
 import type { Preparations } from '../state/preparations.js';
@@ -103,7 +96,7 @@ export class LongWrites {
 
   async #prepare(command: Command, updates: readonly PrepareCommand[]): Promise<void> {
     const { append, clock } = this.#parts;
-    const keys = new Set(updates.flatMap(keysOf).map(nameOf));
+    const keys = new Set(updates.flatMap(usedKeysOf).map(nameOf));
     let resolve = (): void => {};
     const ended = new Promise<void>((done) => {
       resolve = done;
@@ -142,10 +135,4 @@ export class LongWrites {
     this.#isWorking = false;
     for (const done of this.#waiting.splice(0)) done();
   };
-}
-
-/** The key of an update, and those of the collections from which it reads. */
-function keysOf({ key, update: { operation } }: PrepareCommand): readonly Uint8Array[] {
-  if (operation.type === ItemsOperationType.combine) return [key, ...operation.keys];
-  return 'from' in operation && operation.from instanceof Uint8Array ? [key, operation.from] : [key];
 }

@@ -13,9 +13,9 @@ import {
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { RespCache } from '../api/resp/cache.js';
 import { limited } from '../group/read-limit.js';
-import type { Find, FindView } from '../group/router.js';
 import { report, type WriteReceiver } from '../log/write-receiver.js';
 import type { ChangeListener } from '../state/changes.js';
+import type { Find, FindView } from '../state/found.js';
 import { CacheStateMachine } from '../state/state-machine.js';
 import { unlessExpired } from '../state/unless-expired.js';
 import { ChangeFeed } from '../watch/change-feed.js';
@@ -72,6 +72,10 @@ export class SoloCache implements RespCache, CommandHandler {
   async write(command: Command): Promise<Reply> {
     checkCommand(command, maxLimits);
     return this.#apply(command);
+  }
+
+  withDefaults(command: Command): Command {
+    return command;
   }
 
   submit(command: Command, receiver: WriteReceiver): void {

@@ -1,60 +1,37 @@
-import { assert } from '@dcache/base';
 import {
   atomicOf,
   CommandType,
-  type Condition,
-  ConditionType,
   type ConfigureCommand,
   collectionsLevel,
-  type DeleteCommand,
   databaseAt,
-  type EntryWrite,
   type FlushCommand,
+  type ItemsUpdate,
   isLibrariesKey,
   type LoadCommand,
   latestLevel,
   levelOf,
   librariesKey,
-  maxLimits,
   type PrepareCommand,
   type RenewCommand,
   type Reply,
   ReplyType,
-  type SetCommand,
-  type SetManyCommand,
   type SwapCommand,
   type TransactionCommand,
   type TransactionWrite,
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol/commands';
-import {
-  ENTRY_OVERHEAD_BYTES,
-  type EvictionPolicy,
-  hasExpired,
-  isEvictionPolicy,
-  type SetResult,
-  Store,
-  type StoreOptions,
-} from '@dcache/store';
+import { type EvictionPolicy, isEvictionPolicy, type SetResult, Store, type StoreOptions } from '@dcache/store';
+import { applyWrite, failedCondition, type KeyWrite, writtenBy } from './apply.js';
 import type { Change, ChangeKind, ChangeListener } from './changes.js';
-import { moveEntry, updateItems } from './collection-content.js';
 import type { WarningListener } from './damage.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
 import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
-import { nameOf } from './key-name.js';
-import { okWith } from './ok-with.js';
-import { Preparations } from './preparations.js';
-import { isRefused, refused } from './refused.js';
-import { applyUpdate, isOverwrite, type Written } from './updates.js';
+import type { Keyspace, Written } from './keyspace.js';
+import { Preparations, type Prepared } from './preparations.js';
+import { isRefused } from './refused.js';
+import { StoreRoom, workBudget } from './store-room.js';
 import { applyWhole } from './whole-transaction.js';
-
-/**
- * Maximum number of entries that one log entry expires, or evicts after a limit was lowered. This takes a few
- * milliseconds. Reads do not see the remaining expired entries, and later log entries remove them. This number is part
- * of the format: with another one, the states of nodes would differ.
- */
-export const workBudget = 2_000;
 
 /** The commands that change several entries. `clear` replaces the whole store at once. */
 const changesMany: ReadonlySet<CommandType> = new Set([
@@ -71,7 +48,6 @@ function movesSomething({ update: { type } }: UpdateCommand): boolean {
 }
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
-const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
 
 /**
  * How far the revision increases when the state is removed. A node that was cut off lacks fewer writes than this: at a
@@ -81,12 +57,9 @@ export const renewedBy: number = 2 ** 36;
 
 /** The commands that change entries. */
 export type ContentCommand =
-  | SetCommand
-  | DeleteCommand
-  | SetManyCommand
+  | KeyWrite
   | LoadCommand
   | ConfigureCommand
-  | UpdateCommand
   | TransactionCommand
   | FlushCommand
   | SwapCommand
@@ -95,10 +68,10 @@ export type ContentCommand =
   | { readonly type: typeof CommandType.clear };
 
 /**
- * The entries, and the effect of each command on them: a pure function of the commands and their stamps.
+ * The entries of the cache: a pure function of the commands and their stamps. `apply.ts` has the effect of the writes of keys.
  * `CacheStateMachine` decides which commands are applied, and saves this content in snapshots.
  */
-export class CacheContent {
+export class CacheContent implements Keyspace {
   store: Store;
   eviction: EvictionPolicy;
   /** Invariant: every applied write increases it by one, so no two writes have the same revision. */
@@ -108,6 +81,7 @@ export class CacheContent {
   /** Log time: the highest stamp applied. */
   stampMs = 0;
   readonly preparations: Preparations = new Preparations();
+  readonly room: StoreRoom = new StoreRoom(this);
   readonly #options: StoreOptions;
   #onChange: ChangeListener | undefined;
   /**
@@ -121,14 +95,16 @@ export class CacheContent {
   #place = 0;
   /** The libraries of functions, if the store has just evicted them. */
   #evictedLibraries: Uint8Array | undefined;
-  /** `isFilledByLibraries` at the start of the log entry. It saves each write a search. */
-  #wasFilled = false;
 
   constructor(options: StoreOptions) {
     this.#options = { ...options, groupOf: databaseAt };
     this.eviction = options.eviction ?? 'sieve';
     this.store = new Store(this.#options);
     this.#listen();
+  }
+
+  get entries(): Store {
+    return this.store;
   }
 
   set onChange(listener: ChangeListener | undefined) {
@@ -144,8 +120,8 @@ export class CacheContent {
     this.#place = 0;
     const isLater = stampMs > this.stampMs;
     if (isLater) this.stampMs = stampMs;
-    this.#wasFilled = isFilledByLibraries(this.store);
-    const hasOnlyLibraries = this.#wasFilled && keyCountOf(this.store) === 0;
+    this.room.wasFilled = isFilledByLibraries(this.store);
+    const hasOnlyLibraries = this.room.wasFilled && keyCountOf(this.store) === 0;
     // Also needed for an equal stamp, because the work budget may have left expired entries.
     this.store.advance(this.stampMs, hasOnlyLibraries ? 0 : workBudget);
     this.#keepLibraries();
@@ -165,19 +141,16 @@ export class CacheContent {
     if (this.level < latestLevel) this.level = Math.max(this.level, levelOf(command));
     switch (command.type) {
       case CommandType.set:
-        return this.#set(command);
       case CommandType.delete:
-        return this.#delete(command);
+      case CommandType.update:
+      case CommandType.setMany:
+        return applyWrite(this, command);
       case CommandType.configure:
         return this.#configure(command);
-      case CommandType.setMany:
-        return this.#setMany(command);
       case CommandType.load:
         return this.#load(command);
       case CommandType.clear:
         return clearDatabase(this);
-      case CommandType.update:
-        return this.#update(command);
       case CommandType.transaction:
         return this.#transact(command);
       case CommandType.flush:
@@ -204,42 +177,18 @@ export class CacheContent {
     if (!this.store.has(librariesKey)) keepLibraries(this.store, value, ++this.revision);
   }
 
-  #isFilled(): boolean {
-    return this.#wasFilled && isFilledByLibraries(this.store);
+  put(key: Uint8Array, written: Written): SetResult {
+    return this.room.put(key, written, this.revision + 1);
   }
 
-  #update(command: UpdateCommand): Reply {
-    const { key, update, condition } = command;
-    const failed = this.#failedCondition(key, condition);
-    if (failed) return failed;
-    if (update.type === UpdateType.items) return updateItems(this, key, update);
-    if (update.type === UpdateType.move) return moveEntry(this, key, update);
-    const outcome = applyUpdate(isOverwrite(update) ? undefined : this.store.get(key), update, this.stampMs);
-    if ('refusal' in outcome) return outcome.refusal;
-    if ('write' in outcome) {
-      const result = this.#putWithRoom(key, outcome.write);
-      if (result !== 'stored') return refused(result);
-      const { expiresAtMs } = outcome.write;
-      const event = 'event' in update ? update.event : undefined;
-      const isTimed = !event && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
-      this.tell('set', key, ++this.revision, { by: event ?? updateNames[update.type], isTimed });
-      // The store has not kept it.
-      if (hasExpired(expiresAtMs, this.stampMs)) this.tell('expired', key, this.revision);
-      return okWith(this.revision, outcome.said);
-    }
-    const { expiresAtMs } = outcome;
-    this.store.expire(key, { revision: ++this.revision, expiresAtMs });
-    const isOver = hasExpired(expiresAtMs, this.stampMs);
-    this.tell(isOver ? 'delete' : 'expire', key, this.revision, {
-      by: expiresAtMs === 0 ? 'persist' : undefined,
-    });
-    return okWith(this.revision, { count: 1 });
+  prepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined {
+    return this.preparations.take(this.store, key, update);
   }
 
   #transact(command: TransactionCommand): Reply {
     const { checks, writes } = command;
     for (let i = 0; i < checks.length; i++) {
-      const failed = this.#failedCondition(checks[i]!.key, checks[i]!.condition);
+      const failed = failedCondition(this, checks[i]!.key, checks[i]!.condition);
       if (failed) return { ...failed, count: i };
     }
     const apply = (write: TransactionWrite): Reply => {
@@ -260,93 +209,11 @@ export class CacheContent {
     return { type: ReplyType.ok, revision: this.revision, results };
   }
 
-  #set(command: SetCommand): Reply {
-    const failed = this.#failedCondition(command.key, command.condition);
-    if (failed) return failed;
-    const result = this.#putWithRoom(command.key, this.#written(command));
-    if (result !== 'stored') return refused(result);
-    this.tell('set', command.key, ++this.revision, command.ttlMs === 0 ? undefined : timed);
-    return ok(this.revision);
-  }
-
-  /**
-   * Writes an entry. Without eviction, expired entries are removed before the cache counts as full, because readers no
-   * longer see them.
-   */
-  #putWithRoom(key: Uint8Array, written: Written): SetResult {
-    for (;;) {
-      const result = this.#put(key, written);
-      if (result !== 'full' || !this.#expireMore()) return result;
-    }
-  }
-
-  /** Evicts entries until `growth` more bytes fit. As `#putWithRoom`, removes expired entries first. */
-  makeRoom(growth: number): SetResult {
-    if (growth > 0 && this.#isFilled()) return 'full';
-    for (;;) {
-      const result = this.store.makeRoom(growth);
-      if (result !== 'full' || !this.#expireMore()) return result;
-    }
-  }
-
-  /** Removes some expired entries. Returns false if there are none. */
-  #expireMore(): boolean {
-    const dueMs = this.store.nextExpiryMs();
-    if (dueMs === undefined || dueMs > this.stampMs) return false;
-    this.store.advance(this.stampMs, workBudget);
-    return true;
-  }
-
-  #put(key: Uint8Array, { value, expiresAtMs, flags }: Written): SetResult {
-    if (this.#isFilled() && !isLibrariesKey(key)) return 'full';
-    return this.store.set(key, value, { revision: this.revision + 1, expiresAtMs, flags });
-  }
-
-  #written({ value, ttlMs, flags }: EntryWrite): Written {
-    const expiresAtMs = ttlMs === 0 ? 0 : Math.min(this.stampMs + ttlMs, Number.MAX_SAFE_INTEGER);
-    return { value, flags, expiresAtMs };
-  }
-
-  /** Writes all entries or none. It writes nothing before it has checked all conditions and the total size. */
-  #setMany(command: SetManyCommand): Reply {
-    const { sets } = command;
-    const { liveBytes, maxBytes } = this.store.stats();
-    let newBytes = 0;
-    let oldBytes = 0;
-    const counted = this.eviction === 'none' ? new Set<string>() : undefined;
-    for (let i = 0; i < sets.length; i++) {
-      const { key, value, condition } = sets[i]!;
-      const failed = this.#failedCondition(key, condition);
-      if (failed) return { ...failed, count: i };
-      newBytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;
-      // If they did not fit together, the last one would evict the first.
-      if (newBytes > maxBytes || key.length > maxLimits.maxKeyBytes)
-        return { type: ReplyType.tooLarge, revision: 0, count: i };
-      if (!counted) continue;
-      const name = nameOf(key);
-      if (!counted.has(name)) oldBytes += this.store.sizeOf(key);
-      counted.add(name);
-    }
-    if (this.#isFilled()) return { type: ReplyType.full, revision: 0, count: 0 };
-    if (this.eviction === 'none') {
-      if (liveBytes - oldBytes + newBytes > maxBytes && this.#expireMore()) return this.#setMany(command);
-      if (liveBytes - oldBytes + newBytes > maxBytes) return { type: ReplyType.full, revision: 0, count: 0 };
-      // The old entries are deleted first, because one value may grow by the memory that another one frees.
-      for (const { key } of sets) this.store.delete(key);
-    }
-    for (const set of sets) {
-      const result = this.#put(set.key, this.#written(set));
-      if (result !== 'stored') assert(false, `a set that was seen to fit was ${result}`);
-      this.tell('set', set.key, ++this.revision, set.ttlMs === 0 ? undefined : timed);
-    }
-    return ok(this.revision);
-  }
-
   /** Writes only missing keys, so that it does not overwrite newer writes of clients. */
   #load(command: LoadCommand): Reply {
     let count = 0;
     for (const entry of command.entries) {
-      if (this.store.has(entry.key) || this.#putWithRoom(entry.key, this.#written(entry)) !== 'stored') continue;
+      if (this.store.has(entry.key) || this.put(entry.key, writtenBy(entry, this.stampMs)) !== 'stored') continue;
       this.tell('set', entry.key, ++this.revision);
       count++;
     }
@@ -366,26 +233,6 @@ export class CacheContent {
     }
     this.store.setMaxBytes(command.maxBytes, workBudget);
     return ok(++this.revision);
-  }
-
-  #delete(command: DeleteCommand): Reply {
-    const failed = this.#failedCondition(command.key, command.condition);
-    if (failed) return failed;
-    if (!this.store.delete(command.key)) return notFound;
-    this.tell('delete', command.key, ++this.revision);
-    return ok(this.revision);
-  }
-
-  #failedCondition(key: Uint8Array, condition: Condition | undefined): Reply | undefined {
-    if (!condition) return undefined;
-    const revision = this.store.peekMeta(key)?.revision ?? 0;
-    const holds =
-      condition.type === ConditionType.absent
-        ? revision === 0
-        : condition.type === ConditionType.present
-          ? revision !== 0
-          : revision === condition.revision;
-    return holds ? undefined : { type: ReplyType.preconditionFailed, revision };
   }
 
   /** The log index of the last applied entry, or of the snapshot, for changes: see `indexBase`. */
@@ -425,11 +272,4 @@ export class CacheContent {
 }
 
 const noKey: Uint8Array = new Uint8Array();
-const timed = { isTimed: true } as const;
 const untold: Pick<Change, 'by' | 'isTimed' | 'database'> = {};
-
-const updateNames: Partial<Record<UpdateType, Change['by']>> = {
-  [UpdateType.add]: 'incrby',
-  [UpdateType.append]: 'append',
-  [UpdateType.setRange]: 'setrange',
-};

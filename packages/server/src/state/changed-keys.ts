@@ -6,6 +6,8 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 
+type KeyUpdate = Pick<UpdateCommand, 'key' | 'update'>;
+
 /** The keys whose values a command can change. `all` if it can be any key. */
 export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
   switch (command.type) {
@@ -42,8 +44,18 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
 }
 
 /** An update changes another key if it moves something there. */
-function keysOf({ key, update }: UpdateCommand): readonly Uint8Array[] {
+function keysOf({ key, update }: KeyUpdate): readonly Uint8Array[] {
   if (update.type === UpdateType.move) return [key, update.to];
   const isTransfer = update.type === UpdateType.items && update.operation.type === ItemsOperationType.transfer;
   return isTransfer ? [key, update.operation.to] : [key];
+}
+
+/** The keys that an update changes, and those from which it reads. */
+export function usedKeysOf(command: KeyUpdate): readonly Uint8Array[] {
+  const { key, update } = command;
+  if (update.type !== UpdateType.items) return keysOf(command);
+  const { operation } = update;
+  if (operation.type === ItemsOperationType.combine) return [key, ...operation.keys];
+  const readsOne = operation.type === ItemsOperationType.select || operation.type === ItemsOperationType.sort;
+  return readsOne ? [key, operation.from] : keysOf(command);
 }

@@ -43,7 +43,7 @@ export type Derivation = Extract<
 export type Transfer = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.transfer }>;
 type Put = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.put }>;
 type Drop = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.drop }>;
-type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
+export type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
 type Beside = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.beside }>;
 /** The operations that can visit all items of a large collection. */
 export type GradualOperation = Cut | Drop | Beside;

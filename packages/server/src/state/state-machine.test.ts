@@ -12,8 +12,8 @@ import {
   typedValue,
 } from '@dcache/protocol';
 import { ConfChangeType } from '@dcache/raft';
-import { workBudget } from './cache-content.js';
 import { confState, cut, del, failed, identity, Machine, ok, set, start } from './state-machine.test.helper.js';
+import { workBudget } from './store-room.js';
 
 test('each write that changes something has the next revision, and a read returns it', () => {
   const machine = new Machine();

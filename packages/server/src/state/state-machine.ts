@@ -4,11 +4,9 @@ import {
   CommandType,
   decodeLogEntry,
   type Found,
-  hasTypePrefix,
   latestLevel,
   type Reply,
   ReplyType,
-  splitTyped,
   takesSession,
 } from '@dcache/protocol/commands';
 import {
@@ -31,7 +29,7 @@ import type { ChangeListener } from './changes.js';
 import { damageMessage, leftOutMessage, type WarningListener } from './damage.js';
 import { keyCountOf } from './database-content.js';
 import { Directory } from './directory.js';
-import { FoundCollection } from './found-collection.js';
+import { foundOf } from './found.js';
 import { IdempotencyTable } from './idempotency-table.js';
 import type { Preparations } from './preparations.js';
 import { SessionTable } from './session-table.js';
@@ -177,11 +175,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   /** The entry of a key in the current state. */
   read(key: Uint8Array): Found | undefined {
     const entry = this.store.get(key);
-    if (!entry) return undefined;
-    const { value, revision, expiresAtMs = 0, flags = 0, collection } = entry;
-    if (collection) return new FoundCollection(collection, entry);
-    if (hasTypePrefix(flags)) return { ...splitTyped(value), revision, expiresAtMs, flags };
-    return { value, revision, expiresAtMs, flags };
+    return entry && foundOf(entry);
   }
 
   snapshot(): StateMachineSnapshot {

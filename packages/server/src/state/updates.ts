@@ -15,20 +15,13 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import type { Entry as StoredEntry } from '@dcache/store';
+import { expiresAfter, type Written } from './keyspace.js';
 import type { Said } from './ok-with.js';
 
 type Entry = Omit<StoredEntry, 'valueBytes' | 'collection'> & { readonly collection?: unknown };
 
 /** The updates of one entry that are not changes of collections. */
 export type ValueUpdate = Exclude<Update, ItemsUpdate | MoveUpdate>;
-
-/** The new content of an entry. Its revision will be the next one. */
-export interface Written {
-  readonly value: Uint8Array;
-  readonly flags: number;
-  /** In log time. 0 means never. */
-  readonly expiresAtMs: number;
-}
 
 /**
  * The result of an update: a new content or a new expiry, and additional fields of the reply. With `refusal`, nothing
@@ -50,24 +43,30 @@ export function isOverwrite(update: ValueUpdate): boolean {
   return update.type === UpdateType.replace && update.event !== undefined && update.expiry.type !== ExpiryType.keep;
 }
 
-/** A pure function of the entry, the update and the stamp, so all replicas get the same result. */
-export function applyUpdate(entry: Entry | undefined, update: ValueUpdate, stampMs: number): Outcome {
+/** A pure function, so all replicas get the same result. A new entry expires at `newExpiresAtMs`, unless the update has an expiry. */
+export function applyUpdate(
+  entry: Entry | undefined,
+  update: ValueUpdate,
+  stampMs: number,
+  newExpiresAtMs = 0,
+): Outcome {
+  const keptMs = entry?.expiresAtMs ?? newExpiresAtMs;
   const isAny = update.type === UpdateType.expire || (update.type === UpdateType.replace && update.event !== undefined);
   if (entry?.collection && !isAny) return wrongType;
   switch (update.type) {
     case UpdateType.add:
-      return add(entry, update.amount, expiresAt(update.expiry, entry, stampMs));
+      return add(entry, update.amount, expiresAt(update.expiry, keptMs, stampMs));
     case UpdateType.append:
-      return writeAt(entry, update, bareValue(entry).length);
+      return writeAt(entry, update, bareValue(entry).length, newExpiresAtMs);
     case UpdateType.setRange:
-      return writeAt(entry, update, update.offset);
+      return writeAt(entry, update, update.offset, newExpiresAtMs);
     case UpdateType.replace: {
       const { value, flags, expiry, event } = update;
       const said = entry && !event && { value: new Uint8Array(bareValue(entry)) };
-      return { write: { value, flags, expiresAtMs: expiresAt(expiry, entry, stampMs) }, said: said || {} };
+      return { write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) }, said: said || {} };
     }
     case UpdateType.expire:
-      return expire(entry, expiresAt(update.expiry, entry, stampMs), update.only);
+      return expire(entry, expiresAt(update.expiry, keptMs, stampMs), update.only);
   }
 }
 
@@ -84,6 +83,7 @@ function writeAt(
   entry: Entry | undefined,
   { type, bytes, maxBytes }: Extract<Update, { readonly bytes: Uint8Array }>,
   offset: number,
+  newExpiresAtMs: number,
 ): Outcome {
   const old = bareValue(entry);
   // Writing nothing does not change an entry. Only an append creates one.
@@ -94,7 +94,7 @@ function writeAt(
   const value = new Uint8Array(length);
   value.set(old);
   value.set(bytes, offset);
-  return { write: rewritten(entry, value, 0), said: { count: length } };
+  return { write: rewritten(entry, value, newExpiresAtMs), said: { count: length } };
 }
 
 function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly): Outcome {
@@ -126,14 +126,14 @@ function bareValue(entry: Entry | undefined): Uint8Array {
   return hasTypePrefix(entry.flags) ? splitTyped(entry.value).value : entry.value;
 }
 
-function expiresAt({ type, ms }: Expiry, entry: Entry | undefined, stampMs: number): number {
+function expiresAt({ type, ms }: Expiry, keptMs: number, stampMs: number): number {
   switch (type) {
     case ExpiryType.keep:
-      return entry?.expiresAtMs ?? 0;
+      return keptMs;
     case ExpiryType.never:
       return 0;
     case ExpiryType.after:
-      return Math.min(stampMs + ms, Number.MAX_SAFE_INTEGER);
+      return expiresAfter(stampMs, ms);
     case ExpiryType.at:
       // 0 would mean that it never expires.
       return Math.max(1, ms);

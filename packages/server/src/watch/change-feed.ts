@@ -1,4 +1,4 @@
-import { databaseOf } from '@dcache/protocol/commands';
+import { databaseOf, maxLimits } from '@dcache/protocol/commands';
 import type { InputGuard } from '../security/input-guard.js';
 import type { Change, ChangeListener } from '../state/changes.js';
 import { ChangeRing } from './change-ring.js';
@@ -35,7 +35,9 @@ export class ChangeFeed {
   readonly take = (change: Change): void => {
     // Watches are for database 0.
     const isWatched = (change.database ?? databaseOf(change.key)) === 0;
-    if (isWatched && change.kind === 'replaced') this.#ring.restart(change.index);
+    // An old log can have a key for which the ring has no room. Watches then learn that changes are missing.
+    const isMissing = change.kind === 'replaced' || change.key.length > maxLimits.maxKeyBytes;
+    if (isWatched && isMissing) this.#ring.restart(change.index);
     else if (isWatched) this.#ring.append(change);
     this.#tell(change);
     if (this.#isDue || this.watches.size === 0) return;

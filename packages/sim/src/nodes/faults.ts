@@ -72,7 +72,7 @@ const faultMixes: readonly (readonly DriverFault[])[] = [
 ];
 
 /** Faults for runs in which followers give their scripts to the leader. */
-export const scriptFaults: readonly DriverFault[] = ['comeback', 'comeback', 'transfer', 'network'];
+export const scriptFaults: readonly DriverFault[] = ['comeback', 'comeback', 'comeback', 'jump'];
 
 /** Faults of machines. Wall clocks are not set: no clock can detect that this and a sleep happened together. */
 export const machineFaults: readonly DriverFault[] = [

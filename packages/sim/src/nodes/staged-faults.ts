@@ -128,7 +128,13 @@ export class StagedFaults {
     this.#later(scheduler.between(300, 800), () => {
       for (const [at, id] of ids.entries()) connections.partition([id], ids.slice(at + 1));
     });
-    this.#later(scheduler.between(1_800, 2_200), () => connections.heal());
+    this.#later(scheduler.between(1_800, 2_200), () => {
+      connections.heal();
+      // Only the old leader reaches all others.
+      const others = this.#others(leader);
+      for (const [at, id] of others.entries()) connections.partition([id], others.slice(at + 1));
+    });
+    this.#later(workMs, () => connections.heal());
     return true;
   }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DcacheError, ReadLevel } from '@dcache/protocol';
 import { until } from '@dcache/testing';
-import type { FindView } from '../../group/router.js';
+import type { FindView } from '../../state/found.js';
 import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
 import type { ValueViews } from './get-fast-path.js';
 import type { HttpApiOptions } from './http.js';

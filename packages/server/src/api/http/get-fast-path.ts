@@ -1,7 +1,7 @@
 import { type HttpHeaders, hasTypePrefix, ReadLevel } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
-import type { FindView } from '../../group/router.js';
 import type { RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
+import type { FindView } from '../../state/found.js';
 import type { Authorize } from '../access.js';
 import { joinedBytes } from './exchange.js';
 import { isBrowser } from './origin.js';

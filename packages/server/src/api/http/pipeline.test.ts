@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
-import type { FindView } from '../../group/router.js';
+import type { FindView } from '../../state/found.js';
 import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
 import type { HttpApiOptions } from './http.js';
 import { Client, get, post, start } from './http.test.helper.js';

@@ -1,7 +1,7 @@
 import { currentMeter, type Meter, objectBytes, withMeter } from '@dcache/base';
 import { DcacheError, type RespReply } from '@dcache/protocol/commands';
 import { mostReadBytes } from '../../group/read-limit.js';
-import type { Find } from '../../group/router.js';
+import type { Find } from '../../state/found.js';
 import { nameOf } from '../../state/key-name.js';
 import type { RespCache } from './cache.js';
 import { bytesOf, overheadBytes } from './reply-bytes.js';
@@ -135,6 +135,7 @@ export function withAllowances(cache: RespCache): RespCache {
     findNow: () => cache.findNow(),
     views: () => cache.views(),
     write: (command) => cache.write(command),
+    withDefaults: (command) => cache.withDefaults(command),
     submit: (command, receiver) => cache.submit(command, receiver),
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),

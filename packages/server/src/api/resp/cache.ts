@@ -1,16 +1,10 @@
 import type { Command, ReadOptions, Reply } from '@dcache/protocol';
-import type { EvictionPolicy, ScanEntry, Store } from '@dcache/store';
-import type { Find, FindView } from '../../group/router.js';
+import type { EvictionPolicy, Store } from '@dcache/store';
 import type { WriteReceiver } from '../../log/write-receiver.js';
 import type { JobLink } from '../../peers/job-link.js';
 import type { TurnTaker } from '../../peers/turn-taker.js';
 import type { ChangeListener } from '../../state/changes.js';
-
-/** A page of keys. `next` is the position of the next page, or 0 after the last one. */
-export interface ScannedPage {
-  readonly entries: readonly Pick<ScanEntry, 'key' | 'flags'>[];
-  readonly next: number;
-}
+import type { Find, FindView } from '../../state/found.js';
 
 /** The functions of the cache that only RESP needs. */
 export interface RespCache {
@@ -21,6 +15,8 @@ export interface RespCache {
   /** As `Reader.views`, for the default level. */
   views(): FindView | Promise<FindView> | undefined;
   write(command: Command): Promise<Reply>;
+  /** Adds the default TTL of the node to a write. `write` does this, too. */
+  withDefaults(command: Command): Command;
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver): void;
   /** Undefined if there are no other nodes. */

@@ -1,6 +1,6 @@
 import { spend } from '@dcache/base';
 import { hasExpired } from '@dcache/store';
-import type { Find } from '../../group/router.js';
+import type { Find } from '../../state/found.js';
 import type { Entries, RespServer } from './definition.js';
 
 const nothing = { bytes: 0 };

@@ -3,11 +3,6 @@ import { integer } from './arguments.js';
 
 export const never: Expiry = { type: ExpiryType.never, ms: 0 };
 
-/** The expiry for a time of the log. 0 means never. */
-export function atTime(ms: number): Expiry {
-  return ms === 0 ? never : { type: ExpiryType.at, ms };
-}
-
 /** The options before a time: its unit, and whether it is absolute. */
 const words: Readonly<Record<string, { readonly unitMs: number; readonly isTimeOfDay: boolean }>> = {
   EX: { unitMs: 1_000, isTimeOfDay: false },

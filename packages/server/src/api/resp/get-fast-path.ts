@@ -1,7 +1,7 @@
 import type { RespVersion } from '@dcache/protocol';
 import { hasTypePrefix } from '@dcache/protocol/commands';
-import type { FindView } from '../../group/router.js';
 import type { KeyFrequencies } from '../../observe/key-frequencies.js';
+import type { FindView } from '../../state/found.js';
 import { beginsWith, bulkEnd, bulkStart } from './bulk.js';
 
 /** `*2`, `$3`, `GET` and `$`, with their line ends. `GET` may be in lower case. */

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { type Clock, utf8 } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
+import { Overlay } from '../../state/overlay.js';
 import type { Entries } from './definition.js';
 import { type Outcome, runTogether, UndoneError } from './jobs-together.js';
-import { Overlay } from './overlay.js';
 
 const set = (key: string): Command => ({
   type: CommandType.set,

@@ -1,9 +1,9 @@
 import type { Clock } from '@dcache/base';
 import { toDcacheError } from '@dcache/protocol/commands';
+import type { Overlay } from '../../state/overlay.js';
 import type { RespCache } from './cache.js';
 import type { Entries } from './definition.js';
 import { forPart } from './entries.js';
-import type { Overlay } from './overlay.js';
 
 /** Limits for the jobs of one log entry: the time for which they block the event loop, and the bytes that they write. */
 const mostMs = 20;

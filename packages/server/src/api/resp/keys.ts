@@ -13,8 +13,8 @@ import {
   RespSimple,
   UpdateType,
 } from '@dcache/protocol/commands';
+import type { ScannedPage } from '../../state/overlay.js';
 import { checkRefused, integer, textOf, word } from './arguments.js';
-import type { ScannedPage } from './cache.js';
 import { typeName } from './collections.js';
 import { type Definition, define } from './define.js';
 import type { Arguments, Entries, RespCommand, Steps } from './definition.js';

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, type Item, item, utf8 } from '@dcache/base';
-import { CommandType, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
+import { CommandType, noTtl, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import fc from 'fast-check';
 import { CacheContent } from '../../state/cache-content.js';
+import { Overlay } from '../../state/overlay.js';
 import { changeOf, put, remove } from './collections.js';
 import type { Entries } from './definition.js';
-import { Overlay } from './overlay.js';
 import { runOn } from './run.js';
 import { updateCommand } from './strings.js';
 import { commands } from './table.js';
@@ -23,19 +23,19 @@ test('after a change of a part of a value, the log contains only this part', () 
   assert.deepEqual(overlay.writes, updates);
   assert.equal(overlay.find(key)!.value[500_000], 1);
   overlay.apply({ type: CommandType.set, key, value: utf8('new'), ttlMs: 0, flags: 0 });
-  assert.deepEqual(overlay.writes, [{ type: CommandType.set, key, value: utf8('new'), ttlMs: 0, flags: 0 }]);
+  assert.deepEqual(overlay.writes, [{ type: CommandType.set, key, value: utf8('new'), ttlMs: noTtl, flags: 0 }]);
 });
 
 test('for notifications, replaced writes stay in the log, up to their limit', () => {
   const key = utf8('k');
   const set = (length: number) =>
-    ({ type: CommandType.set, key, value: new Uint8Array(length), ttlMs: 0, flags: 0 }) as const;
+    ({ type: CommandType.set, key, value: new Uint8Array(length), ttlMs: noTtl, flags: 0 }) as const;
   for (const [tellsEach, lengths] of [
     [true, [1, 2, 3]],
     [false, [3]],
   ] as const) {
-    const overlay = new Overlay(() => undefined, 1_000, new Store(), tellsEach);
-    for (const length of [1, 100_000, 2, 3]) overlay.apply(set(length));
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), { tellsEach });
+    for (const length of [1, 100_000, 2, 3]) overlay.apply({ ...set(length), ttlMs: 0 });
     assert.deepEqual(overlay.writes, lengths.map(set));
   }
 });
@@ -73,7 +73,7 @@ test('the log gets the changes of collections in their order, and not those that
 test('consecutive items for one collection become one write, unless clients are notified of each', () => {
   const fields = Array.from({ length: 1_000 }, (_, at) => `field ${at}`);
   const written = (tellsEach: boolean): readonly (readonly string[])[] => {
-    const overlay = new Overlay(() => undefined, 1_000, new Store(), tellsEach);
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), { tellsEach });
     for (const field of fields) overlay.apply(hset('h', field));
     return overlay.writes.map((write) => {
       const { items } = (write as unknown as { update: { operation: { items: Item[] } } }).update.operation;
@@ -98,7 +98,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
   );
   const run = (all: readonly (readonly string[])[], tellsEach: boolean) => {
     const content = new CacheContent({});
-    const overlay = new Overlay(() => undefined, 1_000, content.store, tellsEach);
+    const overlay = new Overlay(() => undefined, 1_000, content.store, { tellsEach });
     const entries = { find: overlay.find, apply: (command) => overlay.apply(command) } as Entries;
     content.store.attempt(() => {
       for (const one of all)

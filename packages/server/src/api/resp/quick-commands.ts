@@ -1,8 +1,8 @@
 import { noBytes } from '@dcache/base';
 import { type Reply, ReplyType, type SetCommand } from '@dcache/protocol/commands';
 import { hasExpired, type StoredValue } from '@dcache/store';
-import type { FindView } from '../../group/router.js';
 import type { WriteReceiver } from '../../log/write-receiver.js';
+import type { FindView } from '../../state/found.js';
 import type { RespCache } from './cache.js';
 import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { toError } from './errors.js';

@@ -1,6 +1,6 @@
 import { finish, type KeptCollection } from '@dcache/base';
 import { ReplyType, RespError, type RespReply } from '@dcache/protocol/commands';
-import type { Find } from '../../group/router.js';
+import type { Find } from '../../state/found.js';
 import { nameOf } from '../../state/key-name.js';
 import { smallBytes } from '../answer-room.js';
 import { Allowance, metered, replying } from './allowance.js';

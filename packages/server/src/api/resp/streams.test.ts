@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
 import { nullArray, RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
+import { Overlay } from '../../state/overlay.js';
 import type { ChangeCommand, Entries, Listing, ReadCommand } from './definition.js';
 import { isLarge, replyOf } from './listing.js';
-import { Overlay } from './overlay.js';
 import { commands } from './table.js';
 
 /** Runs commands on entries in memory. Returns their replies as JSON values. */

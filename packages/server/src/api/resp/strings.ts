@@ -1,5 +1,6 @@
 import { equalBytes, times, utf8 } from '@dcache/base';
 import {
+  atTime,
   type Command,
   CommandType,
   type Condition,
@@ -26,7 +27,7 @@ import { checkRefused, count, integer, syntaxError, textOf, word, wrongType } fr
 import { addDecimals } from './decimal.js';
 import { type Definition, define } from './define.js';
 import type { Arguments, Entries, RespCommand } from './definition.js';
-import { atTime, expiryOf, isExpiryWord, never } from './expiry-arguments.js';
+import { expiryOf, isExpiryWord, never } from './expiry-arguments.js';
 import { lcs } from './lcs.js';
 import { inSteps } from './steps.js';
 

@@ -2,7 +2,6 @@ import {
   type Check,
   type Command,
   CommandType,
-  ConditionType,
   commandBytes,
   nullArray,
   type Reply,
@@ -12,16 +11,16 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { limited } from '../../group/read-limit.js';
-import type { Find } from '../../group/router.js';
 import type { JobKind, RemoteCommand, RemoteJob } from '../../peers/job-codec.js';
 import type { Turn } from '../../peers/turn-taker.js';
+import { holds } from '../../state/apply.js';
 import { nameOf } from '../../state/key-name.js';
+import { Overlay } from '../../state/overlay.js';
 import { isRefused } from '../../state/refused.js';
 import { Allowance } from './allowance.js';
 import { checkRefused } from './arguments.js';
 import type { Entries, RespClient, RespServer } from './definition.js';
 import { entriesOf } from './entries.js';
-import { Overlay } from './overlay.js';
 import { bytesOf } from './reply-bytes.js';
 import { checkWrite } from './sizes.js';
 
@@ -74,8 +73,11 @@ export async function transact<Result>(
       const level = tries === 0 ? {} : { level: 'linearizable' as const };
       const { store } = cache;
       const ran = await cache.look(level, (find) => {
-        if (!watched.every((check) => holds(check, find))) return undefined;
-        const overlay = new Overlay(find, cache.nowMs(), store, server.notifications.isOn);
+        if (!watched.every(({ key, condition }) => holds(condition, find(key)?.revision ?? 0))) return undefined;
+        const overlay = new Overlay(find, cache.nowMs(), store, {
+          tellsEach: server.notifications.isOn,
+          meter: Allowance.current,
+        });
         const later: (() => void)[] = [];
         let mayExceed = false;
         const exceed = (): void => {
@@ -138,7 +140,7 @@ function entriesOn(
       if (command.type === CommandType.update && command.update.type === UpdateType.items)
         Allowance.current?.keep(bytes);
       checkWrite(command, base.server.limits);
-      return overlay.apply(command);
+      return overlay.apply(base.server.cache.withDefaults(command));
     },
     written,
     later,
@@ -191,9 +193,4 @@ function changeNow<Result>(
     for (const reply of done.refused.values()) checkRefused(reply);
     return done.result;
   });
-}
-
-function holds({ key, condition }: Check, find: Find): boolean {
-  const revision = find(key)?.revision ?? 0;
-  return condition.type === ConditionType.absent ? revision === 0 : revision === condition.revision;
 }

@@ -1,8 +1,10 @@
 import { CollectionType, finish } from '@dcache/base';
 import {
+  atTime,
   CommandType,
   ExpireOnly,
   ItemsOperationType,
+  keepExpiry,
   ok,
   RespError,
   type RespReply,
@@ -13,7 +15,6 @@ import { checkRefused, integer, syntaxError, word } from '../arguments.js';
 import { changeOf, put } from '../collections.js';
 import { define } from '../define.js';
 import type { Arguments, Entries, RespCommand } from '../definition.js';
-import { atTime } from '../expiry-arguments.js';
 import { Stream } from '../stream-data.js';
 import { updateCommand } from '../strings.js';
 import { type Dumped, dumpCollection, dumpString, readDump } from './payload.js';
@@ -77,7 +78,8 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
       type: UpdateType.replace,
       value,
       flags: 0,
-      expiry: atTime(expiresAtMs),
+      // The key is missing, so it then gets the default TTL.
+      expiry: expiresAtMs === 0 ? keepExpiry : atTime(expiresAtMs),
       event: 'restore',
     } as const;
     checkRefused(entries.apply(updateCommand(key, update)));

@@ -1,9 +1,9 @@
 import type { Share } from '@dcache/base';
 import { nullArray, type Reply, ReplyType, RespError, RespReplies, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '../../../../state/key-name.js';
+import type { Overlay } from '../../../../state/overlay.js';
 import type { Arguments, Entries, RespClient } from '../../definition.js';
 import { toError } from '../../errors.js';
-import type { Overlay } from '../../overlay.js';
 import { bytesOf } from '../../reply-bytes.js';
 import { change, transact } from '../../transact.js';
 import { keyCount, permissions, type Table } from '../evaluate.js';

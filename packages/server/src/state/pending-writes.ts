@@ -1,19 +1,22 @@
 import {
+  atTime,
   CommandType,
   commandBytes,
   databaseOf,
   ExpireOnly,
   isLibrariesKey,
-  type MoveUpdate,
+  noTtl,
   type TransactionWrite,
   type Update,
   UpdateType,
   type ValueEvent,
 } from '@dcache/protocol/commands';
-import type { Written } from '../../state/updates.js';
-import { atTime } from './expiry-arguments.js';
-import { joinedAtEnd } from './joined-ends.js';
-import { JoinedPuts } from './joined-puts.js';
+import { eventOf } from './apply.js';
+import type { Stored } from './found.js';
+import type { Written } from './keyspace.js';
+import { mergedAtEnd } from './merged-list-ends.js';
+import { MergedPuts } from './merged-puts.js';
+import type { ValueUpdate } from './updates.js';
 
 /** If a value has more partial changes, the log gets the whole value. */
 const mostParts = 16;
@@ -26,23 +29,7 @@ interface KeyWrites {
   /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
   isWhole: boolean;
   /** The last write, if later items can become a part of it. */
-  puts: JoinedPuts | undefined;
-}
-
-/** The keyspace event of a change. Undefined for `set`. */
-export function eventOf(update: Update): ValueEvent | undefined {
-  switch (update.type) {
-    case UpdateType.add:
-      return 'incrby';
-    case UpdateType.append:
-      return 'append';
-    case UpdateType.setRange:
-      return update.event ?? 'setrange';
-    case UpdateType.replace:
-      return update.event;
-    default:
-      return undefined;
-  }
+  puts: MergedPuts | undefined;
 }
 
 /**
@@ -56,7 +43,7 @@ export class PendingWrites {
   /** How many more bytes of replaced writes can stay. */
   #toldBytes: number;
 
-  /** `tellsEach`: whether no write is replaced or joined with another one, so that Redis clients are notified of each. */
+  /** `tellsEach`: whether no write is replaced or merged with another one, so that Redis clients are notified of each. */
   constructor(tellsEach = false) {
     this.#tellsEach = tellsEach;
     this.#toldBytes = tellsEach ? mostTold : 0;
@@ -77,26 +64,29 @@ export class PendingWrites {
       return this.#add(this.#renewed(name), { type: CommandType.update, key, update });
     }
     const own = this.#renewed(name);
-    this.#add(own, { type: CommandType.set, key, value, ttlMs: 0, flags });
-    if (expiresAtMs === 0) return;
-    const update = { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always };
-    this.#add(own, { type: CommandType.update, key, update });
+    this.#add(own, { type: CommandType.set, key, value, ttlMs: noTtl, flags });
+    if (expiresAtMs !== 0) this.#add(own, { type: CommandType.update, key, update: expiring(expiresAtMs) });
+  }
+
+  /** `result` is the entry with its new expiry time. */
+  expire(name: string, key: Uint8Array, result: Stored): void {
+    if (result.collection) this.update(name, key, expiring(result.expiresAtMs));
+    else this.change(name, key, expiring(result.expiresAtMs), result);
   }
 
   /** Adds a change of a part of a value. `result` is the whole value after it, which can need fewer writes. */
-  change(name: string, key: Uint8Array, update: Update, result: Written): void {
+  change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
     const { places, isWhole } = this.#ownOf(name);
-    if (isWhole || places.length >= mostParts) this.set(name, key, result, eventOf(update));
+    if ((isWhole && !this.#tellsEach) || places.length >= mostParts) this.set(name, key, result, eventOf(update));
     else this.update(name, key, update);
   }
 
   /** Adds a change that has no shorter form. */
-  update(name: string, key: Uint8Array, named: Update): void {
+  update(name: string, key: Uint8Array, update: Update): void {
     const own = this.#ownOf(name);
-    if (own.puts?.takes(named) || (!this.#tellsEach && this.#joinsLast(own, named))) return;
-    own.puts = this.#tellsEach ? undefined : JoinedPuts.of(named);
-    const update = own.puts?.update ?? named;
-    this.#add(own, { type: CommandType.update, key, update });
+    if (own.puts?.takes(update) || (!this.#tellsEach && this.#mergesWithLast(own, update))) return;
+    own.puts = this.#tellsEach ? undefined : MergedPuts.of(update);
+    this.#add(own, { type: CommandType.update, key, update: own.puts?.update ?? update });
   }
 
   /** Adds a change that does not depend on the old content of the key. */
@@ -104,12 +94,10 @@ export class PendingWrites {
     this.#add(this.#renewed(name), { type: CommandType.update, key, update });
   }
 
-  /** Moves or copies an entry. Later writes of one of the keys do not make this superfluous. */
-  move(name: string, key: Uint8Array, toName: string, update: MoveUpdate): void {
-    this.#renewed(toName);
+  /** Adds a change that uses several keys. It depends on their earlier writes, so later ones replace none of them. */
+  updateSeveral(names: readonly string[], key: Uint8Array, update: Update): void {
     this.#writes.push({ type: CommandType.update, key, update });
-    this.#own.delete(name);
-    this.#own.delete(toName);
+    for (const name of names) this.#own.delete(name);
   }
 
   /** Deletes all keys of a database, or of all databases. */
@@ -122,11 +110,11 @@ export class PendingWrites {
   }
 
   /** Makes an update a part of the last write of its key, if that is possible. */
-  #joinsLast({ places }: KeyWrites, next: Update): boolean {
+  #mergesWithLast({ places }: KeyWrites, next: Update): boolean {
     const place = places.at(-1);
     const last = place === undefined ? undefined : this.#writes[place];
     if (last?.type !== CommandType.update) return false;
-    const update = joinedAtEnd(last.update, next);
+    const update = mergedAtEnd(last.update, next);
     if (update) this.#writes[place!] = { type: CommandType.update, key: last.key, update };
     return update !== undefined;
   }
@@ -160,4 +148,8 @@ export class PendingWrites {
     }
     return own;
   }
+}
+
+function expiring(expiresAtMs: number): ValueUpdate {
+  return { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always };
 }

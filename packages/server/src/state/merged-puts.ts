@@ -1,6 +1,5 @@
 import { CollectionType, type Item } from '@dcache/base';
 import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@dcache/protocol/commands';
-import { put } from './collections.js';
 
 /** Limit for the members and values of one write, in bytes. A cache makes room for all of them at once. */
 const mostBytes = 8_192;
@@ -9,7 +8,7 @@ const mostBytes = 8_192;
  * Consecutive writes that put items into one collection, as one write. Each write of the log reads and stores its whole entry, and a
  * queue adds several events to one stream for each job.
  */
-export class JoinedPuts {
+export class MergedPuts {
   /** Contains the items that are added later, too. */
   readonly update: ItemsUpdate;
   readonly #items: Item[];
@@ -19,13 +18,19 @@ export class JoinedPuts {
     this.#items = items.slice();
     this.#bytes = bytesOf(items);
     const { type, collection, event } = update;
-    this.update = { type, collection, event, operation: put(this.#items), replaces: false };
+    this.update = {
+      type,
+      collection,
+      event,
+      operation: { type: ItemsOperationType.put, items: this.#items, rules: 0 },
+      replaces: false,
+    };
   }
 
-  /** Undefined if no other update can be joined with this one. */
-  static of(update: Update): JoinedPuts | undefined {
+  /** Undefined if no other update can be merged with this one. */
+  static of(update: Update): MergedPuts | undefined {
     const items = plainItemsOf(update);
-    return items && new JoinedPuts(update as ItemsUpdate, items);
+    return items && new MergedPuts(update as ItemsUpdate, items);
   }
 
   /** Adds the next update of the key, if that is possible. */

@@ -1,0 +1,51 @@
+import { type Collection, noBytes } from '@dcache/base';
+import { type Found, hasTypePrefix, splitTyped, typedValue, wrongType } from '@dcache/protocol/commands';
+import type { Entry, StoredValue } from '@dcache/store';
+
+/** Returns the entry of a key. */
+export type Find = (key: Uint8Array) => Found | undefined;
+
+/** Like `Find`, without a copy of the value. The result is valid until the next call. */
+export type FindView = (key: Uint8Array) => StoredValue | undefined;
+
+/** An entry as the store keeps it. The value may begin with the media type. */
+export type Stored = Omit<Entry, 'valueBytes'>;
+
+/** An entry as clients see it. */
+export function foundOf(entry: Stored): Found {
+  const { value, revision, expiresAtMs, flags, collection } = entry;
+  if (collection) return new FoundCollection(collection, entry);
+  return hasTypePrefix(flags)
+    ? { ...splitTyped(value), revision, expiresAtMs, flags }
+    : { value, revision, expiresAtMs, flags };
+}
+
+/** The opposite of `foundOf`. */
+export function storedOf(found: Found): Stored {
+  const { collection, flags, expiresAtMs, revision } = found;
+  const value = collection
+    ? noBytes
+    : hasTypePrefix(flags)
+      ? typedValue(found.contentType, found.value).value
+      : found.value;
+  return { value, flags, expiresAtMs, revision, collection };
+}
+
+/** A path that only knows values gets an error for a collection, and never its stored form. */
+class FoundCollection implements Found {
+  readonly collection: Collection;
+  readonly revision: number;
+  readonly expiresAtMs: number;
+  readonly flags: number;
+
+  constructor(collection: Collection, { revision, expiresAtMs, flags }: Omit<Found, 'value'>) {
+    this.collection = collection;
+    this.revision = revision;
+    this.expiresAtMs = expiresAtMs;
+    this.flags = flags;
+  }
+
+  get value(): never {
+    throw wrongType();
+  }
+}

@@ -1,0 +1,157 @@
+import { type Collection, CollectionType, type Item, item, noBytes } from '@dcache/base';
+import {
+  type EntryWrite,
+  type ItemsOperation,
+  ItemsOperationType,
+  type ItemsUpdate,
+  isLibrariesKey,
+  maxLimits,
+  PutRule,
+  type Reply,
+  ReplyType,
+} from '@dcache/protocol/commands';
+import { ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, type Store } from '@dcache/store';
+import { isFilledByLibraries } from './kept-libraries.js';
+import { nameOf } from './key-name.js';
+import type { Room, Written } from './keyspace.js';
+import { refused } from './refused.js';
+
+/**
+ * Maximum number of entries that one log entry expires, or evicts after a limit was lowered. This takes a few
+ * milliseconds. Reads do not see the remaining expired entries, and later log entries remove them. This number is part
+ * of the format: with another one, the states of nodes would differ.
+ */
+export const workBudget = 2_000;
+
+/** The parts of `CacheContent` that decide whether a write fits. */
+interface RoomHost {
+  readonly store: Store;
+  readonly eviction: EvictionPolicy;
+  readonly stampMs: number;
+}
+
+const full: Reply = { type: ReplyType.full, revision: 0, count: 0 };
+
+/**
+ * Keeps the store within its limit. Without eviction, expired entries are removed before the cache counts as full, because readers no
+ * longer see them.
+ */
+export class StoreRoom implements Room {
+  readonly #host: RoomHost;
+  /** `isFilledByLibraries` at the start of the log entry. It saves each write a search. */
+  wasFilled = false;
+
+  constructor(host: RoomHost) {
+    this.#host = host;
+  }
+
+  put(key: Uint8Array, { value, expiresAtMs, flags }: Written, revision: number): SetResult {
+    for (;;) {
+      const isFull = this.#isFilled() && !isLibrariesKey(key);
+      const result = isFull ? 'full' : this.#host.store.set(key, value, { revision, expiresAtMs, flags });
+      if (result !== 'full' || !this.#expireMore()) return result;
+    }
+  }
+
+  forItems(key: Uint8Array, { collection, operation }: ItemsUpdate): Reply | undefined {
+    const { store } = this.#host;
+    const added = addedBy(store, key, operation);
+    const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
+    return added.length === 0 ? undefined : this.#make(store.growthOf(target, collection, added));
+  }
+
+  /** The entry that is replaced gives its own room. */
+  forCollection(key: Uint8Array, collection: Collection): Reply | undefined {
+    const { store } = this.#host;
+    const bytes = store.growthOfNew(key, collection);
+    if (bytes > store.stats().maxBytes) return refused('too-large');
+    const oldBytes = store.sizeOf(key);
+    const refusal = this.#make(Math.max(0, bytes - oldBytes));
+    // The old entry may have been evicted, and its room used.
+    return !refusal && oldBytes > 0 && !store.has(key) ? this.#make(bytes) : refusal;
+  }
+
+  forMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined {
+    return this.#make(Math.max(0, to.length - key.length) + (keeps ? this.#host.store.sizeOf(key) : 0));
+  }
+
+  /** If the entries did not fit together, the last one would evict the first. */
+  firstTooLarge(sets: readonly EntryWrite[]): number {
+    let leftBytes = this.#host.store.stats().maxBytes;
+    return sets.findIndex((entry) => {
+      leftBytes -= sizeOf(entry);
+      return leftBytes < 0 || entry.key.length > maxLimits.maxKeyBytes;
+    });
+  }
+
+  forAll(sets: readonly EntryWrite[]): Reply | undefined {
+    const { store, eviction } = this.#host;
+    if (this.#isFilled()) return full;
+    if (eviction !== 'none') return undefined;
+    const newBytes = sets.reduce((sum, entry) => sum + sizeOf(entry), 0);
+    let oldBytes = 0;
+    for (const key of new Map(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.sizeOf(key);
+    while (store.stats().liveBytes - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return full;
+    // The old entries are deleted first, because one value may grow by the memory that another one frees.
+    for (const { key } of sets) store.delete(key);
+    return undefined;
+  }
+
+  /** Evicts entries until `growth` more bytes fit. */
+  #make(growth: number): Reply | undefined {
+    if (growth > 0 && this.#isFilled()) return refused('full');
+    for (;;) {
+      const result = this.#host.store.makeRoom(growth);
+      if (result === 'stored') return undefined;
+      if (result !== 'full' || !this.#expireMore()) return refused(result);
+    }
+  }
+
+  #isFilled(): boolean {
+    return this.wasFilled && isFilledByLibraries(this.#host.store);
+  }
+
+  /** Removes some expired entries. Returns false if there are none. */
+  #expireMore(): boolean {
+    const { store, stampMs } = this.#host;
+    const dueMs = store.nextExpiryMs();
+    if (dueMs === undefined || dueMs > stampMs) return false;
+    store.advance(stampMs, workBudget);
+    return true;
+  }
+}
+
+function sizeOf({ key, value }: EntryWrite): number {
+  return key.length + value.length + ENTRY_OVERHEAD_BYTES;
+}
+
+/** The items that an operation can add to the collection of its key, or of the other key of a transfer. */
+function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): readonly Item[] {
+  switch (operation.type) {
+    case ItemsOperationType.put:
+      return (operation.rules & PutRule.add) === 0
+        ? operation.items
+        : operation.items.map(({ member }) => item(member, longest));
+    case ItemsOperationType.insert:
+      return operation.elements.map((element) => item(noBytes, element));
+    case ItemsOperationType.replace:
+    case ItemsOperationType.beside:
+      return [item(noBytes, operation.element)];
+    case ItemsOperationType.transfer: {
+      const source = store.get(key)?.collection;
+      if (source?.type !== CollectionType.list) return [item(operation.member)];
+      const moved = source?.at(operation.from === 0 ? 0 : source.size - 1);
+      return moved ? [moved] : [];
+    }
+    case ItemsOperationType.remove:
+    case ItemsOperationType.cut:
+    case ItemsOperationType.drop:
+    case ItemsOperationType.combine:
+    case ItemsOperationType.select:
+    case ItemsOperationType.sort:
+      return [];
+  }
+}
+
+/** Stands for a decimal integer of 64 bits, which has at most this length. */
+const longest = new Uint8Array(20);
