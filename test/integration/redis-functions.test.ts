@@ -105,7 +105,7 @@ describe('with a cluster on disk,', ofCluster, () => {
   test('functions have the limits of scripts and values', async () => {
     const client = redis(cluster.nodes[0]!);
     await client.function('LOAD', library('endless', "redis.call('SET', 'x', 1) while true do end"));
-    await assert.rejects(client.fcall('endless', 0), /ran for more than 200 ms.*nothing was done/);
+    await assert.rejects(client.fcall('endless', 0), /ran for more than 1000 ms.*nothing was done/);
     assert.equal(await client.get('x'), null);
     await assert.rejects(client.function('LOAD', '#!lua name=slow\nwhile true do end'), /FUNCTION LOAD timeout/);
     await assert.rejects(

@@ -55,6 +55,11 @@ test('the time limit ends the compilation of a script', () => {
   machine.check(utf8('return 1'), endAfter(9));
 });
 
+test('long keys that differ in a few bytes take little work', () => {
+  const keys = 'local keys = {} for i = 1, 9999 do keys[i] = s .. i .. s end return #keys';
+  assert.equal(run(keys, 'k'.repeat(100), endAfter(500)), 9_999);
+});
+
 test('the time of a short script is not checked', () => {
   for (const _ of [1, 2, 3]) assert.equal(run('return redis.call(s:upper())', 'key', endAfter(1)), 'KEY');
 });

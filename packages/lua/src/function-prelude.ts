@@ -5,7 +5,8 @@
  * and flags.
  */
 export const functionPrelude: string = `
-local flagNames = { ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true, ['allow-cross-slot-keys'] = true }
+local flagNames = { ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true, ['allow-cross-slot-keys'] = true,
+  ['allow-key-locking'] = true }
 local badName = 'Library names can only contain letters, numbers, or underscores(_) and must be at least one character long'
 
 local function readonly(table, index)

@@ -1,16 +1,17 @@
 import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import { checksBytes, readChecks, readCondition, writeChecks, writeCondition } from './check-codec.js';
 import {
   type Atomic,
   atomically,
   type Command,
   CommandType,
   type Condition,
-  type ConditionType,
   type EntryWrite,
   type IdempotencyStamp,
   idempotencyBytes,
   noTtl,
   type SessionStamp,
+  type TransactionCommand,
   type TransactionWrite,
   type WriteHead,
 } from './command.js';
@@ -26,8 +27,9 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *   type:u8 | present:u8 | [condition] | [session] | [idempotency] | body
  *
  *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp,
- *              bit 3: a transaction ends with `atomic`, an update with newTtlMs:varint, a swap has `checksKeys`
- *   condition  type:u8 | revision:varint
+ *              bit 3: a transaction ends with `atomic`, an update with newTtlMs:varint, a swap has `checksKeys`,
+ *              bit 4: the checks of a transaction are compact
+ *   condition, checks  see `check-codec.ts`
  *   session    session:varint | sequence:varint | lowestUnanswered:varint
  *   idempotency  key:16 raw bytes | fingerprint:16 raw bytes
  *   set        key:bytes | value:bytes | ttlMs:varint | flags:varint
@@ -41,7 +43,7 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *   swap       database:u8 | database:u8
  *   entry      present:u8 | [condition] | key:bytes | value:bytes | ttlMs:varint | flags:varint
  *   update, prepare  key:bytes | update
- *   transaction  count:varint | count x (key:bytes | condition) | count:varint | count x command | [atomic]
+ *   transaction  checks | count:varint | count x command | [atomic]
  *   atomic     mayExceed:u8 | count:varint | count x receipt:bytes
  *   openSession ttlMs:varint · closeSession id:varint · configure maxBytes:varint | eviction:text
  *
@@ -52,6 +54,11 @@ const hasCondition = 1;
 const hasSession = 2;
 const hasIdempotency = 4;
 const isExtended = 8;
+const isCompact = 16;
+
+/** Only nodes that know `atomic` can read compact checks. For a few checks, they are not worth the copies of their keys. */
+const hasCompactChecks = ({ atomic, checks }: TransactionCommand): boolean =>
+  atomic !== undefined && checks.length > 1_000;
 
 /** The properties of one type of command. */
 interface Definition<Kind extends Command> {
@@ -67,7 +74,7 @@ interface Definition<Kind extends Command> {
     condition: Condition | undefined,
     session: SessionStamp | undefined,
     idempotency: IdempotencyStamp | undefined,
-    isExtended: boolean,
+    present: number,
   ): Kind;
   /** Approximate size, to split batches and limit queues. */
   bytes(command: Kind): number;
@@ -150,32 +157,32 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
       writeUpdate(writer.bytes(key), update);
       if (newTtlMs !== undefined) writer.varint(newTtlMs);
     },
-    read(reader, condition, session, idempotency, hasNewTtl) {
+    read(reader, condition, session, idempotency, present) {
       const key = reader.bytes();
       const command = { type: CommandType.update, key, update: readUpdate(reader), condition, session, idempotency };
-      return hasNewTtl ? { ...command, newTtlMs: reader.varint() } : command;
+      return (present & isExtended) !== 0 ? { ...command, newTtlMs: reader.varint() } : command;
     },
     bytes: ({ key, update }) => key.length + updateBytes(update) + overheadBytes,
   },
   [CommandType.transaction]: {
-    allows: hasSession | isExtended,
-    write(writer, { checks, writes, atomic }) {
-      writer.varint(checks.length);
-      for (const { key, condition } of checks) writeCondition(writer.bytes(key), condition);
+    allows: hasSession | isExtended | isCompact,
+    write(writer, command) {
+      const { checks, writes, atomic } = command;
+      writeChecks(writer, checks, hasCompactChecks(command));
       writer.varint(writes.length);
       for (const write of writes) writeCommand(writer, checkedWrite(write));
       if (atomic) writeAtomic(writer, atomic);
     },
-    read(reader, _condition, session, _idempotency, hasAtomic) {
-      const checks = reader.many(() => ({ key: reader.bytes(), condition: readCondition(reader) }));
+    read(reader, _condition, session, _idempotency, present) {
+      const checks = readChecks(reader, (present & isCompact) !== 0);
       const writes = reader.many(readWrite);
-      const atomic = hasAtomic ? readAtomic(reader) : undefined;
+      const atomic = (present & isExtended) !== 0 ? readAtomic(reader) : undefined;
       return { type: CommandType.transaction, checks, writes, atomic, session };
     },
-    bytes: ({ checks, writes, atomic }) =>
-      checks.reduce((sum, { key }) => sum + key.length + 8, overheadBytes) +
-      writes.reduce((sum, write) => sum + commandBytes(write), 0) +
-      (atomic?.receipts.reduce((sum, receipt) => sum + receipt.length + 16, 0) ?? 0),
+    bytes: (command) =>
+      checksBytes(command.checks, hasCompactChecks(command)) +
+      command.writes.reduce((sum, write) => sum + commandBytes(write), overheadBytes) +
+      (command.atomic?.receipts.reduce((sum, receipt) => sum + receipt.length + 16, 0) ?? 0),
   },
   [CommandType.clear]: {
     allows: hasSession,
@@ -218,10 +225,10 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
   [CommandType.swap]: {
     allows: hasSession | isExtended,
     write: (writer, { databases: [one, other] }) => void writer.u8(checkedDatabase(one)).u8(checkedDatabase(other)),
-    read: (reader, _condition, session, _idempotency, checksKeys) => ({
+    read: (reader, _condition, session, _idempotency, present) => ({
       type: CommandType.swap,
       databases: [checkedDatabase(reader.u8()), checkedDatabase(reader.u8())],
-      checksKeys: checksKeys || undefined,
+      checksKeys: (present & isExtended) !== 0 || undefined,
       session,
     }),
     bytes: () => overheadBytes,
@@ -263,7 +270,8 @@ export function writeCommand(
   const { type } = command;
   const { condition, idempotency } = command as WriteHead;
   const stamps = (session ? hasSession : 0) | (idempotency ? hasIdempotency : 0);
-  const present = (condition ? hasCondition : 0) | stamps | (hasExtension(command) ? isExtended : 0);
+  const compact = type === CommandType.transaction && hasCompactChecks(command) ? isCompact : 0;
+  const present = (condition ? hasCondition : 0) | stamps | (hasExtension(command) ? isExtended : 0) | compact;
   const definition = definitionOf(type);
   if (!definition) throw new BytesError(`unknown command type ${type as number}`);
   checkPresent(present, definition, type);
@@ -288,7 +296,7 @@ export function readCommand(reader: ByteReader): Command {
   const condition = (present & hasCondition) !== 0 ? readCondition(reader) : undefined;
   const session = (present & hasSession) !== 0 ? readSession(reader) : undefined;
   const idempotency = (present & hasIdempotency) !== 0 ? readIdempotency(reader) : undefined;
-  return definition.read(reader, condition, session, idempotency, (present & isExtended) !== 0);
+  return definition.read(reader, condition, session, idempotency, present);
 }
 
 function hasExtension(command: Command): boolean {
@@ -347,19 +355,6 @@ function readEntries(reader: ByteReader): EntryWrite[] {
     const ttlMs = reader.varint();
     return { key, value, ttlMs, flags: checkFlags(reader.varint()), condition };
   });
-}
-
-function writeCondition(writer: ByteWriter, { type, revision }: Condition): void {
-  writer.u8(checkedConditionType(type)).varint(revision);
-}
-
-function readCondition(reader: ByteReader): Condition {
-  return { type: checkedConditionType(reader.u8()), revision: reader.varint() };
-}
-
-function checkedConditionType(type: number): ConditionType {
-  if (type !== 1 && type !== 2 && type !== 3) throw new BytesError(`unknown condition type ${type}`);
-  return type;
 }
 
 function writeAtomic(writer: ByteWriter, { mayExceed, receipts }: Atomic): void {

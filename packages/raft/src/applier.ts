@@ -1,4 +1,5 @@
 import type { Clock } from '@dcache/base';
+import { largeEntryBytes } from './busy.js';
 import { asConfChangeV2, type ConfChangeV2, decodeConfChange } from './core/conf-change.js';
 import { type ConfState, type Entry, EntryType, type Message, type SnapshotMetadata } from './core/message.js';
 import { RaftError, wordsOf } from './errors.js';
@@ -9,6 +10,8 @@ export interface ApplierOptions<Reply> {
   readonly stateMachine: StateMachine<Reply>;
   readonly clock: Clock;
   readonly sliceMs: number;
+  /** Called before an entry that can take long, and after it, when the followers begin to apply it. */
+  readonly onLargeEntry?: () => void;
   /** Applies the change in the core. */
   readonly applyConfEntry: (entry: Entry) => ConfState;
   /**
@@ -104,7 +107,10 @@ export class Applier<Reply> {
       this.#applyMembership(entry, confState);
       reply = confState;
     } else if (isNew && entry.data.length > 0) {
+      const announce = entry.data.length >= largeEntryBytes ? this.#options.onLargeEntry : undefined;
+      announce?.();
       reply = this.#applyData(entry);
+      announce?.();
     }
     if (!isNew) return;
     this.#index = entry.index;

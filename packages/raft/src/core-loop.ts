@@ -1,3 +1,4 @@
+import { BusyTime } from './busy.js';
 import { coalesce } from './coalesce.js';
 import type { LogReader } from './core/log-reader.js';
 import {
@@ -73,6 +74,7 @@ export class CoreLoop {
   readonly #electionTimeoutMs: number;
   readonly #outbox: Outbox;
   readonly #promise: VotePromise;
+  readonly #busy: BusyTime;
   /** The leader, if its connection broke or it requested a vote after its last message as leader. */
   #lostLeader: NodeId = noNode;
   /** Number of ticks since the vote promise to it expired. */
@@ -95,6 +97,7 @@ export class CoreLoop {
     this.#electionTimeoutMs = options.electionTicks * options.tickMs;
     this.#lastTickMs = options.clock.monotonicMs();
     this.#promise = new VotePromise(options.clock, this.#electionTimeoutMs);
+    this.#busy = new BusyTime(options.clock, this.#electionTimeoutMs);
     // Before a restart, the node may have heard a leader until a moment ago. A new node, or one that has just created
     // its cluster, has heard none.
     if (log.initialState().hardState.term > 1) this.#promise.renew();
@@ -208,7 +211,15 @@ export class CoreLoop {
     // The message is from the leader of the current term, unless the core knows a later term.
     if (!isOfLeader(message) || message.term !== this.core.term) return;
     this.#promise.renew();
+    this.#busy.hear(message);
     this.#lostLeader = noNode;
+  }
+
+  /** Tells other nodes at once that this one is alive, but may not answer for some seconds. It can be called during a turn. */
+  announceBusy(): void {
+    if (this.#isStopped) return;
+    const { transport, storage } = this.#options;
+    for (const message of this.#busy.announce(this.core, storage.isFull)) transport.sendAtOnce?.(message);
   }
 
   /** Messages to the node `id` were dropped, or its connection is closed. */
@@ -247,11 +258,15 @@ export class CoreLoop {
     const isConnected = core.role === Role.follower && core.leader !== noNode && this.#lostLeader === noNode;
     const counted = isConnected ? countedTicks(ticks, this.#promise.silentMs / tickMs, electionTicks) : ticks;
     if (counted === 0 || this.#isSucceeding()) return;
+    const isBusy = this.#busy.covers(core.term);
+    if (isBusy && isConnected) return;
+    // The followers may be applying the same large entry.
+    if (isBusy) core.excuseSilence();
     core.tick(counted);
     // A leader that was paused for longer than its followers wait has been replaced, or will be. Its own tick count
     // does not show this. Let it check its quorum twice without responses in between, so that it steps down. Followers
     // do not catch up on missed ticks: they would disturb a leader whose messages are waiting to be read.
-    if (passedMs > busyLeaderTimeouts * this.#electionTimeoutMs)
+    if (!isBusy && passedMs > busyLeaderTimeouts * this.#electionTimeoutMs)
       for (let i = 0; i < 2 * electionTicks && core.role === Role.leader; i++) core.tick();
   }
 

@@ -21,6 +21,7 @@
  *
  * Reading order: `core/message.ts`, `core/raw-node.ts`, `storage.ts`, `transport.ts`, `node.ts`.
  */
+export { largeEntryBytes } from './busy.js';
 export { decodeMessages, encodeMessages } from './codec.js';
 export {
   type ConfChange,

@@ -127,6 +127,14 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
   }
 
   /**
+   * Call it before and during work that blocks the event loop for long. For ten election timeouts, followers then wait for this
+   * leader while their connection to it is open, and it does not step down. A follower tells its leader that it is alive.
+   */
+  announceBusy(): void {
+    if (this.#state === 'running') this.#driver.loop.announceBusy();
+  }
+
+  /**
    * Resolves with an index when the local state machine has all writes that were acknowledged anywhere before the call.
    * Read it synchronously then.
    *

@@ -16,6 +16,11 @@ export interface Transport {
    */
   send(to: NodeId, messages: readonly Message[]): void;
   /**
+   * Sends a message before this call returns, ahead of those that wait, if there is a connection. Without this method, long work
+   * cannot be announced: see `RaftNode.announceBusy`.
+   */
+  sendAtOnce?(message: Message): void;
+  /**
    * Returns false if the queue is full. The caller tries again after `onConnect`, a later acknowledgement or a tick.
    */
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean;

@@ -12,6 +12,7 @@ const functions = {
   luaL_optinteger: 112,
   luaB_tonumber: 160,
   luaO_str2d: 347,
+  luaS_newlstr: 389,
   str_byte: 391,
   str_find_aux: 396,
   str_format: 397,
@@ -35,6 +36,7 @@ export interface Edit {
   /** How often the function has this instruction. */
   readonly count: number;
   readonly replacement: Code;
+  readonly isFirstOnly?: boolean;
 }
 
 const edit = (name: keyof typeof functions, instruction: Code, count: number, replacement: Code): Edit => ({
@@ -73,8 +75,10 @@ function position(name: keyof typeof functions, callee: keyof typeof functions, 
 
 const wideResult = [op.drop, ...code.loadF64(layout.wideNumber)];
 
-/** C has a `long` and a `ptrdiff_t` of 32 bits here, and of 64 bits in Redis. */
 export const edits: readonly Edit[] = [
+  // The hash of a string reads about 2^5 of its bytes. Long keys that differ only in a number would collide by the thousand.
+  { ...edit('luaS_newlstr', code.i32(5), 2, code.i32(8)), isFirstOnly: true },
+  // C has a `long` and a `ptrdiff_t` of 32 bits here, and of 64 bits in Redis.
   edit('lua_tointeger', code.i32(-(2 ** 31)), 1, wideInteger),
   position('str_sub', 'luaL_checkinteger', 1),
   position('str_sub', 'luaL_optinteger', 1),

@@ -101,7 +101,7 @@ function patchBody(body: Uint8Array, index: number, parameters: number): Code {
     const is = (other: Code): boolean => other.every((byte, at) => instruction[at] === byte);
     const edit = open.find((one) => is(one.instruction));
     if (edit) edit.found++;
-    output.push(...(edit?.replacement ?? instruction));
+    output.push(...(edit && (edit.found === 1 || !edit.isFirstOnly) ? edit.replacement : instruction));
     if (instruction[0] === op.loop) output.push(...inLoop);
     if (is(setsStack)) output.push(...guardStack);
   }

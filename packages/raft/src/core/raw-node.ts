@@ -126,6 +126,11 @@ export class RawNode {
     return step(this.#state, message);
   }
 
+  /** The next check of the quorum counts all members as active. */
+  excuseSilence(): void {
+    for (const member of this.#state.tracker.members) member.recentActive = true;
+  }
+
   /**
    * Sets whether the disk is full. A node with a full disk reports this to the leader, at once and with each heartbeat
    * response, and campaigns only after all others had a chance to. Default false.

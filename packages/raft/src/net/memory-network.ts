@@ -54,6 +54,7 @@ export class MemoryNetwork {
         for (const other of this.#handlers.keys()) if (other !== id) this.#connect(id, other);
       },
       send: (to, messages) => this.#sendMessages(id, to, messages),
+      sendAtOnce: (message) => this.#sendMessages(id, message.to, [message]),
       sendSnapshotPiece: (to, piece) =>
         this.#deliver(id, to, encodeSnapshotPiece(piece), (handler, bytes) => {
           const decoded = decodeSnapshotPiece(bytes);

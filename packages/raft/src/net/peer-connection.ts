@@ -155,6 +155,13 @@ export class PeerConnection {
     }
   }
 
+  /** Writes a small message now, ahead of the queue. Drops it if the queue is full. */
+  sendAtOnce(message: Message): void {
+    const writer = new ByteWriter(messageSize(message));
+    writeMessages(writer, [message]);
+    this.#offer(FrameKind.raft, writer.finish());
+  }
+
   /** Returns false if the send queue is full. */
   sendSnapshotPiece(piece: SnapshotPiece): boolean {
     const payload = encodeSnapshotPiece(piece);

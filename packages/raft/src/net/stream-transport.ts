@@ -82,6 +82,10 @@ export class StreamTransport implements Transport {
     else connection.send(messages);
   }
 
+  sendAtOnce(message: Message): void {
+    this.connection(message.to)?.sendAtOnce(message);
+  }
+
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean {
     return this.connection(to)?.sendSnapshotPiece(piece) ?? false;
   }

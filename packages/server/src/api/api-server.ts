@@ -127,6 +127,7 @@ export class ApiServer {
         guard,
         clock,
         engine: options.engine?.resp,
+        scriptTimeoutMs: settings.scriptTimeoutMs,
         notifyKeyspaceEvents: settings.notifyKeyspaceEvents,
       });
     }

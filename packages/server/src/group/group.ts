@@ -1,7 +1,8 @@
 import { type Address, type Clock, type Logger, parseAddress } from '@dcache/base';
-import { CommandType, defaultLimits, type Reply } from '@dcache/protocol/commands';
+import { CommandType, type Reply } from '@dcache/protocol/commands';
 import { RaftNode, type RaftNodeOptions, type RaftStatus, type Transport } from '@dcache/raft';
 import type { Serf } from '@dcache/serf';
+import { maxEntryBytes } from '../log/entry-size.js';
 import { expireInTime } from '../log/expiry-clock.js';
 import { FeatureGate } from '../log/feature-gate.js';
 import { GroupCommit } from '../log/group-commit.js';
@@ -260,6 +261,7 @@ export class Group {
     });
     const groupCommit = new GroupCommit((data) => log.append(data), time, maxWaitingBytes, {
       settled: () => log.settled(),
+      maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
       term: () => log.leaderTerm,
       readable: (command) => gate.forMembers(command),
       delay: (command, from) => longWrites.delay(command, () => contention.turns.delay(command, from ?? log.id)),
@@ -296,7 +298,7 @@ export class Group {
       transport: this.links,
       stateMachine: skippingMachine(stateMachine, settings.skipEntry ?? [], logger),
       ...(isFounder ? { bootstrap: { context: localNode.identity() } } : {}),
-      maxProposalBytes: settings.maxValueBytes + defaultLimits.maxKeyBytes + 2 * 1_048_576,
+      maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
       trailingEntries: settings.trailingEntries,
       clock,
       logger: withMemberNames(logger, (id) => this.nameOf(id)),

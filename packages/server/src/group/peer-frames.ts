@@ -1,4 +1,5 @@
 import { BytesError, type Logger } from '@dcache/base';
+import { largeEntryBytes } from '@dcache/raft';
 import { departureResponse } from '../members/departure.js';
 import { answerForwarded, ForwardFrame } from '../peers/forwarder.js';
 import type { Reply } from '../peers/peers.js';
@@ -16,6 +17,7 @@ export function handlePeerFrame(
 ): void {
   switch (kind) {
     case ForwardFrame.request:
+      if (payload.length >= largeEntryBytes) contention.announceBusy();
       answerForwarded(payload, (commands) => groupCommit.appendAll(commands, from)).then(
         (response) => void reply(ForwardFrame.response, response),
         (error) => logger.warn({ err: error, from }, 'a forwarded batch could not be read'),

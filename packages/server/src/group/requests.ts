@@ -17,6 +17,7 @@ export class Requests extends RequestGate {
   readonly turns: TurnTaker;
   /** Gives scripts to the leader. */
   readonly jobs: JobLink;
+  readonly announceBusy: () => void;
   readonly #router: Router;
   readonly #stateMachine: CacheStateMachine;
   readonly #time: LogTime;
@@ -28,7 +29,7 @@ export class Requests extends RequestGate {
     stateMachine: CacheStateMachine,
     time: LogTime,
     changes: ChangeFeed,
-    { jobs, turnTaker }: Pick<Contention, 'jobs' | 'turnTaker'>,
+    { jobs, turnTaker, announceBusy }: Pick<Contention, 'jobs' | 'turnTaker' | 'announceBusy'>,
     settings: WriteSettings,
     observeRead: (isHit: boolean) => void,
   ) {
@@ -39,6 +40,7 @@ export class Requests extends RequestGate {
     this.#changes = changes;
     this.turns = turnTaker;
     this.jobs = jobs;
+    this.announceBusy = announceBusy;
   }
 
   /** Calls `look` on one state of the store. See `Reader.look`. */

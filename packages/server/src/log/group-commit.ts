@@ -11,6 +11,7 @@ import {
 } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from './batches.js';
 import { Gathering } from './crowd.js';
+import { entryTooLarge } from './entry-size.js';
 import type { LogTime } from './log-time.js';
 import { NotAppendedError } from './replicated-log.js';
 import { replyOf, type WaitingWrite } from './write-receiver.js';
@@ -43,6 +44,8 @@ export interface GroupCommitParts {
   readonly readable?: (command: Command) => Command;
   /** Returns a promise if a write must wait for the turn of another node. */
   readonly delay?: (command: Command, from: number | undefined) => Promise<void> | undefined;
+  /** Returns the limit for an entry with these commands. */
+  readonly maxBytes?: (commands: readonly Command[]) => number;
   /** Returns the near caches for which a write must wait. */
   readonly admit?: (command: Command) => Admission | undefined;
   /** Calls a function at the end of this turn of the event loop. */
@@ -55,6 +58,7 @@ const defaultParts: Required<GroupCommitParts> = {
   term: () => 0,
   readable: (command) => command,
   delay: () => undefined,
+  maxBytes: () => Number.POSITIVE_INFINITY,
   admit: () => undefined,
   defer: setImmediate,
   clock: systemClock,
@@ -162,7 +166,10 @@ export class GroupCommit {
       batch = withoutOutdated(waiting, this.#parts.term());
       if (batch.length === 0) return;
       const commands = batch.map(({ command }) => this.#parts.readable(command));
-      replies = await this.#propose(encodeLogEntry({ stampMs: this.#time.stamp(), commands }, totalBytes(batch)));
+      const data = encodeLogEntry({ stampMs: this.#time.stamp(), commands }, totalBytes(batch));
+      const maxBytes = data.length > maxBatchBytes ? this.#parts.maxBytes(commands) : maxBatchBytes;
+      if (data.length > maxBytes) throw entryTooLarge(data.length, maxBytes);
+      replies = await this.#propose(data);
       if (replies.length !== batch.length)
         throw new DcacheError('internal', `an entry of ${batch.length} commands was answered ${replies.length} times`);
     } catch (error) {

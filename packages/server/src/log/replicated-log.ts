@@ -98,6 +98,11 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#leader !== 0 && this.#leader === this.id;
   }
 
+  /** See `RaftNode.announceBusy`. */
+  announceBusy(): void {
+    this.#node?.announceBusy();
+  }
+
   /** The other members, according to the applied entries. */
   others(): readonly number[] {
     if (!this.#node) return [];

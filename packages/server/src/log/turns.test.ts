@@ -109,3 +109,25 @@ test('a turn has its whole time, however long the earlier writes have taken', as
   clock.pass(2_000);
   assert.equal(turns.delay(set('a', '1'), 2), undefined, 'the earlier writes were never applied');
 });
+
+test('a node that asks for its current turn again keeps it for some seconds', async () => {
+  const { clock, turns, ask, settle } = make();
+  ask(2);
+  await settle();
+  clock.pass(400);
+  ask(2);
+  clock.pass(4_000);
+  assert.notEqual(turns.delay(set('a', '1'), 1), undefined);
+  clock.pass(1_000);
+  assert.equal(turns.delay(set('a', '1'), 1), undefined);
+});
+
+test('a turn that a node has asked for twice is long from its beginning', async () => {
+  const { clock, turns, ask, settle } = make();
+  for (const from of [3, 2, 2]) ask(from);
+  turns.end(3, 1);
+  await settle();
+  await settle();
+  clock.pass(4_000);
+  assert.notEqual(turns.delay(set('a', '1'), 1), undefined);
+});

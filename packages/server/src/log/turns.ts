@@ -8,6 +8,8 @@ export type TurnKeys = ReadonlySet<string> | 'all';
 
 /** Maximum duration of a turn, in milliseconds. A node that takes longer may have failed. */
 const mostMs = 500;
+/** The same for a long turn, from the last request of its node. */
+const longMs = 5_000;
 /** Maximum time until a turn begins, because earlier writes must be applied before. */
 const mostSettleMs = 2_000;
 
@@ -18,9 +20,15 @@ interface Turn {
   readonly grant: () => void;
 }
 
-interface CurrentTurn extends Turn {
+interface AskedTurn extends Turn {
+  isLong: boolean;
+}
+
+interface CurrentTurn extends AskedTurn {
   readonly ended: Promise<void>;
   readonly end: () => void;
+  /** Lets the turn end after this time. */
+  readonly endAfter: (ms: number) => void;
 }
 
 /**
@@ -35,7 +43,7 @@ export class Turns {
   readonly #settle: () => Promise<unknown>;
   readonly #clock: Clock;
   /** At most one turn for each node. */
-  readonly #waiting = new Map<number, Turn>();
+  readonly #waiting = new Map<number, AskedTurn>();
   #current: CurrentTurn | undefined;
 
   /** `settle` resolves when this node has applied everything that was appended before. */
@@ -44,10 +52,19 @@ export class Turns {
     this.#clock = clock;
   }
 
-  /** Calls `grant` when it is the turn of this node. A node that asks again gives its earlier turn back. */
+  /**
+   * Calls `grant` when it is the turn of this node. A node that asks for another one gives its earlier turn back.
+   * One that asks for the same turn again makes it a long one, or renews it.
+   */
   ask(turn: Turn): void {
+    const current = this.#current;
+    if (current?.from === turn.from && current.number === turn.number) {
+      current.isLong = true;
+      return current.endAfter(longMs);
+    }
+    const isLong = this.#waiting.get(turn.from)?.number === turn.number;
     this.leave(turn.from);
-    this.#waiting.set(turn.from, turn);
+    this.#waiting.set(turn.from, { ...turn, isLong });
     if (!this.#current) this.#next();
   }
 
@@ -94,6 +111,10 @@ export class Turns {
     const current: CurrentTurn = {
       ...turn,
       ended,
+      endAfter: (ms) => {
+        cancel();
+        cancel = this.#clock.after(ms, () => current.end());
+      },
       end: () => {
         if (this.#current !== current) return;
         cancel();
@@ -109,8 +130,7 @@ export class Turns {
     this.#settle().then(
       () => {
         if (this.#current !== current) return;
-        cancel();
-        cancel = this.#clock.after(mostMs, () => current.end());
+        current.endAfter(current.isLong ? longMs : mostMs);
         current.grant();
       },
       () => current.end(),

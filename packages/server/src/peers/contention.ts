@@ -7,7 +7,13 @@ import { TurnTaker } from './turn-taker.js';
 
 export interface ContentionParts {
   readonly sender: FrameSender;
-  readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number; readonly isLeader: boolean };
+  readonly log: {
+    readonly id: number;
+    leader(): number;
+    readonly leaderTerm: number;
+    readonly isLeader: boolean;
+    announceBusy(): void;
+  };
   /** Only used after the constructor. */
   readonly groupCommit: () => GroupCommit;
   /** Resolves when this node has applied everything that was appended before. */
@@ -34,6 +40,12 @@ export class Contention {
     });
     this.jobs = new JobLink({ sender, log, append: (command, term) => groupCommit().append(command, term) });
   }
+
+  /** Call it before and during work that blocks this node for long. The node then keeps its leadership and its turn. */
+  readonly announceBusy = (): void => {
+    this.#log.announceBusy();
+    this.turnTaker.renew();
+  };
 
   /** Call it when the connection to a node ends. */
   linkDown(id: number): void {

@@ -49,6 +49,9 @@ interface Batch {
   readonly cancelTimer: () => void;
 }
 
+/** A batch gets the timeout once for each part of this size. */
+const bytesOfTimeout = 4_194_304;
+
 const noWrites: readonly WaitingWrite[] = [];
 
 /**
@@ -127,11 +130,13 @@ export class Forwarder {
       return;
     }
     if (sent === 'sent') {
+      // The leader needs time for a transaction with very many keys.
+      const timeoutMs = this.#timeoutMs * Math.max(1, Math.ceil(totalBytes(waiting) / bytesOfTimeout));
       const batch: Batch = {
         to,
         waiting,
-        cancelTimer: this.#clock.after(this.#timeoutMs, () =>
-          this.#giveUp(number, batch, `the leader (${to}) did not answer within ${this.#timeoutMs} ms`),
+        cancelTimer: this.#clock.after(timeoutMs, () =>
+          this.#giveUp(number, batch, `the leader (${to}) did not answer within ${timeoutMs} ms`),
         ),
       };
       this.#batches.set(number, batch);

@@ -90,7 +90,7 @@ function refusedFrames(): readonly (readonly [kind: number, payload: Uint8Array]
   const huge = { type: UpdateType.setRange, offset: 2 ** 40, bytes: utf8('v'), maxBytes: 2 ** 50 } as const;
   const update = { type: CommandType.update, key: utf8('k'), update: huge } as const;
   return [
-    [ForwardFrame.relay, relayed(RelayTopic.script, '#!lua flags=allow-key-locking\nreturn 1')],
+    [ForwardFrame.relay, relayed(RelayTopic.script, '#!lua flags=unknown\nreturn 1')],
     [ForwardFrame.relay, relayed(RelayTopic.notify, 'no such flags')],
     [ForwardFrame.relay, relayed(RelayTopic.ask, '\x01')],
     [ForwardFrame.relay, relayed(RelayTopic.ask, '\x01', 'no such kind')],

@@ -133,6 +133,10 @@ export class Peers implements Transport, FrameSender {
     else this.#handler?.onUnreachable(to);
   }
 
+  sendAtOnce(message: Message): void {
+    this.#linkTo(message.to)?.sendAtOnce(message);
+  }
+
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean {
     return this.#linkTo(to)?.sendSnapshotPiece(piece) ?? false;
   }

@@ -9,8 +9,8 @@ import { ForwardFrame, type FrameSender } from './forwarder.js';
  *   end       number:varint
  */
 
-/** With more keys, a turn is for all keys. */
-const mostKeys = 1_000;
+/** With more keys, a turn is a long one, for all keys. */
+export const maxTurnKeys = 1_000;
 /** Maximum time to wait for a turn, in milliseconds. */
 const mostWaitMs = 2_000;
 
@@ -33,6 +33,8 @@ export class TurnTaker {
   #taken: Promise<void> | undefined;
   #number = 0;
   #granted: () => void = () => {};
+  /** Asks for the turn that this node has again. */
+  #renew: (() => void) | undefined;
 
   constructor(parts: TurnTakerParts) {
     this.#parts = parts;
@@ -57,11 +59,17 @@ export class TurnTaker {
     const giveBack = await this.#ask(number, keys);
     return {
       end: () => {
+        this.#renew = undefined;
         giveBack?.();
         this.#taken = undefined;
         ended();
       },
     };
+  }
+
+  /** Keeps the turn of this node, if it has one, during long work. */
+  renew(): void {
+    this.#renew?.();
   }
 
   /** Call it when there is another leader, or the connection to the leader has ended. */
@@ -82,13 +90,18 @@ export class TurnTaker {
     const granted = new Promise<void>((resolve) => {
       this.#granted = resolve;
     });
-    const cancel = clock.after(mostWaitMs, this.#granted);
-    const wanted = keys !== 'all' && keys.size > mostKeys ? 'all' : keys;
-    if (leader === self) turns.ask({ from: self, number, keys: wanted, grant: this.#granted });
-    else if (sender.sendFrame(leader, ForwardFrame.turnRequest, encodeRequest(number, wanted)) !== 'sent')
-      this.#granted();
+    const isLong = keys !== 'all' && keys.size > maxTurnKeys;
+    const cancel = clock.after(isLong ? 3 * mostWaitMs : mostWaitMs, this.#granted);
+    const wanted = isLong ? 'all' : keys;
+    const ask = (grant: () => void): void => {
+      if (leader === self) turns.ask({ from: self, number, keys: wanted, grant });
+      else if (sender.sendFrame(leader, ForwardFrame.turnRequest, encodeRequest(number, wanted)) !== 'sent') grant();
+    };
+    ask(this.#granted);
+    if (isLong) ask(this.#granted);
     await granted;
     cancel();
+    this.#renew = () => ask(() => {});
     return () => {
       if (leader === self) turns.end(self, number);
       else sender.sendFrame(leader, ForwardFrame.turnEnd, new ByteWriter(8).varint(number).finish());

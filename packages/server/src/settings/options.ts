@@ -58,6 +58,11 @@ export interface ServerOptions {
   readonly defaultTtlMs?: number;
   /** Time limit for a request that waits for a leader or an answer, in milliseconds. Default 5,000. */
   readonly requestTimeoutMs?: number;
+  /**
+   * CPU time after which a Redis script is ended, in milliseconds. The node serves nobody else meanwhile. Up to 30 µs for each
+   * key that the script uses for the first time do not count. Default 1,000.
+   */
+  readonly scriptTimeoutMs?: number;
   /** Time for which `drain` continues to serve, in milliseconds. Default 3,000. */
   readonly drainMs?: number;
   /** Requests that take at least this long are logged, in milliseconds. 0 for none. Default 100. */
@@ -220,6 +225,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     defaultTtlMs: integer('default-ttl', options.defaultTtlMs ?? 0, 0, maxDurationMs),
     requestTimeoutMs: integer('request-timeout', options.requestTimeoutMs ?? 5_000, 1, 3_600_000),
     drainMs: integer('drain', options.drainMs ?? 3_000, 0, maxDurationMs),
+    scriptTimeoutMs: integer('script-timeout', options.scriptTimeoutMs ?? 1_000, 1, 3_600_000),
     slowRequestMs: integer('slow-request', options.slowRequestMs ?? 100, 0, maxDurationMs),
     ...given(options),
     advertise: advertised(options.advertise),

@@ -221,6 +221,12 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       description: 'time limit of a request that waits for a leader or an answer',
     },
     {
+      name: 'script-timeout',
+      kind: 'duration',
+      byDefault: '1s',
+      description: 'CPU time after which a Redis script is ended; a script gets more for each key that it uses',
+    },
+    {
       name: 'watch-bytes',
       kind: 'bytes',
       byDefault: '16mb',

@@ -1,5 +1,5 @@
 import { type CollectionDraft, type CollectionType, collectionFlags, noBytes, objectBytes } from '@dcache/base';
-import { type Check, type Condition, ConditionType, databaseOf, RespError } from '@dcache/protocol/commands';
+import { type Check, type Condition, ConditionType, DcacheError, databaseOf } from '@dcache/protocol/commands';
 import { hasExpired, type SetMeta } from '@dcache/store';
 import { type Find, type Stored, storedOf } from './found.js';
 import { nameOf } from './key-name.js';
@@ -26,7 +26,7 @@ export interface OverlayMeter {
   copy(bytes: number): void;
 }
 
-/** Maximum number of keys in one transaction. All are checked at once, and no other client is served meanwhile. */
+/** Maximum number of keys in one transaction, unless a script raises it. All are checked at once. */
 const mostKeys = 100_000;
 
 /** The revision of an entry that is not in the log yet. */
@@ -43,6 +43,8 @@ export class OverlayEntries implements EntryTable {
   readonly checks: Check[] = [];
   /** By the names of the keys. */
   readonly states: Map<string, KeyState> = new Map();
+  /** The number of `states`, and its limit. */
+  readonly usedKeys: { count: number; max: number } = { count: 0, max: mostKeys };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
   changes = 0;
@@ -158,16 +160,21 @@ export class OverlayEntries implements EntryTable {
     const name = nameOf(key);
     const known = this.states.get(name);
     if (known) return known;
-    if (this.states.size >= mostKeys)
-      throw new RespError(`ERR a transaction or script reads and writes at most ${mostKeys} keys; divide it`);
+    const { usedKeys } = this;
+    // No reply of the command: an endless script that uses new keys must have no effect.
+    if (usedKeys.count >= usedKeys.max)
+      throw new DcacheError(
+        'too-large',
+        `this transaction or script reads and writes at most ${usedKeys.max} keys; nothing was done, so divide it`,
+      );
     const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
     const found = isCleared ? undefined : this.#find(key);
     if (!isCleared)
       this.checks.push({ key, condition: found ? { type: ConditionType.revision, revision: found.revision } : absent });
     const held = found && storedOf(found);
-    this.#meter?.keep(held?.value.length ?? 0);
+    this.#meter?.keep(key.length + (held?.value.length ?? 0));
     const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };
-    this.states.set(name, state);
+    usedKeys.count = this.states.set(name, state).size;
     return state;
   }
 

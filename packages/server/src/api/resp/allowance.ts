@@ -140,6 +140,7 @@ export function withAllowances(cache: RespCache): RespCache {
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),
     ...(cache.turns && { turns: cache.turns }),
+    ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.jobs && { jobs: cache.jobs }),
     get store() {
       return cache.store;

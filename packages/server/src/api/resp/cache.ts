@@ -23,6 +23,8 @@ export interface RespCache {
   readonly turns?: Pick<TurnTaker, 'take' | 'taken'>;
   /** Undefined if there are no other nodes. */
   readonly jobs?: JobLink;
+  /** Call it during work that blocks the node for long. Undefined if there are no other nodes. */
+  readonly announceBusy?: () => void;
   readonly store: Pick<
     Store,
     'countOf' | 'scanFrom' | 'stats' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'freeze' | 'peakBytes'

@@ -8,7 +8,7 @@ import { type Place, places } from './topology.js';
 const lastSlot = slotCount - 1;
 
 /** One shard has all slots. No node ever redirects a client. */
-function cluster(args: Arguments, { server }: RespClient): RespReply {
+function cluster(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const [master, ...replicas] = places(server);
   switch (word(args[1])) {
     case 'SLOTS':
@@ -83,6 +83,7 @@ const accepted = {
   categories: ['@connection'],
   right: 'read',
   session: () => ok,
+  runInScript: () => ok,
 } as const;
 
 export const clusterCommands: readonly RespCommand[] = define('cluster', [
@@ -102,6 +103,7 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
     summary: 'Returns the nodes, as Redis Cluster does. One shard has all slots.',
     right: 'read',
     session: cluster,
+    runInScript: cluster,
   },
   { ...accepted, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because no node redirects clients.' },
   { syntax: 'readonly', ...accepted, summary: 'Has no effect, because every node answers reads.' },

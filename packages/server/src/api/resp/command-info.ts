@@ -3,7 +3,7 @@ import { Allowance } from './allowance.js';
 import { syntaxError, textOf, word } from './arguments.js';
 import { argumentsOf } from './command-syntax.js';
 import type { Definition } from './define.js';
-import type { Arguments, RespClient, RespCommand } from './definition.js';
+import type { Arguments, RespCommand } from './definition.js';
 import type { Group } from './description.js';
 import { matches } from './glob.js';
 import { flagSet, hasKeys, keySpecsOf, keyUses } from './key-specs.js';
@@ -142,17 +142,49 @@ const rowOf = cached(row);
 const docsOf = cached(docs);
 const unknown: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
 
-/** Waits until there is memory for these replies. A short name has a long reply, and a client can repeat it. */
-function admitted<Reply>(all: readonly Sized<Reply>[], client: RespClient): Promise<readonly Reply[]> {
-  return client.openRoom().read(async (admit) => {
-    new Allowance(admit).spend(all.reduce((sum, { bytes }) => sum + bytes, 0));
-    return all.map(({ reply }) => reply);
-  });
+const plain = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
+
+/** A short name has a long reply, and a client can repeat it. So the size of these replies is known before they are encoded. */
+function joined<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part[]) => RespReply): Sized<RespReply> {
+  return { reply: join(parts.map(({ reply }) => reply)), bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 
 /** COMMAND. The argument returns all commands. */
 export function commandCommand(table: () => Table): Definition {
   let described: readonly Described[] | undefined;
+  const answer = (args: Arguments): Sized<RespReply> => {
+    const [, subcommand, ...rest] = args;
+    described ??= [...table().values()].map(describe);
+    const commands = described;
+    const all = commands.flatMap((one) => [one, ...one.subcommands]);
+    const named = (): readonly (Described | undefined)[] => {
+      if (rest.length === 0) return commands;
+      const byName = new Map(all.map((one) => [one.name, one]));
+      return rest.map((name) => byName.get(textOf(name).toLowerCase()));
+    };
+    switch (word(subcommand)) {
+      case 'COUNT':
+        return plain(commands.length);
+      case 'LIST':
+        return plain(list(rest, all));
+      case '':
+      case 'INFO':
+        return joined<RespReply>(
+          named().map((one) => (one ? rowOf(one) : unknown)),
+          (rows) => rows,
+        );
+      case 'DOCS': {
+        const known = named().filter((one) => one !== undefined);
+        return joined(known.map(docsOf), (pairs) => new RespMap(pairs));
+      }
+      case 'GETKEYS':
+        return plain(keysOf(rest, table()).map(([key]) => key));
+      case 'GETKEYSANDFLAGS':
+        return plain(keysOf(rest, table()).map(([key, flags]) => [key, flagSet(flags)]));
+      default:
+        throw new RespError(`ERR unknown subcommand '${textOf(subcommand!)}'. Try COMMAND HELP.`);
+    }
+  };
   return {
     syntax: 'command [subcommand [argument ...]]',
     subcommands: {
@@ -166,37 +198,17 @@ export function commandCommand(table: () => Table): Definition {
     group: 'server',
     right: 'read',
     session: (args, client) => {
-      const [, subcommand, ...rest] = args;
-      described ??= [...table().values()].map(describe);
-      const commands = described;
-      const all = commands.flatMap((one) => [one, ...one.subcommands]);
-      const named = (): readonly (Described | undefined)[] => {
-        if (rest.length === 0) return commands;
-        const byName = new Map(all.map((one) => [one.name, one]));
-        return rest.map((name) => byName.get(textOf(name).toLowerCase()));
-      };
-      switch (word(subcommand)) {
-        case 'COUNT':
-          return commands.length;
-        case 'LIST':
-          return list(rest, all);
-        case '':
-        case 'INFO':
-          return admitted<RespReply>(
-            named().map((one) => (one ? rowOf(one) : unknown)),
-            client,
-          );
-        case 'DOCS': {
-          const known = named().filter((one) => one !== undefined);
-          return admitted(known.map(docsOf), client).then((pairs) => new RespMap(pairs));
-        }
-        case 'GETKEYS':
-          return keysOf(rest, table()).map(([key]) => key);
-        case 'GETKEYSANDFLAGS':
-          return keysOf(rest, table()).map(([key, flags]) => [key, flagSet(flags)]);
-        default:
-          throw new RespError(`ERR unknown subcommand '${textOf(subcommand!)}'. Try COMMAND HELP.`);
-      }
+      const { reply, bytes } = answer(args);
+      if (bytes === 0) return reply;
+      return client.openRoom().read(async (admit) => {
+        new Allowance(admit).spend(bytes);
+        return reply;
+      });
+    },
+    runInScript: (args) => {
+      const { reply, bytes } = answer(args);
+      Allowance.current?.spend(bytes);
+      return reply;
     },
   };
 }

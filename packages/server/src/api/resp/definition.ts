@@ -31,6 +31,7 @@ import type { Monitors } from './monitors.js';
 import type { Notifications } from './notifications.js';
 import type { Pause } from './pause.js';
 import type { Scripts } from './script/scripts.js';
+import type { ServerTime } from './server-time.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 import type { ClientTracking, TrackedClient, Tracking } from './tracking.js';
 import type { Moved, Traffic } from './traffic.js';
@@ -65,6 +66,8 @@ export interface Entries {
   readonly noteRead?: (() => void) | undefined;
   /** A script with the flag `allow-oom` calls it. Then a full cache does not refuse its writes. */
   readonly exceed?: (() => void) | undefined;
+  /** The number of keys that this transaction has used, and its limit, which scripts raise. Undefined outside of transactions. */
+  readonly usedKeys?: { readonly count: number; max: number } | undefined;
   /** The approximate size of all commands that `apply` has received in this transaction. */
   readonly written: { readonly bytes: number };
   readonly maxValueBytes: number;
@@ -232,7 +235,7 @@ export interface SessionCommand extends Description {
   /** Allowed for a subscriber of RESP2, which could not tell other replies from messages. */
   readonly isForSubscribers?: boolean;
   readonly run: (args: Arguments, client: RespClient) => RespReply | Promise<RespReply>;
-  /** Undefined if scripts may not call the command. */
+  /** Needed unless the flags have `noscript`. */
   readonly runInScript?: (args: Arguments, entries: Pick<Entries, 'server' | 'later'>) => RespReply;
 }
 
@@ -425,6 +428,7 @@ export interface RespServer extends Pick<NodeBasis, 'limits' | 'guard' | 'clock'
   readonly unknownCommands: UnknownCommands;
   readonly gets: GetFastPath;
   readonly scripts: Scripts;
+  readonly time: ServerTime;
   /** Runs the changes of all clients one after the other: `joint.ts`. */
   readonly joint: { run<Result>(run: (entries: Entries) => Result, place?: JobPlace): Promise<Result> };
   readonly subscriptions: Subscriptions;

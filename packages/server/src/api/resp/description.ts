@@ -53,7 +53,7 @@ export interface Description {
   readonly group: Group;
   /** The flags that Redis 7.0 returns, in its order and separated by spaces. */
   readonly flags: string;
-  /** Whether scripts may call it. A session command needs `runInScript` instead. */
+  /** Whether scripts may call it without a subcommand. */
   readonly isForScripts: boolean;
   /** Whether it can wait for data. Then it runs alone on its connection. */
   readonly canWait: boolean;

@@ -32,6 +32,6 @@ export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'
 
 /** `base` with other functions, for a part of a transaction. All results have one shape, which those of a spread have not. */
 export function forPart(base: Entries, later: Entries['later'], exceed: Entries['exceed']): Entries {
-  const { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, written } = base;
-  return { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, written, later, exceed };
+  const { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, usedKeys, written } = base;
+  return { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, usedKeys, written, later, exceed };
 }

@@ -26,7 +26,7 @@ function make(valueBytes = 1) {
   const waiting: (() => void)[] = [];
   const value = new Uint8Array(valueBytes).fill(0x31);
   const server = {
-    scripts: new Scripts(() => 0),
+    scripts: new Scripts({ monotonicMs: () => 0 }),
     joint: {
       run: <Result>(run: (entries: Entries) => Result) =>
         new Promise<Result>((resolve, reject) => {

@@ -107,35 +107,42 @@ export function answerPubsub({ subscriptions }: Pick<RespServer, 'subscriptions'
   return names.map((name) => new ByteWriter(8).varint(subscriptions.count(asked, nameOf(name))).copy());
 }
 
-async function ask(server: RespServer, kind: SubscriptionKind, names: Arguments): Promise<readonly Arguments[]> {
-  const question = [Buffer.from(kind), ...names];
-  return [answerPubsub(server, question), ...(await server.relay.ask(question))];
+/** The question of PUBSUB for each node, and the reply for their answers. */
+interface Inquiry {
+  readonly question: Arguments;
+  readonly toReply: (answers: readonly Arguments[]) => RespReply;
 }
 
-async function pubsub(args: Arguments, { server }: RespClient): Promise<RespReply> {
+function inquiryOf(args: Arguments): Inquiry {
   const what = word(args[1]);
-  const kind = what.startsWith('SHARD') ? 'shard' : 'channel';
+  const kind = bytesOf(what.startsWith('SHARD') ? 'shard' : 'channel');
+  const namesIn = (answers: readonly Arguments[]): ReadonlySet<string> => new Set(answers.flat().map(nameOf));
   switch (what) {
     case 'CHANNELS':
     case 'SHARDCHANNELS': {
       if (args.length > 3) throw misused(args);
       if (args[2]) checkPattern(args[2]);
-      const names = new Set((await ask(server, kind, [])).flat().map(nameOf));
-      return [...names].map(bytesOf).filter((name) => !args[2] || matches(args[2], name));
+      const isWanted = (name: Uint8Array): boolean => !args[2] || matches(args[2], name);
+      return { question: [kind], toReply: (answers) => [...namesIn(answers)].map(bytesOf).filter(isWanted) };
     }
     case 'NUMSUB':
     case 'SHARDNUMSUB': {
       const names = args.slice(2);
-      if (names.length === 0) return [];
-      const counts = await ask(server, kind, names);
-      return names.flatMap((name, at) => [
-        name,
-        counts.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0),
-      ]);
+      const countAt = (answers: readonly Arguments[], at: number): number =>
+        answers.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0);
+      return {
+        question: names.length === 0 ? [] : [kind, ...names],
+        toReply: (answers) => names.flatMap((name, at) => [name, countAt(answers, at)]),
+      };
     }
     default:
-      return new Set((await ask(server, 'pattern', [])).flat().map(nameOf)).size;
+      return { question: [bytesOf('pattern')], toReply: (answers) => namesIn(answers).size };
   }
+}
+
+async function pubsub(args: Arguments, { server }: RespClient): Promise<RespReply> {
+  const { question, toReply } = inquiryOf(args);
+  return toReply([answerPubsub(server, question), ...(await server.relay.ask(question))]);
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
@@ -156,5 +163,10 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
     summary: 'Returns the subscriptions on all nodes.',
     right: 'read',
     session: pubsub,
+    // A script cannot wait for other nodes.
+    runInScript: (args, { server }) => {
+      const { question, toReply } = inquiryOf(args);
+      return toReply([answerPubsub(server, question)]);
+    },
   },
 ]);

@@ -20,6 +20,7 @@ import { Pause } from './pause.js';
 import { answerPubsub } from './pubsub.js';
 import { Scripts } from './script/scripts.js';
 import { receive } from './script/sharing.js';
+import { ServerTime } from './server-time.js';
 import { Subscriptions } from './subscriptions.js';
 import { isBehindWithCopy } from './sync/commands.js';
 import { Tracking } from './tracking.js';
@@ -41,6 +42,8 @@ export interface RespApiOptions
   readonly faults?: RespFaults;
   /** For simulations: the leader runs all scripts and transactions of this node. */
   readonly isBusy?: boolean;
+  /** See `ServerOptions`. */
+  readonly scriptTimeoutMs?: number;
   /** The setting of the same name in Redis. */
   readonly notifyKeyspaceEvents: string;
 }
@@ -66,7 +69,13 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     tracking: new Tracking(clients, cache),
     subscriptions,
     notifications: new Notifications(subscriptions, (listener) => cache.listen(listener)),
-    scripts: new Scripts(() => clock.monotonicMs(), processorMs),
+    scripts: new Scripts({
+      monotonicMs: () => clock.monotonicMs(),
+      cpuMs: processorMs,
+      timeoutMs: options.scriptTimeoutMs,
+      announceBusy: () => cache.announceBusy?.(),
+    }),
+    time: new ServerTime(clock),
     clients,
     waits: new Waits(() => server),
     authorize,

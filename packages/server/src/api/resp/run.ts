@@ -34,7 +34,7 @@ const mostEntries = 10_000;
 const stepsMs = 5;
 /** Maximum number of steps in one turn. */
 const mostSteps = 50;
-/** Maximum size of an entry of the log beyond the largest value, in bytes. See `maxProposalBytes` in `group.ts`. */
+/** Maximum size of an entry of the log beyond the largest value, in bytes. See `maxEntryBytes`. */
 const entryBytes = 2_097_152;
 
 const later: unique symbol = Symbol('the reply is created in steps');

@@ -5,7 +5,7 @@ import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { usualName } from './master-watch.js';
 import { type Place, places } from './topology.js';
 
-function sentinel(args: Arguments, { server }: RespClient): RespReply {
+function sentinel(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const all = places(server);
   const [master, ...replicas] = all;
   const [, what, given] = args;
@@ -92,6 +92,7 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
     summary: 'Returns the nodes, as Redis Sentinel does, for any master name.',
     right: 'read',
     session: sentinel,
+    runInScript: sentinel,
   },
   {
     syntax: 'role',

@@ -10,7 +10,7 @@ import { latencyCommand } from './latency.js';
 import { readsOnly } from './rights.js';
 
 /** Returns the slowest requests of the last ten minutes, of all protocols. */
-function slowLog(args: Arguments, { server }: RespClient): RespReply {
+function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const slowest = server.metrics.slow.slowest();
   switch (word(args[1])) {
     case 'GET': {
@@ -37,8 +37,13 @@ function wait([, wanted, timeout]: Arguments, client: RespClient): RespReply {
   return Math.floor(client.server.status().servers.filter((one) => one.voteStatus === 'Voter').length / 2);
 }
 
-function time(nowMs: number): RespReply {
-  return [String(Math.floor(nowMs / 1_000)), String(Math.floor((nowMs % 1_000) * 1_000))];
+function time(_: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
+  const nowUs = server.time.nextUs(server.cache.nowMs());
+  return [String(Math.floor(nowUs / 1_000_000)), String(nowUs % 1_000_000)];
+}
+
+function lolwut(_: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
+  return new RespVerbatim(`dcache ver. ${server.version}\n`);
 }
 
 export const serverCommands: readonly RespCommand[] = define('server', [
@@ -56,6 +61,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     summary: 'Returns statistics of this node.',
     right: 'read',
     session: info,
+    runInScript: info,
   },
   {
     syntax: 'monitor',
@@ -77,6 +83,11 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     summary: 'Returns the slowest requests.',
     right: readsOnly('GET', 'LEN', 'HELP'),
     session: slowLog,
+    runInScript: (args, entries) => {
+      if (word(args[1]) !== 'RESET') return slowLog(args, entries);
+      entries.later(() => slowLog(args, entries));
+      return ok;
+    },
   },
   latencyCommand,
   {
@@ -94,8 +105,8 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     flags: 'loading stale fast',
     summary: 'Returns the time.',
     right: 'read',
-    session: (_, { server }) => time(server.cache.nowMs()),
-    runInScript: (_, { server }) => time(server.cache.nowMs()),
+    session: time,
+    runInScript: time,
   },
   {
     syntax: 'wait numreplicas timeout',
@@ -138,6 +149,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     flags: 'readonly fast',
     summary: 'Returns the version.',
     right: 'read',
-    session: (_, { server }) => new RespVerbatim(`dcache ver. ${server.version}\n`),
+    session: lolwut,
+    runInScript: lolwut,
   },
 ]);

@@ -11,8 +11,9 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { limited } from '../../group/read-limit.js';
+import { entryTooLarge, maxTransactionBytes } from '../../log/entry-size.js';
 import type { JobKind, RemoteCommand, RemoteJob } from '../../peers/job-codec.js';
-import type { Turn } from '../../peers/turn-taker.js';
+import { maxTurnKeys, type Turn } from '../../peers/turn-taker.js';
 import { holds } from '../../state/apply.js';
 import { nameOf } from '../../state/key-name.js';
 import { Overlay } from '../../state/overlay.js';
@@ -67,7 +68,7 @@ export async function transact<Result>(
     for (let tries = 0; tries < mostTries; tries++) {
       if (tries >= mostBeside || (tries > 0 && server.clock.monotonicMs() - startMs > mostWaitMs)) {
         turn?.end();
-        turn = await cache.turns?.take(tries < mostNamed ? names : 'all');
+        turn = await cache.turns?.take(tries < mostNamed || names.size > maxTurnKeys ? names : 'all');
       } else if (cache.turns?.taken) await cache.turns.taken;
       // A stale read fails the checks. The retry reads at the level linearizable.
       const level = tries === 0 ? {} : { level: 'linearizable' as const };
@@ -95,11 +96,15 @@ export async function transact<Result>(
         const { writes } = overlay;
         const checks = watched.concat(overlay.checks);
         const atomic = { mayExceed, receipts: receipts() };
-        const reply = await write({ type: CommandType.transaction, checks, writes, atomic });
+        const command = { type: CommandType.transaction, checks, writes, atomic };
+        // Otherwise a follower would report that its connection to the leader is full.
+        const bytes = checks.length > 1_000 ? commandBytes(command) : 0;
+        if (bytes > maxTransactionBytes) throw entryTooLarge(bytes, maxTransactionBytes);
+        const reply = await write(command);
         checkRefused(reply);
         if (reply.type !== ReplyType.ok) {
           if ((reply.count ?? 0) < watched.length) return undefined;
-          for (const { key } of overlay.checks) names.add(nameOf(key));
+          for (const { key } of overlay.checks.slice(0, maxTurnKeys + 1)) names.add(nameOf(key));
           continue;
         }
         isWholeRefused = writes.length > 0 && (reply.results?.every(isRefused) ?? false);
@@ -142,6 +147,7 @@ function entriesOn(
       checkWrite(command, base.server.limits);
       return overlay.apply(base.server.cache.withDefaults(command));
     },
+    usedKeys: overlay.entries.usedKeys,
     written,
     later,
     exceed,

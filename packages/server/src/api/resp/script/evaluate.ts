@@ -1,14 +1,16 @@
 import type { LuaHost, LuaSource, LuaWriter } from '@dcache/lua';
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import { briefly } from '../allowance.js';
-import { integer, textOf } from '../arguments.js';
+import { integer, textOf, word } from '../arguments.js';
 import type { CommandTable } from '../command-table.js';
 import { selectedBy } from '../databases.js';
 import type { Arguments, Entries, RespCommand } from '../definition.js';
 import { failureOf } from '../errors.js';
+import { help } from '../help.js';
 import { withStoredKeys } from '../key-places.js';
 import { rightOf } from '../rights.js';
 import { runOn } from '../run.js';
+import { subcommandFlags } from '../subcommand-flags.js';
 import { checkSubcommand, hasArity } from '../subcommands.js';
 import { mayCall } from './acl-check.js';
 import type { FunctionFlag } from './function-libraries.js';
@@ -23,6 +25,9 @@ interface Selected {
   database: number;
 }
 
+/** Maximum number of keys that a script which may write uses. BullMQ deletes six for each job. */
+const maxKeys = 1_000_000;
+
 const logLevels = ['debug', 'debug', 'info', 'warn'] as const;
 
 function canWrite(entries: Seen): entries is Entries {
@@ -30,6 +35,12 @@ function canWrite(entries: Seen): entries is Entries {
 }
 
 const noWrites = (): RespError => new RespError('ERR Write commands are not allowed from read-only scripts.');
+
+/** As in Redis, the flag `noscript` decides. A subcommand has its own flags. */
+export function isForScripts({ name, subcommands, isForScripts }: RespCommand, args: Arguments): boolean {
+  if (!subcommands || args.length < 2) return isForScripts;
+  return !subcommandFlags(name, textOf(args[1]!).toLowerCase()).includes('noscript');
+}
 
 /** Implements `redis.call`: runs a command on the entries that the script sees. Throws a `RespError`. */
 export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, selected: Selected): RespReply {
@@ -54,12 +65,12 @@ export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: T
   if (monitors.isOn) entries.later(() => monitors.tellOfScript(args, database, clock.wallMs()));
   if (isSelect) return ok;
   const stored = withStoredKeys(command, args, database);
+  if (!isForScripts(command, args)) throw new RespError('ERR This Redis command is not allowed from script');
+  if (command.subcommands && word(args[1]) === 'HELP') return help(command.name, command.subcommands);
   if (kind === 'session') {
-    if (!command.runInScript) throw new RespError('ERR This Redis command is not allowed from script');
     if (!mayWrite && rightOf(command, args) === 'write') throw noWrites();
-    return command.runInScript(args, entries);
+    return command.runInScript!(args, entries);
   }
-  if (!command.isForScripts) throw new RespError('ERR This Redis command is not allowed from script');
   if (kind === 'read') {
     entries.noteRead?.();
     return command.run(stored, entries, database);
@@ -128,7 +139,14 @@ export function evaluate(
       writeReply(result, undefined);
     },
   };
-  return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host);
+  const { usedKeys = { count: 0, max: 0 } } = entries;
+  const { count, max } = usedKeys;
+  usedKeys.max = count + maxKeys;
+  try {
+    return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host, () => usedKeys.count - count);
+  } finally {
+    usedKeys.max = max + usedKeys.count - count;
+  }
 }
 
 /** Implements the functions of the prelude that need this process. */

@@ -9,7 +9,10 @@ import { Scripts } from './scripts.js';
 /** Runs SCRIPT LOAD. Returns its reply and the messages to other nodes. */
 function load(source: string): { reply: unknown; sent: readonly RelayMessage[] } {
   const sent: RelayMessage[] = [];
-  const server = { scripts: new Scripts(() => 0), relay: { send: (message: RelayMessage) => void sent.push(message) } };
+  const server = {
+    scripts: new Scripts({ monotonicMs: () => 0 }),
+    relay: { send: (message: RelayMessage) => void sent.push(message) },
+  };
   const script = commands.get('script') as SessionCommand;
   try {
     const args = ['SCRIPT', 'LOAD', source].map((one) => Buffer.from(one));
@@ -22,7 +25,7 @@ function load(source: string): { reply: unknown; sent: readonly RelayMessage[] }
 
 test('a script with an invalid first line gets the error of Redis 7.0.15, and is not sent to other nodes', () => {
   for (const [line, error] of [
-    ['#!lua flags=allow-key-locking', 'ERR Unexpected flag in script shebang: allow-key-locking'],
+    ['#!lua flags=unknown', 'ERR Unexpected flag in script shebang: unknown'],
     ['#!lua flags=no-writes,', 'ERR Unexpected flag in script shebang: '],
     ['#!nolua', 'ERR Unexpected engine in script shebang: #!nolua'],
     ['#! lua', 'ERR Unexpected engine in script shebang: #!'],
@@ -33,7 +36,12 @@ test('a script with an invalid first line gets the error of Redis 7.0.15, and is
 });
 
 test('a script with a valid first line is sent to the other nodes', () => {
-  for (const line of ['#!lua', '#!lua flags=', '#!lua  flags=no-writes,allow-oom flags=no-cluster\r']) {
+  for (const line of [
+    '#!lua',
+    '#!lua flags=',
+    '#!lua flags=allow-key-locking',
+    '#!lua  flags=no-writes,allow-oom flags=no-cluster\r',
+  ]) {
     const { reply, sent } = load(`${line}\nreturn 1`);
     assert.match(String(reply), /^[0-9a-f]{40}$/);
     assert.deepEqual(

@@ -15,7 +15,14 @@ const format = 1;
 const mostLibraries = 1_000;
 
 /** In the order in which Redis returns them. Append only: their places are stored. */
-export const functionFlags = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
+export const functionFlags = [
+  'no-writes',
+  'allow-oom',
+  'allow-stale',
+  'no-cluster',
+  'allow-cross-slot-keys',
+  'allow-key-locking',
+] as const;
 export type FunctionFlag = (typeof functionFlags)[number];
 
 export interface LibraryFunction {

@@ -6,13 +6,9 @@ import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-
 import { typedReplies } from './lua-values.js';
 import { ScriptCache, writers } from './script-cache.js';
 
-/**
- * Limit for the processor time of a script, in milliseconds. It blocks the node, including the heartbeats of Raft. Time
- * in which other processes use the processor does not count.
- */
-const maxScriptMs = 200;
-/** The processor time of a script counts from this time on, in milliseconds. */
-const shortScriptMs = 1;
+import { type TimeLimitOptions, timeLimit } from './time-limit.js';
+
+const noKeys = (): number => 0;
 
 export interface Script extends LuaSource {
   /** The whole script. The source has no first line with flags. */
@@ -24,16 +20,13 @@ export interface Script extends LuaSource {
 /** The scripts that this node knows, and the interpreter, which is created for the first one. */
 export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
-  readonly #monotonicMs: () => number;
-  readonly #processorMs: () => number;
+  readonly #limit: TimeLimitOptions;
   #machine: LuaMachine<RespReply> | undefined;
   /** The libraries that were decoded last, and their bytes. */
   #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
 
-  /** `processorMs` returns the processor time that this process has used. */
-  constructor(monotonicMs: () => number, processorMs: () => number = monotonicMs) {
-    this.#monotonicMs = monotonicMs;
-    this.#processorMs = processorMs;
+  constructor(limit: TimeLimitOptions) {
+    this.#limit = limit;
   }
 
   /** The memory of the texts of the scripts, and that of the interpreter with the compiled ones. */
@@ -66,7 +59,7 @@ export class Scripts {
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
   check(script: Script): void {
     try {
-      this.#ready().check(script.source, this.#limit());
+      this.#ready().check(script.source, timeLimit(this.#limit, noKeys));
     } catch (error) {
       throw translated(error);
     }
@@ -74,32 +67,20 @@ export class Scripts {
 
   /**
    * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was interrupted;
-   * then none of its writes are applied.
+   * then none of its writes are applied. `usedKeys`: see `timeLimit`.
    */
-  run(script: LuaSource, keys: readonly Uint8Array[], args: readonly Uint8Array[], host: LuaHost): RespReply {
+  run(
+    script: LuaSource,
+    keys: readonly Uint8Array[],
+    args: readonly Uint8Array[],
+    host: LuaHost,
+    usedKeys: () => number = noKeys,
+  ): RespReply {
     try {
-      return this.#ready().run(script, { keys, args }, host, this.#limit());
+      return this.#ready().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys));
     } catch (error) {
       throw translated(error);
     }
-  }
-
-  /** Returns a function that throws when the time of a script that starts now is over. */
-  #limit(): () => void {
-    const startMs = this.#monotonicMs();
-    let maxProcessorMs: number | undefined;
-    return () => {
-      // Reading the processor time costs as much as a short script. So it is read once when a script takes longer, and then only
-      // after the limit has passed on the clock.
-      const ms = this.#monotonicMs() - startMs;
-      if (ms < shortScriptMs) return;
-      maxProcessorMs ??= this.#processorMs() + maxScriptMs;
-      if (ms > maxScriptMs && this.#processorMs() > maxProcessorMs)
-        throw new DcacheError(
-          'timeout',
-          `the script ran for more than ${maxScriptMs} ms and was ended; nothing was done`,
-        );
-    };
   }
 
   #ready(): LuaMachine<RespReply> {

@@ -10,7 +10,7 @@ import { receive, resend } from './sharing.js';
 
 /** Clients of one node, and the scripts of this node and of another one. */
 function cluster() {
-  const nodes = [new Scripts(() => 0), new Scripts(() => 0)] as const;
+  const nodes = [new Scripts({ monotonicMs: () => 0 }), new Scripts({ monotonicMs: () => 0 })] as const;
   const send = ({ topic, parts }: RelayMessage): void =>
     receive(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
   const server = { scripts: nodes[0], relay: { send, ask: async () => [] }, monitors: new Monitors() };

@@ -136,9 +136,9 @@ test('abort writes nothing, but an error keeps the earlier writes, as with EVAL'
 test('the time limit ends a script, but of an expression only the expression', async (t) => {
   const { other, send, finish } = await debugging(t, 'SYNC', ["redis.call('SET', 'k', 'v')", 'while true do end']);
   await send('s');
-  assert.match(await send("e redis.call('DEL','k') while true do end"), /<error> .* more than 200 ms/);
+  assert.match(await send("e redis.call('DEL','k') while true do end"), /<error> .* more than 1000 ms/);
   assert.match(await send('r get k'), /<reply> "v"/);
-  assert.match(String(await finish()), /more than 200 ms/);
+  assert.match(String(await finish()), /more than 1000 ms/);
   assert.equal(await other.get('k'), null);
 });
 
