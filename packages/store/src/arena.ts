@@ -1,6 +1,8 @@
 import { mostSegments } from './entry-row.js';
 import type { Epochs } from './epochs.js';
+import { mappedBytes, unmap } from './mapped-bytes.js';
 import { markDead } from './record.js';
+import type { SegmentOwner, SegmentPool } from './segment-pool.js';
 import type { SharedIndex } from './shared-index.js';
 import { PRIVATE } from './shared-layout.js';
 
@@ -14,6 +16,8 @@ export type Stream = (typeof Stream)[keyof typeof Stream];
 const noBytes = new Uint8Array(0);
 const noView = new DataView(noBytes.buffer);
 const NONE = -1;
+/** Above this, freed buffers are left to the garbage collector. */
+const MAX_UNUSED_BYTES = 32 * 2 ** 20;
 
 /**
  * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
@@ -22,7 +26,7 @@ const NONE = -1;
  *
  * Invariant: the sum of `live` is `liveBytes`; `live[s] <= used[s] <= bytes[s].length`.
  */
-export class Arena {
+export class Arena implements SegmentOwner {
   readonly segmentBytes: number;
   /** By segment number. Empty if the number is unused. */
   readonly bytes: Uint8Array[] = [];
@@ -37,7 +41,11 @@ export class Arena {
   readonly #serials: number[] = [];
   #lastSerial = 0;
   readonly #freeNumbers: number[] = [];
+  /** Free segments that other threads know. */
   readonly #spare: Uint8Array[] = [];
+  /** Segments without records that a view may still read, with their epochs. */
+  readonly #retired: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
+  readonly #pool: SegmentPool;
   readonly #active: [number, number] = [NONE, NONE];
   readonly #epochs: Epochs;
   readonly #index: SharedIndex | undefined;
@@ -47,13 +55,18 @@ export class Arena {
   #shared = 0;
   #sharedLiveBytes = 0;
   #ownBytes = 0;
+  #ownCount = 0;
+  /** Buffers of freed single records. The operation that has freed one may still read it. */
+  readonly #unused: Uint8Array[] = [];
+  #unusedBytes = 0;
   /** The position of the record that `reserve` has placed. */
   segment: number = 0;
   offset: number = 0;
 
   /** With `index`, other threads can read the segments, except those of a single record. */
-  constructor(segmentBytes: number, epochs: Epochs, index?: SharedIndex) {
-    this.segmentBytes = segmentBytes;
+  constructor(pool: SegmentPool, epochs: Epochs, index?: SharedIndex) {
+    this.segmentBytes = pool.segmentBytes;
+    this.#pool = pool;
     this.#epochs = epochs;
     this.#index = index;
   }
@@ -88,16 +101,17 @@ export class Arena {
    */
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
-      this.segment = this.#open(new Uint8Array(length), true);
+      this.segment = this.#open(mappedBytes(ArrayBuffer, length, this.#ownCount), true);
       this.offset = 0;
       this.#used[this.segment] = length;
       this.#live[this.segment] = length;
       this.#ownBytes += length;
+      this.#ownCount++;
       return;
     }
     let active = this.#active[stream];
     if (active === NONE || this.#used[active]! + length > this.segmentBytes) {
-      const opened = this.#open(this.#spare.pop() ?? this.#allocate(), false);
+      const opened = this.#open(this.#allocate(), false);
       this.#shared++;
       this.#active[stream] = opened;
       if (active !== NONE && this.#live[active] === 0) this.#release(active);
@@ -117,6 +131,11 @@ export class Arena {
     this.#live[segment] = live;
     if (this.#isOwn[segment]) {
       this.#ownBytes -= length;
+      this.#ownCount--;
+      if (!this.isSeen(segment) && this.#unusedBytes < MAX_UNUSED_BYTES) {
+        this.#unused.push(this.bytes[segment]!);
+        this.#unusedBytes += length;
+      }
       this.#drop(segment);
       return;
     }
@@ -152,12 +171,44 @@ export class Arena {
     return this.bytes.slice();
   }
 
-  #open(bytes: Uint8Array, isOwn: boolean): number {
-    const segment = this.#freeNumbers.pop() ?? this.bytes.length;
-    if (segment >= mostSegments(this.segmentBytes))
-      throw new RangeError(`a store has at most ${segment} segments of ${this.segmentBytes} bytes`);
+  get canMove(): boolean {
+    return this.#epochs.newestView < 0 && this.#retired.length === 0;
+  }
+
+  moved(segment: number, bytes: Uint8Array): void {
     this.bytes[segment] = bytes;
     this.views[segment] = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** Frees unused buffers, without waiting for the garbage collector. Call it between operations. */
+  tidy(): void {
+    for (const bytes of this.#unused.splice(0)) unmap(bytes);
+    this.#unusedBytes = 0;
+    this.#freeUnseen();
+  }
+
+  /** Frees the segments that only a closed view has seen. */
+  #freeUnseen(): void {
+    if (this.#retired.length === 0) return;
+    for (const one of this.#retired.splice(0)) {
+      const [bytes, birth, end] = one;
+      if (this.#epochs.wasSeen(birth, end)) this.#retired.push(one);
+      else this.#pool.give(bytes);
+    }
+  }
+
+  /** The number that the next segment gets. Throws a RangeError if there is none. */
+  #nextNumber(): number {
+    const segment = this.#freeNumbers.at(-1) ?? this.bytes.length;
+    if (segment >= mostSegments(this.segmentBytes))
+      throw new RangeError(`a store has at most ${segment} segments of ${this.segmentBytes} bytes`);
+    return segment;
+  }
+
+  #open(bytes: Uint8Array, isOwn: boolean): number {
+    const segment = this.#nextNumber();
+    this.#freeNumbers.pop();
+    this.moved(segment, bytes);
     this.#isOwn[segment] = isOwn;
     this.#used[segment] = 0;
     this.#live[segment] = 0;
@@ -168,17 +219,22 @@ export class Arena {
   }
 
   #allocate(): Uint8Array {
-    return this.#index?.newSegment(this.segmentBytes) ?? new Uint8Array(this.segmentBytes);
+    if (this.#index) return this.#spare.pop() ?? this.#index.newSegment(this.segmentBytes);
+    this.#freeUnseen();
+    return this.#pool.take(this, this.#nextNumber());
   }
 
-  /** Keeps the buffer for reuse, unless a view sees it or there are enough free ones. */
+  /** The buffer is not used again while a view sees it. */
   #release(segment: number): void {
     const bytes = this.bytes[segment]!;
     const isSeen = this.isSeen(segment);
     this.#shared--;
     this.#drop(segment);
-    if (!isSeen && this.#spare.length < 2 + this.#shared / 32) this.#spare.push(bytes);
-    else this.#index?.dropSegment(bytes);
+    if (!this.#index) {
+      if (isSeen) this.#retired.push([bytes, this.#births[segment]!, this.#epochs.current]);
+      else this.#pool.give(bytes);
+    } else if (!isSeen && this.#spare.length < 2 + this.#shared / 32) this.#spare.push(bytes);
+    else this.#index.dropSegment(bytes);
   }
 
   #drop(segment: number): void {

@@ -1,6 +1,7 @@
 import { collectionTypeOf, compareBytes } from '@dcache/base';
 import { Arena, Stream } from './arena.js';
 import { Collections, isInTrees, logicalBytes } from './collection/collections.js';
+import { SEGMENT_BYTES } from './collection/page-memory.js';
 import { Compactor } from './compactor.js';
 import { Digest } from './digest.js';
 import { Bit, Entries, Queue } from './entries.js';
@@ -11,13 +12,16 @@ import { Ghosts } from './ghosts.js';
 import { hasExpired } from './has-expired.js';
 import { ENTRY_OVERHEAD_BYTES, type Local, type Settings } from './options.js';
 import { equalAt, RecordView, recordBytes, writeRecord } from './record.js';
+import { SegmentPool } from './segment-pool.js';
 import { SharedIndex } from './shared-index.js';
 import { Table } from './table.js';
 import { TouchSample } from './touch-sample.js';
 import type { GoneListener } from './types.js';
 
 /** Number of pages of deleted collections that `tidy` frees. This takes about a millisecond. */
-const IDLE_PAGES = 500;
+const IDLE_PAGES = 2_000;
+/** Number of segments that `tidy` moves to another slab. Each takes about 0.1 ms. */
+const MOVED_SEGMENTS = 8;
 
 /** Maximum number of groups of keys. */
 const GROUPS = 17;
@@ -57,7 +61,9 @@ export class Engine {
   /** The record that was read last. */
   readonly record: RecordView = new RecordView();
   readonly epochs: Epochs = new Epochs();
-  readonly collections: Collections = new Collections(this.epochs);
+  readonly collections: Collections;
+  /** One for records and pages together, if their segments have the same size. */
+  readonly #pools: readonly SegmentPool[];
   collectionCount: number = 0;
   readonly #content: Digest = new Digest();
   readonly compactor: Compactor;
@@ -67,7 +73,9 @@ export class Engine {
     this.local = local;
     this.entries = new Entries(local.segmentBytes, this.epochs);
     this.index = local.sharing && new SharedIndex();
-    this.arena = new Arena(local.segmentBytes, this.epochs, this.index);
+    this.#pools = [...new Set([local.segmentBytes, SEGMENT_BYTES])].map((bytes) => new SegmentPool(bytes));
+    this.arena = new Arena(this.#pools[0]!, this.epochs, this.index);
+    this.collections = new Collections(this.epochs, this.#pools.at(-1)!);
     this.expiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
     this.ghosts = new Ghosts(local.seed, ghostsFrom);
     this.eviction = createEviction(settings.eviction, this);
@@ -81,7 +89,8 @@ export class Engine {
   get allocatedBytes(): number {
     const { entries, arena, table, expiry, ghosts } = this;
     const rows = entries.allocatedBytes + table.allocatedBytes + expiry.allocatedBytes + ghosts.allocatedBytes;
-    return rows + arena.allocatedBytes + this.collections.allocatedBytes + (this.index?.allocatedBytes ?? 0);
+    const free = this.#pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
+    return free + rows + arena.allocatedBytes + this.collections.allocatedBytes + (this.index?.allocatedBytes ?? 0);
   }
 
   /** Returns the id of the entry with this key, or 0 if there is none or it has expired. */
@@ -211,6 +220,8 @@ export class Engine {
   /** Frees some memory of removed records, if there were no writes since the last call. */
   tidy(): void {
     this.collections.memory.compact(IDLE_PAGES);
+    this.arena.tidy();
+    for (const pool of this.#pools) pool.compact(MOVED_SEGMENTS);
     this.compactor.idle();
   }
 

@@ -23,6 +23,11 @@ export class Epochs {
     this.newestView = Math.max(-1, ...this.#open);
   }
 
+  /** Whether an open view sees memory that was created in the epoch `birth`, and freed in the epoch `end`. */
+  wasSeen(birth: number, end: number): boolean {
+    return [...this.#open].some((view) => birth <= view && view < end);
+  }
+
   /** Whether memory from this epoch may be visible to an open view. */
   isSeen(epoch: number): boolean {
     return epoch <= this.newestView;

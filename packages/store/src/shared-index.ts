@@ -1,3 +1,4 @@
+import { mappedBytes } from './mapped-bytes.js';
 import {
   DIRECTORY_BITS,
   directoryPlace,
@@ -58,7 +59,7 @@ export class SharedIndex {
 
   /** Creates a segment that readers can read. */
   newSegment(bytes: number): Uint8Array {
-    const segment = new Uint8Array(new SharedArrayBuffer(bytes));
+    const segment = mappedBytes(SharedArrayBuffer, bytes, this.segments.size);
     const id = ++this.#lastSegment;
     this.segments.set(segment, id);
     this.listener?.segment(id, segment.buffer as SharedArrayBuffer);

@@ -123,13 +123,13 @@ export class SharedReader {
           this.#number = message.number;
           this.#directory = new Uint32Array(message.directory);
           this.#slabs = message.slabs.map((buffer) => new Int32Array(buffer));
-          this.#segments = new Map(message.segments.map(([id, buffer]) => [id, new Uint8Array(buffer)]));
+          this.#segments = new Map(message.segments.map(([id, buffer]) => [id, bytesIn(buffer)]));
           break;
         case 'slab':
           this.#slabs.push(new Int32Array(message.buffer));
           break;
         case 'segment':
-          this.#segments.set(message.id, new Uint8Array(message.buffer));
+          this.#segments.set(message.id, bytesIn(message.buffer));
           break;
         case 'dropped':
           this.#segments.delete(message.id);
@@ -207,4 +207,9 @@ export class SharedReader {
     found.revision = (high >>> 16) * 2 ** 32 + (words[at + Slot.revision]! >>> 0);
     return found;
   }
+}
+
+/** With a fixed length. A view that follows the length of a growable buffer is slower. */
+function bytesIn(buffer: SharedArrayBuffer): Uint8Array {
+  return new Uint8Array(buffer, 0, buffer.byteLength);
 }

@@ -229,9 +229,9 @@ export class Store extends CollectionStore {
 
   /**
    * Frees memory of deleted and expired entries, a little at each call. Call it from a timer. It does nothing if there were
-   * writes since the last call, and does not change the replicated state.
+   * writes since the last call, and does not change the replicated state. Returns whether pages of deleted collections are left.
    */
-  tidy(): void {
+  tidy(): boolean {
     this.engine.tidy();
     const { entries, allocatedBytes, liveBytes } = this.stats();
     // Rows never shrink. If few entries are left, copy them to a new engine, as a snapshot does for another replica.
@@ -239,6 +239,9 @@ export class Store extends CollectionStore {
     const hasFewItems = this.engine.collections.memory.usedPages <= MOST_MOVED;
     if (entries <= MOST_MOVED && hasFewItems && allocatedBytes > 2 * liveBytes + LEAST_SPARED_BYTES + leastBytes)
       this.#moveAll();
+    // It would keep a whole slab.
+    this.#view.bytes = noValue;
+    return this.engine.collections.memory.hasGarbage;
   }
 
   /** Records an access in the replicated state, if the key exists. Reads do not do this. */

@@ -38,6 +38,7 @@ import { isMember } from './reader.js';
 import { Requests } from './requests.js';
 import { Router } from './router.js';
 import { skippingMachine } from './skipping-machine.js';
+import { trailingBytesOf } from './trailing-bytes.js';
 
 /** Limit for the writes that wait for the next turn of the event loop, in bytes. Above it, writes fail with `busy`. */
 const maxWaitingBytes = 64 * 1_048_576;
@@ -300,6 +301,7 @@ export class Group {
       ...(isFounder ? { bootstrap: { context: localNode.identity() } } : {}),
       maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
       trailingEntries: settings.trailingEntries,
+      trailingBytes: trailingBytesOf(stateMachine.store.stats().maxBytes, settings.inMemory, settings.standalone),
       clock,
       logger: withMemberNames(logger, (id) => this.nameOf(id)),
       ...raft,
@@ -320,8 +322,10 @@ export class Group {
     const touchFeed = new TouchFeed(stateMachine, (command) => this.router.write(command), this.#chores);
     const memory = new MemoryReturn();
     const stopTidying = this.#chores.every(tidyIntervalMs, () => {
-      stateMachine.tidy();
-      if (memory.look(stateMachine.store.stats().allocatedBytes)) this.#chores.wake();
+      const hasMore = stateMachine.tidy();
+      const { storage } = this.#options.localNode.openLog;
+      const logBytes = storage.isDurable ? 0 : storage.sizeBytes;
+      if (memory.look(stateMachine.store.stats().allocatedBytes, logBytes) || hasMore) this.#chores.wake();
     });
     this.#stops.push(
       () => this.quorum.stop(),

@@ -18,13 +18,17 @@ export class MemoryReturn {
     this.#collect = collect;
   }
 
-  /** Call it periodically with the current size of the store. Returns whether the size has changed since the last call. */
-  look(allocatedBytes: number): boolean {
+  /**
+   * Call it periodically with the current sizes of the store and of a log in memory. Returns whether the size of the store has
+   * changed since the last call.
+   */
+  look(allocatedBytes: number, logBytes = 0): boolean {
     const isSteady = allocatedBytes === this.#lastBytes;
+    const bytes = allocatedBytes + logBytes;
     this.#lastBytes = allocatedBytes;
-    this.#mostBytes = Math.max(this.#mostBytes, allocatedBytes);
-    if (!isSteady || this.#mostBytes - allocatedBytes < leastBytes) return !isSteady;
-    this.#mostBytes = allocatedBytes;
+    this.#mostBytes = Math.max(this.#mostBytes, bytes);
+    if (!isSteady || this.#mostBytes - bytes < leastBytes) return !isSteady;
+    this.#mostBytes = bytes;
     this.#collect();
     return false;
   }

@@ -82,10 +82,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.preparations;
   }
 
-  /** Call it periodically. Frees memory that is no longer needed. Does not change the replicated state. */
-  tidy(): void {
-    this.store.tidy();
+  /** Call it periodically. Frees memory that is no longer needed. Does not change the replicated state. Returns as `Store.tidy`. */
+  tidy(): boolean {
+    const hasMore = this.store.tidy();
     this.preparations.tidy();
+    return hasMore;
   }
 
   get sizeBytes(): number {

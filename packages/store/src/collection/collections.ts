@@ -10,6 +10,7 @@ import type { Epochs } from '../epochs.js';
 import { ENTRY_OVERHEAD_BYTES } from '../options.js';
 import { Pages, pageOf } from '../pages.js';
 import type { RecordView } from '../record.js';
+import type { SegmentPool } from '../segment-pool.js';
 import { CollectionHeader, HEADER_BYTES, itemSize, treeBytesAt } from './collection-header.js';
 import { combiningItems } from './combine.js';
 import { PackedItems } from './packed-items.js';
@@ -50,15 +51,18 @@ export interface CollectionsView {
 
 /** The collections of an engine. Small ones are in the values of their entries, and this object has the trees of large ones. */
 export class Collections implements TreeMemory {
-  readonly memory: PageMemory = new PageMemory((id) => this.#visitor.childrenOf(id));
-  readonly tree: Tree = new Tree(this.memory);
+  readonly memory: PageMemory;
+  readonly tree: Tree;
   /** Finds the children of pages without a change of the path in `tree`. */
-  readonly #visitor: Tree = new Tree(this.memory);
+  readonly #visitor: Tree;
   /** The roots by entry id. They are local, so they are not in the value of the entry. */
   readonly #roots: Pages;
   #owedBytes = 0;
 
-  constructor(epochs: Epochs) {
+  constructor(epochs: Epochs, pool: SegmentPool) {
+    this.memory = new PageMemory((id) => this.#visitor.childrenOf(id), pool);
+    this.tree = new Tree(this.memory);
+    this.#visitor = new Tree(this.memory);
     this.#roots = new Pages(2, epochs);
   }
 

@@ -1,7 +1,8 @@
 import { assert } from '@dcache/base';
 import { Epochs } from '../epochs.js';
+import { type SegmentOwner, SegmentPool } from '../segment-pool.js';
 
-const SEGMENT_BYTES = 1 << 20;
+export const SEGMENT_BYTES: number = 1 << 20;
 const PAGE_BYTES = 1024;
 /** Number of pages in a segment, as a power of two. */
 const SEGMENT_SHIFT = 10;
@@ -44,7 +45,7 @@ interface Attempt {
  *
  * A page has an id, which a table maps to its place. So `compact` can move pages and free buffers. Id 0 means none.
  */
-export class PageMemory {
+export class PageMemory implements SegmentOwner {
   readonly pageBytes: number = PAGE_BYTES;
   /** The segments, as bytes and as numbers of 16 and 32 bits. */
   readonly bytes: Uint8Array[] = [];
@@ -55,6 +56,7 @@ export class PageMemory {
   places: Uint32Array = new Uint32Array(0);
   /** Returns the pages to which the items of a page refer. Set by the owner, who knows the layout. */
   readonly #childrenOf: (id: number) => readonly number[];
+  readonly #pool: SegmentPool;
   readonly #epochs: Epochs = new Epochs();
   /** The id of the page at each place. */
   #ids: Uint32Array = new Uint32Array(0);
@@ -71,7 +73,8 @@ export class PageMemory {
   #seen: number[] = [];
   #attempt: Attempt | undefined;
 
-  constructor(childrenOf: (id: number) => readonly number[]) {
+  constructor(childrenOf: (id: number) => readonly number[], pool: SegmentPool = new SegmentPool(SEGMENT_BYTES)) {
+    this.#pool = pool;
     this.#childrenOf = childrenOf;
   }
 
@@ -87,6 +90,18 @@ export class PageMemory {
   /** Whether `compact` has something to do. */
   get hasGarbage(): boolean {
     return this.#trees.length > 0 || (this.#freePages >= 2 << SEGMENT_SHIFT && this.#epochs.newestView < 0);
+  }
+
+  get canMove(): boolean {
+    return this.#epochs.newestView < 0 && !this.#attempt;
+  }
+
+  moved(segment: number, bytes: Uint8Array): void {
+    const { buffer, byteOffset } = bytes;
+    this.bytes[segment] = bytes;
+    this.halves[segment] = new Uint16Array(buffer, byteOffset, SEGMENT_BYTES / 2);
+    this.words[segment] = new Uint32Array(buffer, byteOffset, SEGMENT_BYTES / 4);
+    this.views[segment] = new DataView(buffer, byteOffset, SEGMENT_BYTES);
   }
 
   /** The segment of a page. */
@@ -319,12 +334,8 @@ export class PageMemory {
 
   /** Adds a segment, and returns one of its pages. */
   #add(): number {
-    const buffer = new ArrayBuffer(SEGMENT_BYTES);
     const segment = this.bytes.length;
-    this.bytes.push(new Uint8Array(buffer));
-    this.halves.push(new Uint16Array(buffer));
-    this.words.push(new Uint32Array(buffer));
-    this.views.push(new DataView(buffer));
+    this.moved(segment, this.#pool.take(this, segment));
     this.#free.push([]);
     const end = (segment + 1) << SEGMENT_SHIFT;
     if (end > this.#ids.length) this.#ids = grown(this.#ids, end);
@@ -340,6 +351,7 @@ export class PageMemory {
 
   /** Removes the last segment, which has no used pages. */
   #dropLast(): void {
+    this.#pool.give(this.bytes.at(-1)!);
     for (const parts of [this.bytes, this.halves, this.words, this.views]) parts.pop();
     const free = this.#free.pop()!;
     this.#freePages -= free.length;

@@ -1,0 +1,108 @@
+/** glibc maps allocations of this size separately, so that freeing one returns it to the system (mallopt(3), M_MMAP_THRESHOLD). */
+const SLAB_BYTES = 32 * 2 ** 20;
+/** The first segments are ordinary buffers, so that a small store needs no slab. */
+const LOOSE_BYTES = 8 * 2 ** 20;
+/** A slab is emptied if the others have room for its segments, and for this many bytes more. */
+const MARGIN_BYTES = 4 * 2 ** 20;
+
+/** Uses a segment. */
+export interface SegmentOwner {
+  /** Whether nothing but the owner refers to its segments now. */
+  readonly canMove: boolean;
+  /** The content of the segment with this number is in `bytes` from now on. */
+  moved(segment: number, bytes: Uint8Array): void;
+}
+
+interface Slab {
+  readonly buffer: ArrayBuffer;
+  /** Places that have been used. The system provides memory only for these. */
+  touched: number;
+  readonly free: Uint8Array[];
+  readonly used: Map<Uint8Array, readonly [owner: SegmentOwner, segment: number]>;
+}
+
+/**
+ * Provides segments of one size as parts of large slabs (ADR 108). Separate buffers would lie between the short-lived ones of
+ * the process, in a heap that can only shrink at its end. A slab without segments returns to the system when it is collected.
+ */
+export class SegmentPool {
+  readonly segmentBytes: number;
+  readonly #slabSegments: number;
+  readonly #slabs = new Map<ArrayBufferLike, Slab>();
+  #looseBytes = 0;
+  #freeSegments = 0;
+
+  constructor(segmentBytes: number, slabBytes: number = SLAB_BYTES) {
+    this.segmentBytes = segmentBytes;
+    this.#slabSegments = Math.ceil(slabBytes / segmentBytes);
+  }
+
+  /** The memory of segments that nobody uses. */
+  get freeBytes(): number {
+    return this.#freeSegments * this.segmentBytes;
+  }
+
+  /** Returns a segment with any content. `segment` is its number for the owner. */
+  take(owner: SegmentOwner, segment: number): Uint8Array {
+    if (this.#freeSegments === 0 && this.#looseBytes < LOOSE_BYTES) {
+      const bytes = new Uint8Array(this.segmentBytes);
+      this.#looseBytes += this.segmentBytes;
+      return bytes;
+    }
+    return this.#takeFrom(this.#fullest(undefined) ?? this.#addSlab(), owner, segment);
+  }
+
+  /** Nothing may refer to the segment any more. */
+  give(bytes: Uint8Array): void {
+    const slab = this.#slabs.get(bytes.buffer);
+    if (!slab) {
+      this.#looseBytes -= this.segmentBytes;
+      return;
+    }
+    slab.used.delete(bytes);
+    slab.free.push(bytes);
+    this.#freeSegments++;
+  }
+
+  /** Drops empty slabs, and moves up to `count` segments out of the emptiest one if the others have room for all of them. */
+  compact(count: number): void {
+    while (this.#freeSegments > 0) {
+      const slab = [...this.#slabs.values()].reduce((one, other) => (other.used.size < one.used.size ? other : one));
+      const roomBytes = (this.#freeSegments - slab.free.length - slab.used.size) * this.segmentBytes;
+      if (slab.used.size > 0 && roomBytes < MARGIN_BYTES) return;
+      for (const [bytes, [owner, segment]] of slab.used) {
+        if (!owner.canMove || count-- <= 0) return;
+        const moved = this.#takeFrom(this.#fullest(slab)!, owner, segment);
+        moved.set(bytes);
+        owner.moved(segment, moved);
+        this.give(bytes);
+      }
+      this.#slabs.delete(slab.buffer);
+      this.#freeSegments -= slab.free.length;
+    }
+  }
+
+  /** The slab for the next segment. Free segments are used before untouched ones. */
+  #fullest(except: Slab | undefined): Slab | undefined {
+    let best: Slab | undefined;
+    for (const slab of this.#slabs.values()) {
+      const hasRoom = this.#freeSegments > 0 ? slab.free.length > 0 : slab.touched < this.#slabSegments;
+      if (hasRoom && slab !== except && slab.used.size > (best?.used.size ?? -1)) best = slab;
+    }
+    return best;
+  }
+
+  #addSlab(): Slab {
+    const buffer = new ArrayBuffer(this.#slabSegments * this.segmentBytes);
+    const slab: Slab = { buffer, touched: 0, free: [], used: new Map() };
+    this.#slabs.set(buffer, slab);
+    return slab;
+  }
+
+  #takeFrom(slab: Slab, owner: SegmentOwner, segment: number): Uint8Array {
+    if (slab.free.length > 0) this.#freeSegments--;
+    const bytes = slab.free.pop() ?? new Uint8Array(slab.buffer, slab.touched++ * this.segmentBytes, this.segmentBytes);
+    slab.used.set(bytes, [owner, segment]);
+    return bytes;
+  }
+}
