@@ -56,6 +56,7 @@ export { mergeSort } from './merge-sort.js';
 export { currentMeter, type Meter, objectBytes, spend, withMeter } from './meter.js';
 export { Pulse } from './pulse.js';
 export { type Random, SeededRandom, systemRandom } from './random.js';
+export { secretText, tokenMistake } from './secret-text.js';
 export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.js';
 export { atOnce, finish, type Steps } from './steps.js';
 export { untilAborted } from './until-aborted.js';

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
+import { secretText, tokenMistake } from '@dcache/base';
 import { CommanderError } from 'commander';
 import { explain } from './advice.js';
 import { Client } from './client.js';
@@ -107,10 +108,13 @@ async function readTls({ caFile, certFile, keyFile, serverName }: Connection): P
   };
 }
 
-async function readFlag(flag: string, file: string | undefined, takes = 'PEM'): Promise<string | undefined> {
-  if (file === undefined) return undefined;
+async function readFlag(flag: string, file: string | undefined): Promise<string | undefined> {
+  return file === undefined ? undefined : (await readBytes(flag, file, 'PEM')).toString();
+}
+
+async function readBytes(flag: string, file: string, takes: string): Promise<Buffer> {
   try {
-    return await readFile(file, 'utf8');
+    return await readFile(file);
   } catch (error) {
     const { message } = new FileError(file, 'read', error as NodeJS.ErrnoException);
     throw new TypeError(`${flag} ${message}; it takes a file with ${takes}`, { cause: error });
@@ -142,9 +146,15 @@ function isOurs(error: TypeError): boolean {
 
 /** Reads a file with a single token. */
 async function tokenIn(file: string): Promise<string> {
-  const token = ((await readFlag('--token-file', file, 'one token')) ?? '').trim();
-  if (/^[!-~]+$/.test(token)) return token;
-  throw new TypeError(
-    `--token-file ${file} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server`,
-  );
+  const name = `--token-file ${file}`;
+  const lines = secretText(await readBytes('--token-file', file, 'one token'), name).split(/\r\n|\r|\n/);
+  const [first, second] = lines.flatMap((line, at) => (line.trim() === '' ? [] : [{ text: line.trim(), at }]));
+  const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
+  if (!first || wrong)
+    throw new TypeError(
+      `${name} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.at + 1})` : ''}`,
+    );
+  const mistake = tokenMistake(first.text);
+  if (mistake) throw new TypeError(`${name} line ${first.at + 1} ${mistake}; it takes the token alone`);
+  return first.text;
 }

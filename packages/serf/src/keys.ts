@@ -134,8 +134,9 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
   let keys: unknown;
   try {
     keys = JSON.parse(text);
-  } catch (cause) {
-    throw new SerfError('keyring', `the keyring file ${file} is not JSON`, { cause });
+  } catch {
+    // The error of the parser quotes the keys, so it is not the cause.
+    throw new SerfError('keyring', `the keyring file ${file} is not JSON; it takes an array of keys in base64`);
   }
   if (!Array.isArray(keys) || !keys.every((key) => typeof key === 'string'))
     throw new SerfError('keyring', `the keyring file ${file} holds no array of keys in base64`);

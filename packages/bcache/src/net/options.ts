@@ -140,12 +140,18 @@ function checkKeyring(keyring: unknown): Keyring {
   if (keyring instanceof Keyring) return keyring;
   const takes = 'keyring takes an array of keys of 16, 24 or 32 bytes in base64, or a Keyring';
   if (!Array.isArray(keyring) || keyring.length === 0 || !keyring.every((key) => typeof key === 'string'))
-    throw new ArgumentError(`${takes}; got ${Array.isArray(keyring) ? show(keyring) : `a ${typeof keyring}`}`);
+    throw new ArgumentError(`${takes}; got ${kindOf(keyring)}`);
   try {
     return Keyring.fromBase64(keyring);
   } catch (cause) {
     throw new ArgumentError(`${takes}: ${(cause as Error).message}`, { cause });
   }
+}
+
+function kindOf(keyring: unknown): string {
+  if (!Array.isArray(keyring)) return `a ${typeof keyring}`;
+  const at = keyring.findIndex((key) => typeof key !== 'string');
+  return at === -1 ? '[]' : `an array whose element ${at + 1} is of the type ${typeof keyring[at]}`;
 }
 
 const tlsNames: Known<TlsMaterial> = { key: true, cert: true, ca: true };

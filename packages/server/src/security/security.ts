@@ -121,5 +121,7 @@ function readKeyring(file: string): string[] | undefined {
   } catch {
     // Reported below, like JSON with another content.
   }
-  throw new TypeError(`--keyring-file ${file} is broken; it takes a JSON array of base64 keys`);
+  throw new TypeError(
+    `--keyring-file ${file} is broken; it takes a JSON array of base64 keys, such as ["KEY"], in UTF-8 without a byte-order mark`,
+  );
 }

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { secretText, tokenMistake } from '@dcache/base';
 
 /** What a request does, and so what its token must allow. */
 export type Access = 'read' | 'write';
@@ -15,10 +16,14 @@ const minTokenLength = 16;
 /** What HTTP, gRPC and Redis clients can all send: visible ASCII. */
 const visible = /^[!-~]+$/;
 
+/** `read`, with something else than a space before the rest. */
+const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
+
 /**
  * Reads the tokens of a file. A line is `TOKEN`, which may read and write, or `read TOKEN`. Empty lines and lines that
  * begin with `#` are ignored. The file may have a byte-order mark, any line ends, and spaces around a token. Throws a
- * `TypeError` that names the file and the line, but never contains a token.
+ * `TypeError` that names the file and the line, but never contains a token. It also refuses lines that are
+ * probably mistakes, such as `read:TOKEN`, because they would be tokens that may write.
  */
 export function readTokenFile(file: string): readonly TokenLine[] {
   const flag = `--auth-token-file ${file}`;
@@ -29,7 +34,8 @@ export function readTokenFile(file: string): readonly TokenLine[] {
     throw new TypeError(`${flag} cannot be read: ${(error as Error).message}`);
   }
   const tokens: TokenLine[] = [];
-  for (const [at, line] of textOf(bytes, flag)
+  const known = new Map<string, { readonly access: Access; readonly line: number }>();
+  for (const [at, line] of secretText(bytes, flag)
     .split(/\r\n|\r|\n/)
     .entries()) {
     const words = line.trim().split(/\s+/);
@@ -37,7 +43,14 @@ export function readTokenFile(file: string): readonly TokenLine[] {
     const token = words.at(-1)!;
     const fault = faultOf(words, token);
     if (fault !== undefined) throw new TypeError(`${flag} line ${at + 1} ${fault}`);
-    tokens.push({ token, access: words.length === 2 ? 'read' : 'write' });
+    const access = words.length === 2 ? 'read' : 'write';
+    const earlier = known.get(token);
+    if (earlier && earlier.access !== access)
+      throw new TypeError(
+        `${flag} line ${at + 1} has the token of line ${earlier.line} with another permission; remove one of them`,
+      );
+    known.set(token, { access, line: at + 1 });
+    tokens.push({ token, access });
   }
   if (tokens.length === 0) throw new TypeError(`${flag} holds no token; a line is TOKEN or read TOKEN`);
   return tokens;
@@ -50,19 +63,12 @@ function faultOf(words: readonly string[], token: string): string | undefined {
     return `contains the character U+${code}, which clients cannot send; a token has visible ASCII characters only`;
   }
   const isLine = words.length === 1 || (words.length === 2 && words[0] === 'read');
-  if (isLine && token.length >= minTokenLength) return undefined;
-  return `is not a valid token; a line is TOKEN or read TOKEN, ${minTokenLength} characters or more without spaces`;
-}
-
-/** Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. */
-function textOf(bytes: Buffer, flag: string): string {
-  const [first, second] = bytes;
-  if (first === 0xff && second === 0xfe) return bytes.toString('utf16le', 2);
-  if (first === 0xfe && second === 0xff && bytes.length % 2 === 0)
-    return Buffer.from(bytes.subarray(2)).swap16().toString('utf16le');
-  if (bytes.includes(0))
-    throw new TypeError(
-      `${flag} contains zero bytes, so it is not text, or is UTF-16 without a mark; save it as UTF-8`,
-    );
-  return bytes.toString('utf8').replace(/^\uFEFF/, '');
+  if (words.some((word) => word.startsWith('#')) && !isLine)
+    return 'has a comment after the token; give it a line of its own';
+  if (!isLine || token.length < minTokenLength)
+    return `is not a valid token; a line is TOKEN or read TOKEN, ${minTokenLength} characters or more without spaces`;
+  const looksReadOnly = words.length === 1 && readOnlyPrefix.test(token);
+  const mistake =
+    tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would be a token that may write' : undefined);
+  return mistake && `${mistake}; a line is TOKEN, which may write, or read TOKEN with a space`;
 }

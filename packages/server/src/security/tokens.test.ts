@@ -10,7 +10,7 @@ const file = join(folder, 'tokens');
 after(() => rmSync(folder, { recursive: true }));
 
 const full = 'full-access-token-1';
-const reader = 'read-only-token-22';
+const reader = 'limited-token-2222';
 
 function tokens(text: string | Uint8Array): Tokens {
   writeFileSync(file, text);
@@ -134,4 +134,43 @@ test('nodes have a common key if their files differ in one token, and none throu
     assert.ok(all.some((key) => without.has(key)));
   }
   assert.deepEqual(keysOf(`read ${full}\n`), []);
+});
+
+test('a line that is probably a mistake is refused, with file, line and cure but without the token', () => {
+  const lines = [
+    ...[
+      'read:X',
+      'read=X',
+      'READ:X',
+      'read,X',
+      'read-X',
+      'read_X',
+      'read.X',
+      'read/X',
+      'readonly:X',
+      'read-only=X',
+      'ro:X',
+    ],
+    ...['[read]X', 'write:X', 'X:read', 'X,ro', 'X#read', 'X(read-only)', 'READ X', 'read-only X', 'ro X', 'X read'],
+    ...['read: X', 'read read:X', '"X"', "read 'X'", '["X"]', 'X # staff', 'read X # staff', 'DCACHE_TOKEN=X', ';X'],
+    ...['<X>', '{{X}}', '================', `read ${full}`],
+  ];
+  for (const line of lines)
+    assert.throws(
+      () => tokens(`${full}\n${line.replace('X', 'aaaabbbbccccdddd')}\n`),
+      ({ message }: Error) => message.includes(`${file} line 2 `) && /; /.test(message) && !/aaaa|full-/.test(message),
+      line,
+    );
+});
+
+test('tokens that only resemble a mistake are accepted', () => {
+  const words = [
+    'ready-for-production',
+    'read-write-token-1',
+    'ro+8q1rX0nT5yQ2wE',
+    '//8q1rX0nT5yQ2wread==',
+    'user:8q1rX0nT#5yQ2wE',
+  ];
+  for (const word of words) tokens(word).check(`Bearer ${word}`, 'write');
+  tokens('read read-only-token-22').check('Bearer read-only-token-22', 'read');
 });

@@ -1,0 +1,33 @@
+/** Rules for files that people write secrets into. No message contains a part of the secret. */
+
+/** Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. Throws a `TypeError` that begins with `name`. */
+export function secretText(bytes: Uint8Array, name: string): string {
+  const [first, second] = bytes;
+  if (first === 0xff && second === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
+  if (first === 0xfe && second === 0xff && bytes.length % 2 === 0)
+    return new TextDecoder('utf-16le').decode(bytes.map((_, at) => bytes[at ^ 1]!));
+  if (bytes.includes(0))
+    throw new TypeError(
+      `${name} contains zero bytes, so it is not text, or is UTF-16 without a mark; save it as UTF-8`,
+    );
+  return new TextDecoder().decode(bytes);
+}
+
+const right = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
+/** Not those of base64 and base64url, of which random tokens consist. */
+const separator = '[:=,;|#@>()[\\]{}]';
+
+const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
+  [new RegExp(`^[[(<]?${right}${separator}+[^=]`, 'i'), 'joins a permission to the token'],
+  [new RegExp(`${separator}${right}[\\])>]?$`, 'i'), 'has a permission after the token'],
+  [/^[[{]?["'`]|["'`][\]},;]?$/, 'has quotes, which would be a part of the token; remove them'],
+  [/^(?:\$\{.*\}|\$\(.*\)|\{\{.*\}\}|<.*>|\$[A-Z]+_[A-Z_]+)$/, 'is a placeholder; replace it by the token'],
+  [/^(?:[a-z]+[-_]){0,4}(?:token|bearer|secret|password)[:=][^=]/i, 'has a name before the token; remove the name'],
+  [/^;/, 'begins with a semicolon; only # begins a comment'],
+  [/^[^a-z0-9]*$/i, 'has no letter or digit, so it is no random token; only # begins a comment'],
+];
+
+/** Why a word is probably not the token that its author meant. Undefined if nothing suggests that. */
+export function tokenMistake(word: string): string | undefined {
+  return nearMisses.find(([pattern]) => pattern.test(word))?.[1];
+}
