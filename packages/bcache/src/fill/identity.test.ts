@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { runInNewContext } from 'node:vm';
 import { ArgumentError } from '@dcache/base';
 import fc from 'fast-check';
 import { local } from '../testing/local.js';
@@ -98,4 +99,64 @@ test('calls that mean the same have one key, so delete finds the result', async 
   assert.equal(textOf('f', [undefined]), textOf('f', []));
   assert.notEqual(textOf('f', [undefined, 1]), textOf('f', [1]));
   await cache.close();
+});
+
+class Account {
+  readonly kind = 'account';
+  readonly #id: number;
+  constructor(id: number) {
+    this.#id = id;
+  }
+  get id(): number {
+    return this.#id;
+  }
+}
+
+class Money {
+  readonly amount = 5;
+  readonly currency = 'EUR';
+  toJSON(): number {
+    return this.amount;
+  }
+}
+
+test('an argument with data that its key would not contain is refused', () => {
+  const extra = { limit: 1 };
+  const hidden: Readonly<Record<string, unknown>> = {
+    'a symbol key': { where: { age: { [Symbol.for('gt')]: 30 } } },
+    'a symbol key in a map': new Map([['a', { [Symbol('b')]: 1 }]]),
+    'a property that is not enumerable': Object.defineProperty({ a: 1 }, 'b', { value: 2 }),
+    'an inherited property': Object.assign(Object.create(extra), { a: 1 }),
+    'a private field': new Account(1),
+    'a private field of a parent': new (class Child extends Account {})(1),
+    'a field that toJSON omits': new Money(),
+    'an error': Object.assign(new Error('a'), { code: 1 }),
+    'a native object': Object.assign(new WeakMap(), extra),
+    'an array with a property': Object.assign([1], extra),
+    'an array with a symbol key': Object.assign([1], { [Symbol('a')]: 1 }),
+    'an array with holes': new Array(2),
+    'a subclass of Array': new (class Path extends Array {})(),
+    'a map with a property': Object.assign(new Map(), extra),
+    'a date with a property': Object.assign(new Date(0), extra),
+    'bytes with a property': Object.assign(Buffer.from('a'), extra),
+    'a used regular expression': Object.assign(/a/g, { lastIndex: 1 }),
+  };
+  for (const [name, argument] of Object.entries(hidden))
+    assert.throws(() => textOf('find', [argument]), /wrap needs the option key for 'find': argument 1/, name);
+});
+
+test('a second class with the same name is refused', () => {
+  const filter = (): object =>
+    new (class Filter {
+      readonly age = 30;
+    })();
+  const classes = new Map();
+  assert.equal(textOf('find', [filter()], classes), '[Filter{"age":30}]');
+  assert.throws(() => textOf('find', [filter()], classes), /a second class with the name 'Filter'/);
+});
+
+test('arguments that show all their data keep their keys', () => {
+  const args = [new URL('http://a/'), Buffer.from('a'), new Float64Array([Number.NaN]).subarray(1), /a/g, new Date(1)];
+  assert.equal(textOf('f', args), '[URL("http://a/"),Buffer(YQ==),Float64Array(),RegExp(/a/g),Date(1)]');
+  assert.equal(textOf('f', runInNewContext('[{ a: [1] }]')), '[Object{"a":[1]}]');
 });

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { ArgumentError } from '@dcache/base';
+import { extraProperty, hiddenInClass, hiddenProperty, isNative, omittedField } from './hidden-state.js';
 
 /** A function whose results are cached by its arguments. */
 export type Loading = (...args: never[]) => unknown;
@@ -29,13 +30,17 @@ export function identityOf(load: Loading, wrapped: Map<string, Loading>): string
  * Converts arguments to a text that is different for different arguments, mostly as JSON. Undefined arguments at the end
  * and the order of properties make no difference. Throws an `ArgumentError` if an argument has no such text.
  */
-export function textOf(name: string, args: readonly unknown[]): string {
+export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
   const given = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
-  const text = given.map((arg, index) => write(arg, { name, index, above: [] })).join();
+  const text = given.map((arg, index) => write(arg, { name, index, classes, above: [] })).join();
   return text.length > longestText ? `[#${digest(text)}]` : `[${text}]`;
 }
 
+/** The prototypes of the arguments that a function has received, by the names that stand for them in keys. */
+export type Classes = Map<string, object | 'native'>;
+
 interface Place {
+  readonly classes: Classes;
   readonly name: string;
   readonly index: number;
   /** The objects that contain it. */
@@ -66,27 +71,63 @@ function writeObject(value: object, place: Place): string {
   if (above.length > maxDepth) throw refusal(place, `an object nested more than ${maxDepth} deep`);
   const inner: Place = { ...place, above: [...above, value] };
   const list = (values: Iterable<unknown>): string => Array.from(values, (one) => write(one, inner)).join();
-  if (Array.isArray(value)) return `[${list(value)}]`;
+  const refuse = (what: string | undefined): void => {
+    if (what !== undefined) throw refusal(place, what);
+  };
   const prototype = Object.getPrototypeOf(value) as object | null;
-  const fields = (): string =>
-    Object.keys(value)
+  const fields = (): string => {
+    refuse(hiddenProperty(value));
+    return Object.keys(value)
       .sort()
       .map((key) => `${JSON.stringify(key)}:${write((value as Record<string, unknown>)[key], inner)}`)
       .join();
+  };
+  if (Array.isArray(value)) {
+    // The text of an array does not name its class.
+    if (prototype !== Array.prototype && !isNative(prototype?.constructor))
+      refuse('an instance of a subclass of Array');
+    refuse(extraProperty(value));
+    return `[${list(value)}]`;
+  }
   if (prototype === Object.prototype || prototype === null) return `{${fields()}}`;
   const type = (value.constructor as { name?: string } | undefined)?.name ?? 'object';
-  if (value instanceof Map) return `${type}(${Array.from(value, (pair) => list(pair)).join(';')})`;
-  if (value instanceof Set) return `${type}(${list(value)})`;
-  if (value instanceof Date) return `${type}(${value.getTime()})`;
-  if (value instanceof RegExp) return `${type}(${value})`;
-  if (ArrayBuffer.isView(value))
-    return `${type}(${Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64')})`;
-  if (value instanceof ArrayBuffer) return `${type}(${Buffer.from(value).toString('base64')})`;
+  refuse(otherClass(type, prototype, place.classes));
+  const content = contentOf(value, list);
+  if (content !== undefined) {
+    refuse(extraProperty(value) ?? hiddenInClass(prototype));
+    return `${type}(${content})`;
+  }
   const { toJSON } = value as { toJSON?: unknown };
-  if (typeof toJSON === 'function') return `${type}(${write(toJSON.call(value), inner)})`;
+  if (typeof toJSON === 'function') {
+    const json: unknown = toJSON.call(value);
+    const text = write(json, inner);
+    refuse(omittedField(value, json, text));
+    return `${type}(${text})`;
+  }
   // The text of an instance without own properties would not contain its data.
-  if (Object.keys(value).length === 0) throw refusal(place, `a ${type} without fields`);
+  if (Object.keys(value).length === 0) refuse(`a ${type} without fields`);
+  refuse(hiddenInClass(prototype));
   return `${type}{${fields()}}`;
+}
+
+/** Undefined unless the object is a container of JavaScript. */
+function contentOf(value: object, list: (values: Iterable<unknown>) => string): string | undefined {
+  if (value instanceof Map) return Array.from(value, (pair) => list(pair)).join(';');
+  if (value instanceof Set) return list(value);
+  if (value instanceof Date) return `${value.getTime()}`;
+  if (value instanceof RegExp) return `${value}`;
+  if (ArrayBuffer.isView(value))
+    return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64');
+  return value instanceof ArrayBuffer ? Buffer.from(value).toString('base64') : undefined;
+}
+
+/** Each realm has its own copy of the classes of JavaScript, with the same meaning. */
+function otherClass(type: string, prototype: object, classes: Classes): string | undefined {
+  const known = classes.get(type);
+  if (known === prototype) return undefined;
+  const own = isNative(prototype.constructor) ? 'native' : prototype;
+  if (known === undefined) classes.set(type, own);
+  return known === undefined || known === own ? undefined : `an instance of a second class with the name '${type}'`;
 }
 
 function refusal({ name, index }: Place, what: string): ArgumentError {

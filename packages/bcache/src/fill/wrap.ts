@@ -2,7 +2,7 @@ import { ArgumentError, type Known, show } from '@dcache/base';
 import { checkKnown, checkWellFormed } from '../argument.js';
 import type { Duration } from '../duration.js';
 import { versionMark } from '../version-mark.js';
-import { identityOf, type Loading, textOf } from './identity.js';
+import { type Classes, identityOf, type Loading, textOf } from './identity.js';
 import { checkTags, type Filler, type FillOptions, fillNames } from './options.js';
 
 export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillOptions, 'ttl' | 'tags'> {
@@ -93,5 +93,6 @@ function keysOf<A extends readonly unknown[]>(
   }
   if (key !== undefined) return name === undefined ? key : (...args) => `${name}:${key(...args)}`;
   const identity = name ?? identityOf(load, wrapped);
-  return (...args) => `${identity}:${textOf(name ?? load.name, args)}`;
+  const classes: Classes = new Map();
+  return (...args) => `${identity}:${textOf(name ?? load.name, args, classes)}`;
 }
