@@ -21,8 +21,8 @@ export interface EnginePrimary {
   readonly name: string;
   /** 0 if the engine is no cluster. */
   readonly firstSlot: number;
-  read(args: EngineArguments): Promise<EngineReply>;
-  write(args: EngineArguments): Promise<EngineReply>;
+  read(args: EngineArguments, lane?: LaneKind): Promise<EngineReply>;
+  write(args: EngineArguments, lane?: LaneKind): Promise<EngineReply>;
 }
 
 const retryMs = 50;
@@ -125,8 +125,10 @@ export class EngineLink {
     return this.#client.primaries.map(({ node, firstSlot }) => ({
       name: node.runId.slice(0, 16) || node.name,
       firstSlot,
-      read: async (args) => (await this.#attempt({ node, key: undefined, isRead: true, commands: [args] }))[0]!,
-      write: async (args) => (await this.#attempt({ node, key: undefined, isRead: false, commands: [args] }))[0]!,
+      read: async (args, lane) =>
+        (await this.#attempt({ node, ...(lane && { lane }), key: undefined, isRead: true, commands: [args] }))[0]!,
+      write: async (args, lane) =>
+        (await this.#attempt({ node, ...(lane && { lane }), key: undefined, isRead: false, commands: [args] }))[0]!,
     }));
   }
 

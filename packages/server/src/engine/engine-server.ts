@@ -157,7 +157,7 @@ export class EngineServer {
     const pages = new EnginePages(link, () => clock.wallMs());
     const { onLeft = () => {}, onFatal = () => {} } = this.#context;
     const stop = (): void => void this.stop().then(onLeft, onFatal);
-    const admin = new EngineAdmin({ ...this.#basis, cache, link, pages, diagnostics, stop });
+    const admin = new EngineAdmin({ ...this.#basis, cache, link, diagnostics, stop });
     return new ApiServer({
       ...this.#basis,
       handler: requests,

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { concatBytes, utf8 } from '@dcache/base';
+import { concatBytes, fromLatin1, utf8 } from '@dcache/base';
 import { slotOf } from '../api/resp/slot.js';
 
 /** The prefix of the keys that dcache stores for itself. Scans do not return them. */
@@ -52,4 +52,9 @@ export function digestOf(revision: number): string {
 /** The revision for a hexadecimal digest. It is 0 for an empty digest, which scripts return for a missing key. */
 export function revisionFrom(digest: string): number {
   return digest === '' ? 0 : Number.parseInt(digest.slice(0, revisionDigits), 16) || 1;
+}
+
+/** Whether `nameBeside` has made this name. */
+export function isBeside(key: Uint8Array): boolean {
+  return new RegExp(`^${ownPrefix}(?:type\\+?|once):`).test(fromLatin1(key.subarray(0, 16)));
 }

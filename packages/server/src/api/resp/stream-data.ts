@@ -230,6 +230,11 @@ export class Stream {
       this.#cuts.push(keysFrom(groupKey(kind, number), groupKey(kind, number + 1)));
   }
 
+  /** All items of a stream that was created without a collection. */
+  get newItems(): readonly Item[] {
+    return [aboutItem(this.about), ...this.#puts];
+  }
+
   /** Writes the changes, and reports one event. */
   save(entries: Pick<Entries, 'apply'>, key: Uint8Array, event: ItemsEvent): void {
     const items = this.about === this.#oldAbout ? this.#puts : [aboutItem(this.about), ...this.#puts];

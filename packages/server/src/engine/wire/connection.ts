@@ -12,6 +12,8 @@ export interface LaneKind {
   readonly database: number;
   /** The version of the protocol, in which the engine words its replies. */
   readonly version: RespVersion;
+  /** For backups: replies can have any size, and do not delay those for clients. */
+  readonly isBulk?: boolean;
 }
 
 /** Files for TLS. They are read for each connection, so that they can be replaced. */
@@ -54,7 +56,7 @@ const queueStep = 1_024;
 export class EngineConnection {
   readonly #socket: Socket;
   readonly #options: ConnectionOptions;
-  readonly #reader = new ReplyReader();
+  readonly #reader: ReplyReader;
   readonly #pending: Pending[] = [];
   /** Position of the oldest request in `#pending`. */
   #first = 0;
@@ -67,7 +69,8 @@ export class EngineConnection {
   /** Why the connection failed; undefined while it is open, and if the engine closed it. */
   #fault: string | undefined;
 
-  private constructor(socket: Socket, options: ConnectionOptions) {
+  private constructor(socket: Socket, options: ConnectionOptions, isBulk: boolean) {
+    this.#reader = new ReplyReader(isBulk ? Number.POSITIVE_INFINITY : undefined);
     this.#socket = socket;
     this.#options = options;
     this.#heardMs = options.clock.monotonicMs();
@@ -89,7 +92,7 @@ export class EngineConnection {
   static async open(
     { host, port }: Address,
     options: ConnectionOptions,
-    { database, version }: Partial<LaneKind> = {},
+    { database, version, isBulk = false }: Partial<LaneKind> = {},
   ): Promise<EngineConnection> {
     const { tls, username, password, timeoutMs, clock, signal } = options;
     const name = formatAddress(host, port);
@@ -115,7 +118,7 @@ export class EngineConnection {
         resolve();
       });
     });
-    const connection = new EngineConnection(socket, options);
+    const connection = new EngineConnection(socket, options, isBulk);
     const login = password === undefined ? [] : [['AUTH', ...(username === undefined ? [] : [username]), password]];
     const choice = database ? [['SELECT', String(database)]] : [];
     // An engine without this version has no types that need it.

@@ -74,7 +74,7 @@ export class EngineNode {
 }
 
 function lazily<Value>(values: Map<string, Value>, kind: LaneKind, make: (kind: LaneKind) => Value): Value {
-  const key = `${kind.database} ${kind.version}`;
+  const key = `${kind.database} ${kind.version} ${kind.isBulk === true}`;
   const known = values.get(key);
   if (known) return known;
   const made = make(kind);

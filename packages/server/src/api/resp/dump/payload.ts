@@ -84,18 +84,18 @@ export function* collectionParts(collection: Collection): Generator<readonly Uin
 }
 
 /** Opens what `sealed` or Redis has returned. Undefined if the version or checksum is wrong. */
-export function opened(payload: Uint8Array): PayloadReader | undefined {
+export function opened(payload: Uint8Array, maxVersion: number = latest): PayloadReader | undefined {
   if (payload.length < 11) return undefined;
   const body = payload.subarray(0, -8);
   const end = new DataView(payload.buffer, payload.byteOffset, payload.length);
-  if (end.getUint16(body.length - 2, true) > latest || end.getBigUint64(body.length, true) !== crc64(body))
+  if (end.getUint16(body.length - 2, true) > maxVersion || end.getBigUint64(body.length, true) !== crc64(body))
     return undefined;
   return new PayloadReader(body.subarray(0, -2));
 }
 
 /** Reads what DUMP of this server or of Redis has returned. Undefined if the version or checksum is wrong. Throws a `PayloadError`. */
-export function readDump(payload: Uint8Array): Dumped | undefined {
-  const reader = opened(payload);
+export function readDump(payload: Uint8Array, maxVersion: number = latest): Dumped | undefined {
+  const reader = opened(payload, maxVersion);
   if (!reader) return undefined;
   const dumped = readValue(reader);
   if (!reader.isAtEnd) throw new PayloadError('there are bytes after the value');
@@ -139,6 +139,7 @@ function readValue(reader: PayloadReader): Dumped {
       return setOf(listpack(reader.part()));
     case streamTypes.old:
     case streamTypes.current:
+    case streamTypes.withActivity:
       return { stream: readStream(reader, type) };
     default:
       throw new PayloadError(`values of the type ${type} are not supported`);

@@ -25,8 +25,8 @@ import { lengthBytes, stringParts } from './payload-writer.js';
  *   flags | difference of the id:2 x integer | count x value | number of elements                    with `sameFields`
  */
 
-/** The types in Redis 5 to 6.2, and in 7.0. */
-export const streamTypes = { old: 15, current: 19 } as const;
+/** The types in Redis 5 to 6.2, in 7.0, and since 7.2, where a consumer also has the time of its last success. */
+export const streamTypes = { old: 15, current: 19, withActivity: 21 } as const;
 const deleted = 1;
 const sameFields = 2;
 /** Limits for the entries of a node, as in Redis: their number and their bytes. */
@@ -156,7 +156,7 @@ export function readStream(reader: PayloadReader, type: number): DumpedStream {
   const highestDeletedId = isOld ? 0n : id();
   const about = { lastId: last, highestDeletedId, added: isOld ? entries.length : reader.length() };
   const ofOld = (start: StreamId): number | undefined => estimated(entries, last, start);
-  const groups = reader.many(() => readGroup(reader, id, isOld ? ofOld : undefined));
+  const groups = reader.many(() => readGroup(reader, id, isOld ? ofOld : undefined, type === streamTypes.withActivity));
   if (new Set(groups.map(({ name }) => nameOf(name))).size < groups.length) throw new PayloadError('a group twice');
   return { about, entries, groups };
 }
@@ -211,6 +211,7 @@ function readGroup(
   reader: PayloadReader,
   id: () => StreamId,
   readOf: ((start: StreamId) => number | undefined) | undefined,
+  hasActivity: boolean,
 ): DumpedGroup {
   const [name, last] = [reader.string(), id()];
   const read = readOf ? readOf(last) : knownOf(reader.wideLength());
@@ -222,6 +223,7 @@ function readGroup(
   const pending: Pending[] = [];
   const consumers = reader.many((): Consumer => {
     const consumer = { name: reader.string(), seenMs: reader.time() };
+    if (hasActivity) reader.take(8);
     reader.many(() => {
       const own = readId(reader.take(idBytes), 0);
       const time = times.get(own);

@@ -1,0 +1,173 @@
+import { CollectionType, type Item, type Logger } from '@dcache/base';
+import {
+  DcacheError,
+  databaseCount,
+  defaultLimits,
+  isKeyOf,
+  keyIn,
+  librariesKey,
+  typedValue,
+} from '@dcache/protocol/commands';
+import { Store } from '@dcache/store';
+import { type Dumped, readDump } from '../api/resp/dump/payload.js';
+import { fill } from '../api/resp/dump/streams.js';
+import { type FunctionFlag, FunctionLibraries } from '../api/resp/script/function-libraries.js';
+import { Stream } from '../api/resp/stream-data.js';
+import { typeBeside } from './beside.js';
+import type { EngineLink } from './engine-link.js';
+import { bulkLane, placeOf, type UsedDatabase, usedDatabases } from './keyspace.js';
+import { isBeside, nameBeside, revisionOf } from './names.js';
+import { EngineError, type EngineReply } from './wire/reply.js';
+import { textOf } from './wire/topology.js';
+
+/** Keys that are read at once. */
+const pageKeys = 250;
+const { maxKeyBytes } = defaultLimits;
+
+/**
+ * Copies all keys of all databases of an engine, and its functions, into a store. Each key is read at one moment, but the
+ * engine has no common snapshot. What a store cannot hold fails the whole copy, so a backup is never incomplete.
+ */
+export class EngineBackup {
+  readonly #link: EngineLink;
+  readonly #nowMs: () => number;
+  readonly #logger: Logger;
+  readonly #store: Store;
+  readonly #maxBytes: number;
+  #revision = 0;
+
+  constructor(link: EngineLink, nowMs: () => number, logger: Logger, maxBytes: number) {
+    this.#link = link;
+    this.#nowMs = nowMs;
+    this.#logger = logger;
+    this.#maxBytes = maxBytes;
+    this.#store = new Store({ maxBytes, eviction: 'none' });
+  }
+
+  /** Rejects with a `DcacheError`. */
+  async run(): Promise<Store> {
+    const used = await usedDatabases(this.#link);
+    const other = used.find(({ database }) => database >= databaseCount);
+    if (other)
+      throw new DcacheError(
+        'unsupported',
+        `the engine has keys in database ${other.database}, and a snapshot has the databases 0 to ${databaseCount - 1}; move them, or save with the tools of the engine`,
+      );
+    this.#store.advance(this.#nowMs());
+    await this.#copyLibraries();
+    for (const one of used) await this.#copyDatabase(one);
+    return this.#store;
+  }
+
+  async #copyDatabase({ primary, database }: UsedDatabase): Promise<void> {
+    let place = '0';
+    do {
+      const page = await primary.read(['SCAN', place, 'COUNT', `${pageKeys}`], bulkLane(database));
+      const [next, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
+      const wanted = keys.filter((key) => database !== 0 || !isBeside(key));
+      await Promise.all(wanted.map((key) => this.#copyKey(database, key)));
+      place = textOf(next);
+    } while (place !== '0');
+  }
+
+  async #copyKey(database: number, key: Uint8Array): Promise<void> {
+    const link = this.#link;
+    const refusal = (why: string): DcacheError =>
+      new DcacheError(
+        'unsupported',
+        `${placeOf(database, key)} cannot be saved: ${why}; delete it, or save with the tools of the engine`,
+      );
+    if (!isKeyOf(database, key)) throw refusal('it begins like the stored keys of other databases');
+    const typeKey = nameBeside('type', key);
+    const commands = [
+      ['DUMP', key],
+      ['PTTL', key],
+    ];
+    const [reply, type] = await Promise.all([
+      link.transact(key, true, commands, bulkLane(database), []),
+      database === 0 ? link.read(typeKey, ['GET', typeKey], bulkLane(0)) : null,
+    ]);
+    const [payload, leftMs] = reply as unknown as readonly [Uint8Array | EngineError | null, number];
+    const stored = keyIn(database, key);
+    // It was deleted meanwhile, or the scan has returned it twice.
+    if (payload === null || this.#store.has(stored)) return;
+    let dumped: Dumped | undefined;
+    try {
+      if (payload instanceof EngineError) throw payload;
+      // Later versions add types, and leave the others as they are.
+      dumped = readDump(payload, Number.POSITIVE_INFINITY);
+    } catch (error) {
+      throw refusal((error as Error).message);
+    }
+    if (!dumped) throw refusal('its checksum is wrong');
+    const expiresAtMs = leftMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(leftMs));
+    if (stored.length > maxKeyBytes) throw refusal('it is too long');
+    this.#add(stored, dumped, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
+  }
+
+  #add(key: Uint8Array, dumped: Dumped, expiresAtMs: number, beside: Uint8Array | null): void {
+    const store = this.#store;
+    const revision = ++this.#revision;
+    let isStored = this.#fits();
+    if (isStored && 'value' in dumped) {
+      const { flags = 0, contentType } = beside ? typeBeside(beside, revisionOf(dumped.value)) : {};
+      const value = contentType === undefined ? dumped.value : typedValue(contentType, dumped.value).value;
+      isStored = store.set(key, value, { revision, expiresAtMs, flags }) === 'stored';
+    } else if (isStored && !('value' in dumped)) {
+      const [type, items] = itemsOf(dumped);
+      const change: Parameters<Store['edit']>[3] = (draft) => {
+        for (const one of items)
+          if (type === CollectionType.list) draft.insert(draft.size, one.value);
+          else draft.put(one);
+        return true;
+      };
+      store.edit(key, type, revision, change, expiresAtMs);
+    }
+    if (!isStored || !this.#fits())
+      throw new DcacheError(
+        'too-large',
+        `the engine holds more than ${this.#maxBytes} bytes, which no cluster of nodes with this --max-bytes could take`,
+      );
+  }
+
+  #fits(): boolean {
+    return this.#store.stats().liveBytes <= this.#maxBytes;
+  }
+
+  /** All shards of a cluster have the same functions. */
+  async #copyLibraries(): Promise<void> {
+    let listed: EngineReply;
+    try {
+      listed = await this.#link.read(undefined, ['FUNCTION', 'LIST', 'WITHCODE']);
+    } catch (error) {
+      const { cause } = error as Error;
+      // Then the clients of this node have no functions.
+      if (!(cause instanceof EngineError) || !/^(NOPERM|ERR unknown command)/.test(cause.message)) throw error;
+      this.#logger.info({ reason: cause.message }, 'the snapshot has no functions, because the engine lists none');
+      return;
+    }
+    const all = (listed as readonly EngineReply[]).map(fieldsOf).map((library) => ({
+      name: textOf(library.get('library_name')),
+      code: library.get('library_code') as Uint8Array,
+      functions: (library.get('functions') as readonly EngineReply[]).map(fieldsOf).map((one) => ({
+        name: textOf(one.get('name')),
+        description: one.get('description') ? textOf(one.get('description')) : undefined,
+        flags: (one.get('flags') as readonly EngineReply[]).map((flag) => textOf(flag) as FunctionFlag),
+      })),
+    }));
+    if (all.length > 0) this.#add(librariesKey, { value: new FunctionLibraries(all).encode() }, 0, null);
+  }
+}
+
+/** A map of RESP2 is a list of names and values. */
+function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
+  const list = reply as readonly EngineReply[];
+  return new Map(list.flatMap((name, at) => (at % 2 === 0 ? [[textOf(name), list[at + 1]!] as const] : [])));
+}
+
+function itemsOf(dumped: Exclude<Dumped, { readonly value: Uint8Array }>): readonly [CollectionType, readonly Item[]] {
+  if ('items' in dumped) return [dumped.collection, dumped.items];
+  const stream = new Stream(undefined);
+  fill(stream, dumped.stream);
+  return [CollectionType.stream, stream.newItems];
+}

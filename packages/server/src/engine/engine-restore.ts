@@ -1,0 +1,180 @@
+import type { Clock } from '@dcache/base';
+import type { RestoreResult } from '@dcache/protocol';
+import {
+  type Command,
+  DcacheError,
+  databaseCount,
+  databaseOf,
+  hasTypePrefix,
+  isLibrariesKey,
+  keyWithoutDatabase,
+  librariesKey,
+  type Reply,
+  splitTyped,
+} from '@dcache/protocol/commands';
+import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
+import { SnapshotRestore } from '../admin/snapshot-restore.js';
+import { dumpCollection, dumpString, latest, libraryType } from '../api/resp/dump/payload.js';
+import { sealed, stringParts } from '../api/resp/dump/payload-writer.js';
+import { FunctionLibraries } from '../api/resp/script/function-libraries.js';
+import { Turns } from '../api/turns.js';
+import type { EngineLink } from './engine-link.js';
+import { bulkLane, placeOf, usedDatabases } from './keyspace.js';
+import { EngineError } from './wire/reply.js';
+
+/** Limits for the keys that are sent before their replies are awaited. */
+const batchKeys = 250;
+const batchBytes = 4 * 1_048_576;
+
+export interface RestoreParts {
+  readonly link: EngineLink;
+  readonly clock: Clock;
+  readonly maxValueBytes: number;
+  /** Writes a value of database 0 with its media type. */
+  readonly write: (command: Command) => Promise<Reply>;
+}
+
+/** Writes all keys and functions of a snapshot into an engine. Each key appears at once, and only if it is missing. */
+export class EngineRestore {
+  readonly #parts: RestoreParts;
+  readonly #saved: Store;
+  readonly #turns = new Turns();
+  readonly #counts = { restored: 0, expired: 0, skipped: 0 };
+
+  /** `saved` is changed. */
+  constructor(parts: RestoreParts, saved: Store) {
+    this.#parts = parts;
+    this.#saved = saved;
+  }
+
+  /** `replace` deletes the keys of all databases first. Rejects with a `DcacheError`; keys written before the error stay. */
+  async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
+    const { link, clock, maxValueBytes, write } = this.#parts;
+    const used = (await usedDatabases(link)).filter(({ database }) => database < databaseCount);
+    const replaced = used.reduce((sum, { keys }) => sum + keys, 0);
+    if (replaced > 0 && !replace)
+      throw new DcacheError(
+        'precondition-failed',
+        `the engine holds ${replaced} keys; restore into an empty one, or ask for them to be replaced`,
+      );
+    // Before anything is deleted.
+    await this.#checkDatabases();
+    await this.#restoreLibraries(replace);
+    for (const { primary, database } of used) await primary.write(['FLUSHDB'], bulkLane(database));
+    await this.#restoreDumps();
+    const values = await new SnapshotRestore({
+      write,
+      clock,
+      maxValueBytes,
+      nowMs: () => clock.wallMs(),
+      // The engine does not report which keys it has evicted.
+      settled: async () => ({ has: () => true, stats: () => new Store().stats() }),
+    }).run(this.#saved, false);
+    const { restored, expired, skipped } = this.#counts;
+    return {
+      restored: restored + values.restored,
+      expired: expired + values.expired,
+      skipped: skipped + values.skipped,
+      evicted: values.evicted,
+      replaced,
+    };
+  }
+
+  async #checkDatabases(): Promise<void> {
+    const entries = this.#saved.freeze();
+    let last = 0;
+    try {
+      for (const { key } of entries) {
+        if (!isLibrariesKey(key)) last = Math.max(last, databaseOf(key));
+        if (!this.#turns.hasTime) await this.#turns.next();
+      }
+    } finally {
+      entries.close();
+    }
+    if (last === 0) return;
+    await this.#parts.link.read(undefined, ['PING'], bulkLane(last)).catch((error: Error) => {
+      if (!(error.cause instanceof EngineError)) throw error;
+      throw new DcacheError(
+        'unsupported',
+        `the snapshot has keys in database ${last}, which the engine does not have (${error.cause.message}); nothing was done: move them to database 0 before saving`,
+      );
+    });
+  }
+
+  /** As in a cluster, the functions stay if the snapshot has none. */
+  async #restoreLibraries(replace: boolean): Promise<void> {
+    const { all } = FunctionLibraries.decode(this.#saved.get(librariesKey)?.value);
+    this.#saved.delete(librariesKey);
+    if (all.length === 0) return;
+    const payload = sealed(
+      all.flatMap(({ code }) => [Uint8Array.of(libraryType), ...stringParts(code)]),
+      latest,
+    );
+    for (const { write } of this.#parts.link.primaries())
+      await write(['FUNCTION', 'RESTORE', payload, replace ? 'FLUSH' : 'REPLACE']).catch((error: Error) => {
+        throw explained('the functions of the snapshot', error);
+      });
+  }
+
+  /** Restores everything but the values of database 0, and removes it from the snapshot. */
+  async #restoreDumps(): Promise<void> {
+    const entries = this.#saved.freeze();
+    let batch: (readonly [FrozenEntry, Uint8Array])[] = [];
+    let bytes = 0;
+    const send = async (): Promise<void> => {
+      const results = await Promise.allSettled(batch.map(([entry, payload]) => this.#restoreKey(entry, payload)));
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+      [batch, bytes] = [[], 0];
+    };
+    try {
+      for (const entry of entries) {
+        if (!this.#turns.hasTime) await this.#turns.next();
+        if (!entry.collection && databaseOf(entry.key) === 0) continue;
+        const payload = await this.#dump(entry);
+        bytes += payload.length;
+        if (batch.push([entry, payload]) === batchKeys || bytes >= batchBytes) await send();
+      }
+      await send();
+    } finally {
+      entries.close();
+    }
+  }
+
+  async #dump({ collection, value, flags }: FrozenEntry): Promise<Uint8Array> {
+    if (!collection) return dumpString(hasTypePrefix(flags) ? splitTyped(value).value : value);
+    for (const steps = dumpCollection(collection); ; ) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      if (!this.#turns.hasTime) await this.#turns.next();
+    }
+  }
+
+  async #restoreKey({ key: stored, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
+    const { link, clock } = this.#parts;
+    const [database, key] = [databaseOf(stored), Uint8Array.from(keyWithoutDatabase(stored))];
+    this.#saved.delete(Uint8Array.from(stored));
+    const nowMs = clock.wallMs();
+    if (hasExpired(expiresAtMs, nowMs)) {
+      this.#counts.expired++;
+      return;
+    }
+    const ttlMs = expiresAtMs === 0 ? 0 : Math.ceil(expiresAtMs - nowMs);
+    try {
+      await link.write(key, ['RESTORE', key, `${ttlMs}`, payload], bulkLane(database));
+      this.#counts.restored++;
+    } catch (error) {
+      const { cause } = error as Error;
+      if (!(cause instanceof EngineError && cause.message.startsWith('BUSYKEY')))
+        throw explained(placeOf(database, key), error as Error);
+      this.#counts.skipped++;
+    }
+  }
+}
+
+function explained(what: string, error: Error): Error {
+  if (!(error instanceof DcacheError) || error.code !== 'internal') return error;
+  return new DcacheError(
+    'unsupported',
+    `${what} cannot be restored: ${error.message}; streams and functions need Valkey, or Redis 7`,
+  );
+}

@@ -1,0 +1,27 @@
+import type { EngineLink, EnginePrimary } from './engine-link.js';
+import type { LaneKind } from './wire/connection.js';
+import { textOf } from './wire/topology.js';
+
+/** A database of one server of the engine that has keys. */
+export interface UsedDatabase {
+  readonly primary: EnginePrimary;
+  readonly database: number;
+  readonly keys: number;
+}
+
+export async function usedDatabases(link: EngineLink): Promise<readonly UsedDatabase[]> {
+  const found = link.primaries().map(async (primary) => {
+    const lines = textOf(await primary.read(['INFO', 'keyspace'])).matchAll(/^db(\d+):keys=([1-9]\d*)/gm);
+    return [...lines].map(([, database, keys]) => ({ primary, database: Number(database), keys: Number(keys) }));
+  });
+  return (await Promise.all(found)).flat();
+}
+
+export function bulkLane(database: number): LaneKind {
+  return { database, version: 2, isBulk: true };
+}
+
+/** A key in a message. */
+export function placeOf(database: number, key: Uint8Array): string {
+  return `the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())} of database ${database}`;
+}
