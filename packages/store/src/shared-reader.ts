@@ -48,6 +48,7 @@ export class SharedReader {
   #directory: Uint32Array = new Uint32Array(0);
   #slabs: Int32Array[] = [];
   #segments = new Map<number, Uint8Array>();
+  #droppedBytes = 0;
   readonly #record = new RecordView();
   readonly #copy = new Uint8Array(COPY_BYTES);
   readonly #found: { -readonly [Field in keyof StoredValue]: StoredValue[Field] } = {
@@ -71,6 +72,11 @@ export class SharedReader {
     this.#headerWords = new Int32Array(header);
     this.#headerNumbers = new Float64Array(header);
     this.#receive = receive;
+  }
+
+  /** The size of all segments that this reader has dropped. They stay in memory until its thread collects garbage. */
+  get droppedBytes(): number {
+    return this.#droppedBytes;
   }
 
   /** Log time, as of the last entry of the log that the writer has applied. */
@@ -120,6 +126,7 @@ export class SharedReader {
     for (let message = this.#receive(); message; message = this.#receive())
       switch (message.type) {
         case 'index':
+          for (const { length } of this.#segments.values()) this.#droppedBytes += length;
           this.#number = message.number;
           this.#directory = new Uint32Array(message.directory);
           this.#slabs = message.slabs.map((buffer) => new Int32Array(buffer));
@@ -132,6 +139,7 @@ export class SharedReader {
           this.#segments.set(message.id, bytesIn(message.buffer));
           break;
         case 'dropped':
+          this.#droppedBytes += this.#segments.get(message.id)?.length ?? 0;
           this.#segments.delete(message.id);
           break;
       }

@@ -15,6 +15,7 @@ import { KeyFrequencies } from '../observe/key-frequencies.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
 import { InputGuard } from '../security/input-guard.js';
+import { MemoryReturn } from '../state/memory-return.js';
 import { grpcClients } from './grpc-clients.js';
 import { httpClients } from './http-clients.js';
 import { MainLink } from './main-link.js';
@@ -49,6 +50,7 @@ export interface ThreadChannels {
 export class ThreadServer {
   readonly #link: MainLink;
   readonly #reader: SharedReader;
+  readonly #memory = new MemoryReturn();
   readonly #state: SharedState;
   readonly #metrics: RequestMetrics;
   readonly #slow: ThreadSlowLog;
@@ -173,6 +175,7 @@ export class ThreadServer {
   #report(isAnswer: boolean): void {
     const resp = this.#resp;
     this.#reader.update();
+    this.#memory.dropped(this.#reader.droppedBytes);
     this.#slow.floorMs = this.#state.slowFloorMs;
     const { accepted, refused, timedOut, dropped } = this.#mux.stats();
     const { errors } = resp.accounting;

@@ -30,3 +30,18 @@ test('the garbage collector of V8 can be called without a flag at the start', ()
   memory.look(0);
   assert.equal(globalThis.gc, undefined);
 });
+
+test('the collection is repeated a few times, for memory that a snapshot has held', () => {
+  let collections = 0;
+  const memory = new MemoryReturn(() => collections++);
+  memory.look(0, 64 * mebibyte);
+  for (let i = 0; i < 10_000; i++) memory.look(0);
+  assert.equal(collections, 7);
+});
+
+test('a thread collects garbage after it has dropped many segments', () => {
+  let collections = 0;
+  const memory = new MemoryReturn(() => collections++);
+  for (let i = 0; i < 100; i++) memory.dropped(i * mebibyte);
+  assert.equal(collections, 3);
+});

@@ -3,6 +3,8 @@ import { runInNewContext } from 'node:vm';
 
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
 const leastBytes = 32 * 1_048_576;
+/** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
+const collectingLooks: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 
 /**
  * Returns the memory of an idle node to the system. V8 collects garbage only while a program allocates. So this class
@@ -13,8 +15,11 @@ export class MemoryReturn {
   /** The maximum size of the store since the last collection. */
   #mostBytes = 0;
   #lastBytes = 0;
+  /** The number of looks since the store has become smaller. */
+  #looks = Number.POSITIVE_INFINITY;
+  #droppedBytes = 0;
 
-  constructor(collect: () => void = collector()) {
+  constructor(collect: () => void = collectGarbage) {
     this.#collect = collect;
   }
 
@@ -27,20 +32,31 @@ export class MemoryReturn {
     const bytes = allocatedBytes + logBytes;
     this.#lastBytes = allocatedBytes;
     this.#mostBytes = Math.max(this.#mostBytes, bytes);
-    if (!isSteady || this.#mostBytes - bytes < leastBytes) return !isSteady;
-    this.#mostBytes = bytes;
+    if (isSteady && this.#mostBytes - bytes >= leastBytes) {
+      this.#mostBytes = bytes;
+      this.#looks = 0;
+    }
+    if (collectingLooks.includes(this.#looks++)) this.#collect();
+    return !isSteady;
+  }
+
+  /** For a thread that reads the store. Call it periodically with the size of all segments that it has dropped so far. */
+  dropped(bytes: number): void {
+    if (bytes - this.#droppedBytes < leastBytes) return;
+    this.#droppedBytes = bytes;
     this.#collect();
-    return false;
   }
 }
 
 let known: (() => void) | undefined;
 
-/** The `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
-function collector(): () => void {
-  if (known) return known;
-  setFlagsFromString('--expose-gc');
-  known = runInNewContext('gc') as () => void;
-  setFlagsFromString('--no-expose-gc');
-  return known;
+/** Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
+function collectGarbage(): void {
+  // All threads share the flag, so another one can reset it too early.
+  for (let tries = 0; !known && tries < 3; tries++) {
+    setFlagsFromString('--expose-gc');
+    known = runInNewContext('globalThis.gc') as typeof known;
+    setFlagsFromString('--no-expose-gc');
+  }
+  known?.();
 }
