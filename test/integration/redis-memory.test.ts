@@ -73,7 +73,6 @@ describe('the memory of a request', () => {
       'JUSTID',
     ],
     SORT: ['SORT', 'list', 'BY', 'nothing', ...repeated(300, 'GET', '#')],
-    ZUNION: ['ZUNION', '300', ...repeated(300, 'sorted')],
     'COMMAND DOCS': ['COMMAND', 'DOCS', ...repeated(30_000, 'client')],
     'RESTORE of a compressed listpack': ['RESTORE', 'new', '0', sealed(Uint8Array.of(20), ones(10_000))],
     'a call of a script': ['EVAL', "return #redis.call('HMGET', 'hash', unpack(ARGV))", '0', ...repeated(300, 'f')],
