@@ -17,6 +17,8 @@
  * Reading order: `server.ts`, `session.ts` (one connection), `active-call.ts` (one call), `core/connection.ts`
  * (HTTP/2 without sockets), `core/header-decoder.ts` (HPACK).
  */
+
+export { SocketWriter } from '@dcache/base';
 export { StreamCall, UnaryCall } from './call.js';
 export { Connection } from './core/connection.js';
 export { type ConnectionEvents, type ConnectionLimits, defaultConnectionLimits } from './core/connection-events.js';
@@ -30,5 +32,4 @@ export { ResponsePostponed } from './response-budget.js';
 export { GrpcServer, type GrpcServerOptions } from './server.js';
 export type { Answer, Handler, Implementation, OtherHandler, Service } from './service.js';
 export type { Authorize, OnFailure } from './session.js';
-export { SocketWriter } from './socket-writer.js';
 export { type Fault, Status, type StatusError } from './status.js';

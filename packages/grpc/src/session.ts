@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Clock, Logger, Share, SharedBudget } from '@dcache/base';
+import { SocketWriter } from '@dcache/base';
 import { ActiveCall, initialWindow } from './active-call.js';
 import { tooLate } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
@@ -18,7 +19,6 @@ import { RequestBudget } from './request-budget.js';
 import { ResponseBudget } from './response-budget.js';
 import type { Route, Routes } from './service.js';
 import type { SharedHeaders } from './shared-headers.js';
-import { SocketWriter } from './socket-writer.js';
 import { metadataHeaders, Status, type StatusError, statusHeaders } from './status.js';
 
 /**

@@ -402,6 +402,12 @@ export interface CommandHandler {
   servers(): readonly ServerInfo[];
 }
 
+/** Receives the result of a write: either `resolve` or `reject` is called, once. */
+export interface WriteReceiver {
+  resolve(reply: Reply): void;
+  reject(error: unknown): void;
+}
+
 export interface RequestOptions {
   /**
    * The time at which the client stops waiting, according to `Clock.monotonicMs` of the server. Default: never. The

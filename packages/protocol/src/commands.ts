@@ -51,6 +51,7 @@ export {
   type TransactionWrite,
   takesSession,
   type UpdateCommand,
+  type WriteReceiver,
   withSession,
 } from './command.js';
 export { commandBytes, readCommand, writeCommand } from './command-codec.js';
@@ -67,7 +68,8 @@ export {
   librariesKey,
 } from './database.js';
 export { maxDurationMs, parseDuration } from './duration.js';
-export { DcacheError, type ErrorCode, errorMetadata, errorTable, toDcacheError } from './errors.js';
+export { entryTooLarge, maxEntryBytes, maxTransactionBytes } from './entry-size.js';
+export { DcacheError, type ErrorCode, errorMetadata, errorTable, NotAppendedError, toDcacheError } from './errors.js';
 export {
   allowedMethods,
   type HttpHeaders,
@@ -112,6 +114,7 @@ export {
   maxLimits,
   maxManyBytes,
   maxManyKeys,
+  smallBytes,
   valueSizeFault,
 } from './limits.js';
 export {
@@ -124,8 +127,21 @@ export {
 } from './log-entry.js';
 export { atomicOf } from './marker-checks.js';
 export { parseReadLevel } from './read-level.js';
-export { readReply, writeReply } from './reply-codec.js';
+export { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from './relay-codec.js';
+export { readError, readReply, writeReply } from './reply-codec.js';
 export { formatDouble, numberPartOf, parseAnyDouble, parseDouble, withoutZeros } from './resp/double.js';
+export {
+  decodeJobRequest,
+  decodeJobResults,
+  encodeJobRequest,
+  encodeJobResults,
+  type JobKind,
+  type JobOutcome,
+  type JobRequest,
+  type JobResults,
+  type RemoteCommand,
+  type RemoteJob,
+} from './resp/job-codec.js';
 export {
   encodeRespReply,
   noReply,

@@ -109,3 +109,8 @@ export function toDcacheError(error: unknown): DcacheError {
   if (error instanceof DcacheError) return error;
   return new DcacheError('internal', error instanceof Error ? error.message : String(error), { cause: error });
 }
+
+/** The entry is certainly not in the log, so it can be sent again, to this leader or the next one. No client sees this error. */
+export class NotAppendedError extends Error {
+  override readonly name = 'NotAppendedError';
+}

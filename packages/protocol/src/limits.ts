@@ -15,6 +15,9 @@ export const maxManyKeys = 1_024;
 /** Maximum size of the values in one response. */
 export const maxManyBytes: number = 32 * 1_048_576;
 
+/** Responses up to this size reserve no memory. The limits of connections bound their number. */
+export const smallBytes = 16_384;
+
 /** The highest limits that a node can have. */
 export const maxLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 32 * 1_048_576 };
 

@@ -1,5 +1,6 @@
 import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
 import type { Reply, ReplyType } from './command.js';
+import { DcacheError, type ErrorCode, errorTable } from './errors.js';
 
 /** Bits of a reply's type. Each is set if its part follows the revision, in this order. */
 const hasCount = 0x80;
@@ -37,4 +38,11 @@ export function readReply(reader: ByteReader, isResult = false): Reply {
     return value === undefined ? { type, revision, count } : { type, revision, count, value };
   if (isResult) throw new BytesError('a result of a transaction has results of its own');
   return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
+}
+
+/** An unknown code from a newer version counts as `internal`. */
+export function readError(reader: ByteReader): DcacheError {
+  const code = reader.text();
+  const message = reader.text();
+  return new DcacheError(Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal', message);
 }

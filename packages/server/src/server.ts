@@ -17,12 +17,12 @@ import { withRescue } from './admin/rescue.js';
 import { ApiServer } from './api/api-server.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Group } from './group/group.js';
-import { readinessOf, reportOf } from './group/group-report.js';
 import { peersOf } from './group/peer-links.js';
 import { basisOf, Lifecycle } from './lifecycle.js';
 import { FoundingBounds } from './members/founding-bounds.js';
 import { LocalNode } from './members/local-node.js';
 import type { NodeBasis } from './node-basis.js';
+import { readinessOf, reportOf } from './observe/group-report.js';
 import type { Overview } from './observe/overview.js';
 import { ReadinessReporter } from './observe/readiness-reporter.js';
 import type { ServerStatus } from './observe/status.js';
@@ -104,7 +104,7 @@ export class Server implements CommandHandler {
     this.#apiServer = new ApiServer({
       ...basis,
       handler: requests,
-      respCache: requests,
+      data: requests,
       views: (level) => requests.views(level),
       diagnostics,
       admin,

@@ -1,6 +1,7 @@
 /** Parts of a node without sockets, for the simulation in this repository. They can change in any version. */
 
 export type { Member as GossipMember } from '@dcache/serf';
+export { ClientResources } from './api/client-resources.js';
 export { nearCall, nearReads } from './api/grpc/near.js';
 export { watchCall } from './api/grpc/watch.js';
 export { withIdempotency } from './api/http/idempotency.js';
@@ -19,6 +20,7 @@ export { voterCount } from './members/voters.js';
 export { RequestMetrics } from './observe/metrics-requests.js';
 export { SlowLog } from './observe/slow-log.js';
 export { featureLevel, type PeerTime } from './peers/handshake.js';
+export { InputGuard } from './security/input-guard.js';
 export { renewedBy } from './state/cache-content.js';
 export type { Change } from './state/changes.js';
 export { writeIdentity } from './state/directory.js';

@@ -1,9 +1,6 @@
 import type { Share } from '@dcache/base';
-import { DcacheError } from '@dcache/protocol/commands';
-import type { Turns } from './turns.js';
-
-/** Answers up to this size reserve no memory. The connection limits bound their number. */
-export const smallBytes = 16_384;
+import { DcacheError, smallBytes } from '@dcache/protocol/commands';
+import type { TimeSlices } from './time-slices.js';
 
 /** Ends a read that must be repeated later, because there is no memory for its answer or no time in this turn. */
 class Postponed extends Error {
@@ -18,14 +15,14 @@ class Postponed extends Error {
 /** The share of one answer in the memory for the answers of all clients. */
 export class AnswerRoom {
   readonly #share: Share;
-  readonly #turns: Turns;
+  readonly #slices: TimeSlices;
   #bytes = 0;
   /** The read has begun its work in this turn, so a lack of time does not postpone it. */
   #isRunning = false;
 
-  constructor(share: Share, turns: Turns) {
+  constructor(share: Share, slices: TimeSlices) {
     this.#share = share;
-    this.#turns = turns;
+    this.#slices = slices;
   }
 
   /** Reserves memory for an answer. Returns false if there is too little. */
@@ -69,13 +66,13 @@ export class AnswerRoom {
    * later.
    */
   begin(): void {
-    if (!this.#isRunning && !this.#turns.hasTime) throw new Postponed(0);
+    if (!this.#isRunning && !this.#slices.hasTime) throw new Postponed(0);
     this.#isRunning = true;
   }
 
   /** Continues a large piece of work in a later turn. Rejects if the client has disconnected. */
   async nextTurn(bytes?: number): Promise<void> {
-    await this.#turns.next(bytes);
+    await this.#slices.next(bytes);
     if (this.#share.isClosed) throw gone();
     // The client is not to blame for the memory of an answer that is not complete.
     if (this.#share.bytes === this.#bytes) this.#share.moved();

@@ -20,13 +20,15 @@ import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
 import { type ClientPort, clientLimit, makePort, type PortOptions, type PortStats } from './port.js';
-import type { RespCache } from './resp/cache.js';
-import type { RespEngine, RespRelay } from './resp/definition.js';
+import type { RespEngine } from './resp/definition.js';
+import type { RespCache, RespData } from './resp/node/cache.js';
+import type { RespRelay } from './resp/node/peers.js';
 import type { RespApi } from './resp/resp.js';
 
 export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly handler: CommandHandler;
-  readonly respCache: RespCache;
+  /** The cache, or what is known about the data of an engine. */
+  readonly data: RespCache | RespData;
   /** Undefined if this node has no data. */
   readonly views?: ValueViews;
   readonly watches: WatchSource;
@@ -86,7 +88,8 @@ export class ApiServer {
     const { settings, limits, security, diagnostics, admin, peers, time, guard, clock, logger } = options;
     const { tokens, tls } = security;
     const authorize: Authorize = (authorization, access) => tokens?.check(authorization, access);
-    const pages = options.engine?.pages ?? new KeyPages(options.respCache, () => randomBytes(6).toString('base64url'));
+    const pages =
+      options.engine?.pages ?? new KeyPages(options.data as RespCache, () => randomBytes(6).toString('base64url'));
     const api = {
       pages,
       watches: options.watches,
@@ -117,7 +120,7 @@ export class ApiServer {
       const { RespApi } = await import('./resp/resp.js');
       this.#resp = new RespApi({
         ...api,
-        cache: options.respCache,
+        data: options.data,
         relay: options.relay,
         status: () => diagnostics.status(),
         maxClients: clientLimit(maxConnections),

@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net';
 import { type Clock, type Share, SharedBudget, systemClock } from '@dcache/base';
 import type { ResolvedOptions } from '../settings/options.js';
-import { Turns } from './turns.js';
+import { AnswerRoom } from './answer-room.js';
+import { TimeSlices } from './time-slices.js';
 
 export interface ClientResourcesOptions {
   /** Memory for incomplete requests, and the same for unread answers, in bytes. Default 256 MiB. */
@@ -30,12 +31,17 @@ export class ClientResources {
   readonly requests: SharedBudget;
   /** Memory for answers that clients have not read. */
   readonly answers: SharedBudget;
-  readonly turns: Turns = new Turns();
+  readonly slices: TimeSlices = new TimeSlices();
   readonly #answersOf = new WeakMap<Socket, Share>();
 
   constructor({ maxBytes = 268_435_456, clock = systemClock }: ClientResourcesOptions = {}) {
     this.requests = new SharedBudget({ maxBytes, clock, pausesWaiting: true });
     this.answers = new SharedBudget({ maxBytes, clock });
+  }
+
+  /** The memory for one answer of a client. */
+  roomIn(share: Share): AnswerRoom {
+    return new AnswerRoom(share, this.slices);
   }
 
   /** Changes both limits. Returns false, and changes nothing, if the clients hold more than a lower limit. */

@@ -2,7 +2,7 @@ import { type Clock, formatAddress, isUnspecified } from '@dcache/base';
 import { type CommandHandler, DcacheError, type ServerInfo } from '@dcache/protocol/commands';
 import { listenAddresses } from '@dcache/serf';
 import { ApiServer } from '../api/api-server.js';
-import type { RespCache } from '../api/resp/cache.js';
+import type { RespData } from '../api/resp/node/cache.js';
 import { NodeDiagnostics, type NodeReport } from '../diagnostics.js';
 import { RequestGate } from '../group/request-gate.js';
 import { basisOf, Lifecycle } from '../lifecycle.js';
@@ -171,7 +171,7 @@ export class EngineServer {
         },
       },
       relay: this.#relay,
-      respCache: noCache(requests, this.#stats, clock),
+      data: dataOf(requests, this.#stats, clock),
       engine: { resp: new EngineResp(link, limits), pages },
       watches: noWatches,
     });
@@ -196,34 +196,13 @@ const noWatches: WatchSource = {
   leave: () => {},
 };
 
-/** The node's own part of the cache for Redis commands. The engine runs every command that touches data. */
-function noCache(handler: CommandHandler, stats: EngineStats, clock: Clock): RespCache {
-  const refuse = (): never => {
-    throw new DcacheError('unsupported', 'the engine holds the data');
-  };
+/** What Redis commands tell about the data. The engine runs every command that touches it. */
+function dataOf(handler: CommandHandler, stats: EngineStats, clock: Clock): RespData {
   return {
-    look: async () => refuse(),
-    findNow: () => undefined,
-    views: () => undefined,
-    write: (command) => handler.write(command),
-    withDefaults: refuse,
-    submit: refuse,
-    store: {
-      // INFO asks for the number of functions, which only the engine knows.
-      get: () => undefined,
-      scanFrom: refuse,
-      stats: () => stats.stats,
-      countOf: (database) => stats.countOf(database),
-      attempt: refuse,
-      newDraft: refuse,
-      combining: refuse,
-      parting: refuse,
-      freeze: refuse,
-      // The engine is not asked for it. INFO then has the present size.
-      peakBytes: 0,
-    },
-    nowMs: () => clock.wallMs(),
-    listen: () => () => {},
+    // The engine is not asked for its peak. INFO then has the present size.
+    usage: { stats: () => stats.stats, countOf: (database) => stats.countOf(database), peakBytes: 0 },
     eviction: 'none',
+    nowMs: () => clock.wallMs(),
+    write: (command) => handler.write(command),
   };
 }

@@ -1,8 +1,7 @@
 import { type Address, type Clock, type Logger, parseAddress } from '@dcache/base';
-import { CommandType, type Reply } from '@dcache/protocol/commands';
+import { CommandType, maxEntryBytes, type Reply } from '@dcache/protocol/commands';
 import { RaftNode, type RaftNodeOptions, type RaftStatus, type Transport } from '@dcache/raft';
 import type { Serf } from '@dcache/serf';
-import { maxEntryBytes } from '../log/entry-size.js';
 import { expireInTime } from '../log/expiry-clock.js';
 import { FeatureGate } from '../log/feature-gate.js';
 import { GroupCommit } from '../log/group-commit.js';
@@ -265,7 +264,7 @@ export class Group {
       maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
       term: () => log.leaderTerm,
       readable: (command) => gate.forMembers(command),
-      delay: (command, from) => longWrites.delay(command, () => contention.turns.delay(command, from ?? log.id)),
+      delay: (command, from) => longWrites.delay(command, () => contention.locks.delay(command, from ?? log.id)),
       admit: (command) => near.admit(command),
       defer: (run) => log.beforeTurn(run),
       clock,

@@ -2,8 +2,8 @@ import { BytesError, type Logger } from '@dcache/base';
 import { largeEntryBytes } from '@dcache/raft';
 import { departureResponse } from '../members/departure.js';
 import { answerForwarded, ForwardFrame } from '../peers/forwarder.js';
+import { answerLockRequest, endLock } from '../peers/key-lock-client.js';
 import type { Reply } from '../peers/peers.js';
-import { answerTurnRequest, endTurn } from '../peers/turn-taker.js';
 import type { Group } from './group.js';
 
 /** Gives a frame that does not belong to Raft to the part that it is for. Throws a `BytesError` for an unknown one. */
@@ -47,14 +47,14 @@ export function handlePeerFrame(
     case ForwardFrame.farewell:
       farewells.receive(from, payload);
       return;
-    case ForwardFrame.turnRequest:
-      answerTurnRequest(contention.turns, from, payload, reply);
+    case ForwardFrame.lockRequest:
+      answerLockRequest(contention.locks, from, payload, reply);
       return;
-    case ForwardFrame.turnGranted:
-      contention.turnTaker.receive(payload);
+    case ForwardFrame.lockGranted:
+      contention.lockClient.receive(payload);
       return;
-    case ForwardFrame.turnEnd:
-      endTurn(contention.turns, from, payload);
+    case ForwardFrame.lockEnd:
+      endLock(contention.locks, from, payload);
       return;
     case ForwardFrame.jobRequest:
       contention.jobs.receive(payload, reply);

@@ -3,6 +3,7 @@ import {
   CommandType,
   DcacheError,
   type Found,
+  NotAppendedError,
   ReadLevel,
   type ReadOptions,
   type Reply,
@@ -10,7 +11,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { RaftStatus } from '@dcache/raft';
 import type { LogTime } from '../log/log-time.js';
-import { NotAppendedError, type ReplicatedLog } from '../log/replicated-log.js';
+import type { ReplicatedLog } from '../log/replicated-log.js';
 import type { Find, FindView } from '../state/found.js';
 import type { CacheStateMachine } from '../state/state-machine.js';
 import { unlessExpired } from '../state/unless-expired.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Clock, systemClock } from '@dcache/base';
 import { type Command, CommandType, type Found, ReplyType } from '@dcache/protocol';
-import type { WriteReceiver } from '../log/write-receiver.js';
+import type { WriteReceiver } from '@dcache/protocol/commands';
 import { RequestGate, type RequestTarget } from './request-gate.js';
 
 const key = new Uint8Array([1]);

@@ -11,8 +11,9 @@ import {
   type Reply,
   type RequestOptions,
   type ServerInfo,
+  type WriteReceiver,
 } from '@dcache/protocol/commands';
-import { replyOf, report, type WriteReceiver } from '../log/write-receiver.js';
+import { replyOf, report } from '../log/write-receiver.js';
 import { withDefaultTtl } from './default-ttl.js';
 
 /** Time limit for pending requests when the node stops, in milliseconds. */

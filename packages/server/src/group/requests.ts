@@ -3,7 +3,7 @@ import type { EvictionPolicy, Store } from '@dcache/store';
 import type { LogTime } from '../log/log-time.js';
 import type { Contention } from '../peers/contention.js';
 import type { JobLink } from '../peers/job-link.js';
-import type { TurnTaker } from '../peers/turn-taker.js';
+import type { KeyLockClient } from '../peers/key-lock-client.js';
 import type { ChangeListener } from '../state/changes.js';
 import type { Find, FindView } from '../state/found.js';
 import type { CacheStateMachine } from '../state/state-machine.js';
@@ -13,8 +13,8 @@ import type { Router } from './router.js';
 
 /** The requests of clients to a node of a cluster, for all protocols. */
 export class Requests extends RequestGate {
-  /** Turns to write what depends on reads. */
-  readonly turns: TurnTaker;
+  /** Locks to write what depends on reads. */
+  readonly locks: KeyLockClient;
   /** Gives scripts to the leader. */
   readonly jobs: JobLink;
   readonly announceBusy: () => void;
@@ -29,7 +29,7 @@ export class Requests extends RequestGate {
     stateMachine: CacheStateMachine,
     time: LogTime,
     changes: ChangeFeed,
-    { jobs, turnTaker, announceBusy }: Pick<Contention, 'jobs' | 'turnTaker' | 'announceBusy'>,
+    { jobs, lockClient, announceBusy }: Pick<Contention, 'jobs' | 'lockClient' | 'announceBusy'>,
     settings: WriteSettings,
     observeRead: (isHit: boolean) => void,
   ) {
@@ -38,7 +38,7 @@ export class Requests extends RequestGate {
     this.#stateMachine = stateMachine;
     this.#time = time;
     this.#changes = changes;
-    this.turns = turnTaker;
+    this.locks = lockClient;
     this.jobs = jobs;
     this.announceBusy = announceBusy;
   }
@@ -81,6 +81,10 @@ export class Requests extends RequestGate {
 
   get store(): Store {
     return this.#stateMachine.store;
+  }
+
+  get usage(): Store {
+    return this.store;
   }
 
   get eviction(): EvictionPolicy {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Command, CommandType, DcacheError, ReplyType } from '@dcache/protocol';
-import { NotAppendedError } from '../log/replicated-log.js';
+import { NotAppendedError } from '@dcache/protocol/commands';
 import { FakeLeader, make, self, set, text, turns, watch } from './router.test.helper.js';
 
 /** A router that follows node 2, and has a session there. */

@@ -5,6 +5,7 @@ import {
   commandBytes,
   DcacheError,
   type Found,
+  NotAppendedError,
   type ReadOptions,
   type Reply,
   ReplyType,
@@ -12,17 +13,17 @@ import {
   type ServerInfo,
   type SessionStamp,
   takesSession,
+  type WriteReceiver,
   withSession,
 } from '@dcache/protocol/commands';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
-import { NotAppendedError } from '../log/replicated-log.js';
-import { replyOf, type WaitingWrite, type WriteReceiver } from '../log/write-receiver.js';
+import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
 import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
 import { asValue, mostJsonBytes } from '../state/collection-json.js';
+import { limited } from '../state/read-limit.js';
 import { LeaderDeadline, type WaitLimit } from './leader-deadline.js';
-import { limited } from './read-limit.js';
 import { isMember, Reader, type ReplicaView } from './reader.js';
 
 export interface RouterOptions extends ReplicaView {

@@ -1,6 +1,6 @@
 import type { Clock } from '@dcache/base';
+import { Crowd } from '@dcache/base';
 import type { Requests } from '../group/requests.js';
-import { Crowd } from '../log/crowd.js';
 
 /** Longest time for which reads wait for others, in milliseconds. */
 const mostWaitMs = 1;

@@ -18,9 +18,9 @@ import { hasArity } from '../api/resp/subcommands.js';
 import { UnreadReplies } from '../api/resp/unread-replies.js';
 import type { InputGuard } from '../security/input-guard.js';
 import type { FindView } from '../state/found.js';
+import { ConnectionRelay } from './connection-relay.js';
 import { DelayedReads } from './delayed-reads.js';
 import type { PlainState } from './messages.js';
-import { Relay } from './relay.js';
 import type { ThreadParts } from './thread-parts.js';
 
 /** What the Redis clients of an I/O thread share. */
@@ -48,7 +48,7 @@ const commands = new Map([...stringCommands, ...keyCommands].map((command) => [c
 export class ThreadRespClient {
   readonly #thread: RespThread;
   readonly #socket: Socket;
-  readonly #relay: Relay;
+  readonly #relay: ConnectionRelay;
   readonly #writer = new RespReplyWriter();
   readonly #pipeline: Pipeline;
   readonly #unread: UnreadReplies;
@@ -84,7 +84,7 @@ export class ThreadRespClient {
         this.#relay.ask(bytes, onAnswered);
       },
     });
-    this.#relay = new Relay(thread.link, socket, 'resp', {
+    this.#relay = new ConnectionRelay(thread.link, socket, 'resp', {
       onRoom: () => this.#run(),
       onEnd: () => {
         this.#isEnding = true;

@@ -8,9 +8,9 @@ import {
   type Reply,
   type RequestOptions,
   type ServerInfo,
+  smallBytes,
 } from '@dcache/protocol/commands';
 import type { SharedReader, StoredValue } from '@dcache/store';
-import { smallBytes } from '../api/answer-room.js';
 import type { Find, FindView } from '../state/found.js';
 import { foundOf } from '../state/found.js';
 import { unlessExpired } from '../state/unless-expired.js';

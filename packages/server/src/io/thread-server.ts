@@ -16,6 +16,7 @@ import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
 import { InputGuard } from '../security/input-guard.js';
 import { MemoryReturn } from '../state/memory-return.js';
+import { relay } from './connection-relay.js';
 import { grpcClients } from './grpc-clients.js';
 import { httpClients } from './http-clients.js';
 import { MainLink } from './main-link.js';
@@ -27,7 +28,6 @@ import {
   type ToMain,
   type ToThread,
 } from './messages.js';
-import { relay } from './relay.js';
 import { type RespThread, ThreadRespClient } from './resp-client.js';
 import { Count, SharedState } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';

@@ -11,11 +11,11 @@ import {
   ReplyType,
   type SetCommand,
 } from '@dcache/protocol';
+import { NotAppendedError } from '@dcache/protocol/commands';
 import { HandClock, turn } from '@dcache/testing';
 import fc from 'fast-check';
 import { GroupCommit } from './group-commit.js';
 import { LogTime } from './log-time.js';
-import { NotAppendedError } from './replicated-log.js';
 
 const set = (key: string, valueBytes = 1): SetCommand => ({
   type: CommandType.set,

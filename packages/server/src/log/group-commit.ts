@@ -1,19 +1,18 @@
-import { type Clock, systemClock } from '@dcache/base';
+import { type Clock, Gathering, systemClock } from '@dcache/base';
 import {
   type Command,
   checkCommand,
   commandBytes,
   DcacheError,
   encodeLogEntry,
+  entryTooLarge,
   maxBatchBytes,
   maxLimits,
+  NotAppendedError,
   type Reply,
 } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from './batches.js';
-import { Gathering } from './crowd.js';
-import { entryTooLarge } from './entry-size.js';
 import type { LogTime } from './log-time.js';
-import { NotAppendedError } from './replicated-log.js';
 import { replyOf, type WaitingWrite } from './write-receiver.js';
 
 /** Appends an entry. Resolves with the replies of its commands when it is applied. */
@@ -42,7 +41,7 @@ export interface GroupCommitParts {
   readonly term?: () => number;
   /** Returns a command in a form that all members can read. */
   readonly readable?: (command: Command) => Command;
-  /** Returns a promise if a write must wait for the turn of another node. */
+  /** Returns a promise if a write must wait for the lock of another node. */
   readonly delay?: (command: Command, from: number | undefined) => Promise<void> | undefined;
   /** Returns the limit for an entry with these commands. */
   readonly maxBytes?: (commands: readonly Command[]) => number;

@@ -54,16 +54,16 @@ export class LongWrites {
 
   /**
    * Call it on the leader before a write is appended. Returns a promise for the time when the write may be tried again, or
-   * undefined if it may be appended now. `turn` returns such a promise if the write must wait for the turn of another node.
+   * undefined if it may be appended now. `lock` returns such a promise if the write must wait for the lock of another node.
    */
-  delay(command: Command, turn: () => Promise<void> | undefined = () => undefined): Promise<void> | undefined {
+  delay(command: Command, lock: () => Promise<void> | undefined = () => undefined): Promise<void> | undefined {
     if (this.#prepared.delete(command)) {
-      // It does not wait for a turn, because the node whose turn it is may wait for this update.
+      // It does not wait for a lock, because the node that has it may wait for this update.
       this.#current?.end();
       return undefined;
     }
-    const turnEnded = turn();
-    if (turnEnded) return turnEnded;
+    const lockEnded = lock();
+    if (lockEnded) return lockEnded;
     const current = this.#current;
     if (current) {
       const changed = changedKeysOf(command);

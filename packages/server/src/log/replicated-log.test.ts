@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DcacheError, Reply } from '@dcache/protocol';
+import { NotAppendedError } from '@dcache/protocol/commands';
 import { RaftError, type RaftErrorCode, type RaftErrorDetails, type RaftNode } from '@dcache/raft';
-import { NotAppendedError, RaftReplicatedLog } from './replicated-log.js';
+import { RaftReplicatedLog } from './replicated-log.js';
 
 /** The log of node 3, which refuses all requests with this error. */
 function refusing(code: RaftErrorCode, details: RaftErrorDetails = {}): RaftReplicatedLog {

@@ -1,4 +1,4 @@
-import { DcacheError, type ErrorCode, ReadLevel, type Reply } from '@dcache/protocol/commands';
+import { DcacheError, type ErrorCode, NotAppendedError, ReadLevel, type Reply } from '@dcache/protocol/commands';
 import {
   type ConfState,
   type MembershipChange,
@@ -45,11 +45,6 @@ export interface ReplicatedLog {
   transferLeadership(to?: number, options?: { readonly mayBeFull?: boolean }): Promise<void>;
   /** Calls `listener` at each change of the known leader. Returns a function that stops this. */
   onLeaderChange(listener: () => void): () => void;
-}
-
-/** The entry is certainly not in the log, so it can be sent again, to this leader or the next one. */
-export class NotAppendedError extends Error {
-  override readonly name = 'NotAppendedError';
 }
 
 /**

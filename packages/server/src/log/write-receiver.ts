@@ -1,10 +1,4 @@
-import type { Command, Reply, SessionStamp } from '@dcache/protocol/commands';
-
-/** Receives the result of a write: either `resolve` or `reject` is called, once. */
-export interface WriteReceiver {
-  resolve(reply: Reply): void;
-  reject(error: unknown): void;
-}
+import type { Command, Reply, SessionStamp, WriteReceiver } from '@dcache/protocol/commands';
 
 /** A write that waits for the log of this node, or for that of the leader. */
 export interface WaitingWrite extends WriteReceiver {

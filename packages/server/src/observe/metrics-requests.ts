@@ -56,6 +56,7 @@ export interface RequestDetails {
  * them.
  */
 export class RequestMetrics {
+  readonly boundsSeconds: readonly number[] = requestBoundsSeconds;
   readonly slow: SlowLog;
   readonly #series: RequestSeries[] = [];
   readonly #errors = new Map<string, number>();

@@ -14,7 +14,7 @@ export interface SlowRequest {
 }
 
 /** Number of the slowest requests that are stored, and for how long. */
-export const mostSlow = 20;
+const mostSlow = 20;
 const rememberedMs = 10 * 60_000;
 /** Maximum number of log lines about slow requests per second. The next line contains the number of omitted ones. */
 const linesPerSecond = 10;
@@ -24,6 +24,7 @@ const linesPerSecond = 10;
  * ones of the last ten minutes are shown on the overview page. A fast request costs only a comparison with `floorMs`.
  */
 export class SlowLog {
+  readonly maxLength: number = mostSlow;
   /** Faster requests need not be recorded. */
   floorMs = 0;
   #thresholdMs: number;

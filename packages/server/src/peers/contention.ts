@@ -1,9 +1,9 @@
 import type { Clock } from '@dcache/base';
 import type { GroupCommit } from '../log/group-commit.js';
-import { Turns } from '../log/turns.js';
+import { KeyLocks } from '../log/key-locks.js';
 import type { FrameSender } from './forwarder.js';
 import { JobLink } from './job-link.js';
-import { TurnTaker } from './turn-taker.js';
+import { KeyLockClient } from './key-lock-client.js';
 
 export interface ContentionParts {
   readonly sender: FrameSender;
@@ -21,19 +21,19 @@ export interface ContentionParts {
   readonly clock: Clock;
 }
 
-/** What nodes do whose clients write the same keys: they take turns, or give their work to the leader. */
+/** What nodes do whose clients write the same keys: they take locks, or give their work to the leader. */
 export class Contention {
-  readonly turns: Turns;
-  readonly turnTaker: TurnTaker;
+  readonly locks: KeyLocks;
+  readonly lockClient: KeyLockClient;
   readonly jobs: JobLink;
   readonly #log: ContentionParts['log'];
 
   constructor({ sender, log, groupCommit, settle, clock }: ContentionParts) {
     this.#log = log;
-    this.turns = new Turns(settle, clock);
-    this.turnTaker = new TurnTaker({
+    this.locks = new KeyLocks(settle, clock);
+    this.lockClient = new KeyLockClient({
       sender,
-      turns: this.turns,
+      locks: this.locks,
       leader: () => log.leader(),
       self: () => log.id,
       clock,
@@ -41,26 +41,26 @@ export class Contention {
     this.jobs = new JobLink({ sender, log, append: (command, term) => groupCommit().append(command, term) });
   }
 
-  /** Call it before and during work that blocks this node for long. The node then keeps its leadership and its turn. */
+  /** Call it before and during work that blocks this node for long. The node then keeps its leadership and its lock. */
   readonly announceBusy = (): void => {
     this.#log.announceBusy();
-    this.turnTaker.renew();
+    this.lockClient.renew();
   };
 
   /** Call it when the connection to a node ends. */
   linkDown(id: number): void {
-    this.turns.leave(id);
+    this.locks.leave(id);
     if (id === this.#log.leader()) this.#broken();
   }
 
   /** Call it at each change of the leader. */
   led(): void {
-    if (!this.#log.isLeader) this.turns.clear();
+    if (!this.#log.isLeader) this.locks.clear();
     this.#broken();
   }
 
   #broken(): void {
-    this.turnTaker.giveUp();
+    this.lockClient.giveUp();
     this.jobs.onBreak();
   }
 }

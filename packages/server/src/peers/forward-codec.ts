@@ -2,10 +2,9 @@ import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import {
   type Command,
   DcacheError,
-  type ErrorCode,
-  errorTable,
   type Reply,
   readCommand,
+  readError,
   readReply,
   type SessionStamp,
   writeCommand,
@@ -95,11 +94,4 @@ function openFrame(bytes: Uint8Array): ByteReader {
   if (format !== forwardFormat)
     throw new BytesError(`forwarded batch of format ${format}; this version reads ${forwardFormat}`);
   return reader;
-}
-
-/** An unknown code from a newer version counts as `internal`. */
-export function readError(reader: ByteReader): DcacheError {
-  const code = reader.text();
-  const message = reader.text();
-  return new DcacheError(Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal', message);
 }

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError, SeededRandom, utf8 } from '@dcache/base';
 import { type Command, CommandType, commandBytes, DcacheError, type Reply, ReplyType } from '@dcache/protocol';
+import { NotAppendedError } from '@dcache/protocol/commands';
 import { HandClock, heapGrowth, turn } from '@dcache/testing';
 import fc from 'fast-check';
 import type { Settled } from '../log/group-commit.js';
-import { NotAppendedError } from '../log/replicated-log.js';
 import { replyOf } from '../log/write-receiver.js';
 import {
   decodeForwardRequest,

@@ -1,8 +1,7 @@
 import { BytesError, type Clock } from '@dcache/base';
-import { type Command, DcacheError, maxBatchBytes, toDcacheError } from '@dcache/protocol/commands';
+import { type Command, DcacheError, maxBatchBytes, NotAppendedError, toDcacheError } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from '../log/batches.js';
 import type { Settled } from '../log/group-commit.js';
-import { NotAppendedError } from '../log/replicated-log.js';
 import type { WaitingWrite } from '../log/write-receiver.js';
 import {
   decodeForwardRequest,
@@ -22,10 +21,10 @@ export const ForwardFrame = {
   /** Asks for the state of the node's data: see `Recovery`. */
   dataRequest: 69,
   dataResponse: 70,
-  /** A node takes a turn to write: see `TurnTaker`. */
-  turnRequest: 71,
-  turnGranted: 72,
-  turnEnd: 73,
+  /** A node takes a lock to write: see `KeyLockClient`. */
+  lockRequest: 71,
+  lockGranted: 72,
+  lockEnd: 73,
   /** A node gives scripts to the leader: see `job-codec.ts`. */
   jobRequest: 74,
   jobResults: 75,

@@ -1,6 +1,7 @@
 import type { Command, Reply } from '@dcache/protocol/commands';
+import { decodeJobRequest, encodeJobResults } from '@dcache/protocol/commands';
+import type { JobLink as RedisJobLink, SendResults } from '../api/resp/node/peers.js';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
-import { decodeJobRequest, encodeJobResults } from './job-codec.js';
 
 export interface JobLinkParts {
   readonly sender: FrameSender;
@@ -9,28 +10,19 @@ export interface JobLinkParts {
   readonly append: (command: Command, term: number) => Promise<Reply>;
 }
 
-/** Sends frames with results back. */
-export type SendResults = (payload: Uint8Array) => void;
-
 /** The messages about work that nodes give to the leader, without their meaning. */
-export class JobLink {
+export class JobLink implements RedisJobLink {
   readonly #parts: JobLinkParts;
-  /** On the leader: handles a request. `payload` is valid during the call. */
   onRequest: ((payload: Uint8Array, answer: SendResults) => void) | undefined;
-  /** Handles results of the leader. */
   onResults: (payload: Uint8Array) => void = () => {};
-  /** Handles a receipt in the log, which has the same content. During an upgrade, a client can have chosen it. */
   onReceipt: (content: Uint8Array) => void = () => {};
-  /** There is another leader, or the connection to the leader has ended. */
   onBreak: () => void = () => {};
-  /** A receipt may be missing, for example after a snapshot. */
   onGap: () => void = () => {};
 
   constructor(parts: JobLinkParts) {
     this.#parts = parts;
   }
 
-  /** The term of the current leader, or 0. */
   get term(): number {
     return this.#parts.log.leaderTerm;
   }
@@ -40,7 +32,6 @@ export class JobLink {
     return log.leader() !== 0 && log.leader() === log.id;
   }
 
-  /** Returns false if there is no other node that leads, or no connection to it. */
   send(request: Uint8Array): boolean {
     const { sender, log } = this.#parts;
     const leader = log.leader();

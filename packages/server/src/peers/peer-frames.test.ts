@@ -5,13 +5,13 @@ import { after, before, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { ByteWriter, SeededRandom, silentLogger, utf8 } from '@dcache/base';
 import { CommandType, UpdateType } from '@dcache/protocol';
+import { encodeRelayMessages, RelayTopic } from '@dcache/protocol/commands';
 import { encodeMessages, type Message, MessageType, makeMessage } from '@dcache/raft';
 import { until } from '@dcache/testing';
 import { Server } from '../server.js';
 import { encodeForwardRequest, encodeForwardResponse } from './forward-codec.js';
 import { ForwardFrame } from './forwarder.js';
 import { dialPeer } from './peer-socket.js';
-import { encodeRelayMessages, RelayTopic } from './relay-codec.js';
 
 /** The Raft id of the peer that sends the frames. */
 const peerId = 4_242;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { systemClock, utf8 } from '@dcache/base';
+import { decodeRelayMessages, encodeRelayMessages, RelayTopic } from '@dcache/protocol/commands';
 import { Relay } from './relay.js';
-import { decodeRelayMessages, encodeRelayMessages, RelayTopic } from './relay-codec.js';
 
 const say = (text: string) => ({ topic: RelayTopic.publish, parts: [utf8(text)] });
 

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter, type Clock } from '@dcache/base';
+import { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { InputGuard } from '../security/input-guard.js';
 import { ForwardFrame } from './forwarder.js';
-import { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from './relay-codec.js';
 
 /** How long messages wait for a connection, in milliseconds, and how many bytes may wait for each node. */
 const maxWaitMs = 5_000;

@@ -1,6 +1,6 @@
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Address, isUnspecified, parseAddress } from '@dcache/base';
+import { type Address, isUnspecified, parseAddress, parseSize } from '@dcache/base';
 import { maxDurationMs, maxLimits, parseDuration, ReadLevel } from '@dcache/protocol/commands';
 import { type EvictionPolicy, evictionPolicies } from '@dcache/store';
 import { parseEngine } from './engine-address.js';
@@ -259,12 +259,10 @@ function entryName(text: string): string {
   );
 }
 
-/** Parses a size such as `1048576`, `64kb`, `1.5mb` or `2GiB`. All units are powers of 1,024. */
+/** `parseSize` for the flag `name`. Throws a `TypeError`. */
 export function parseBytes(text: string, name: string): number {
-  const parts = /^(\d{1,15}(?:\.\d{1,6})?)\s*(?:([kmgt])i?)?b?$/i.exec(text);
-  const power = parts?.[2] ? 'kmgt'.indexOf(parts[2].toLowerCase()) + 1 : 0;
-  const bytes = parts ? Math.round(Number(parts[1]) * 1024 ** power) : Number.NaN;
-  if (!Number.isSafeInteger(bytes))
+  const bytes = parseSize(text);
+  if (bytes === undefined)
     throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes bytes, such as 1048576, 64mb or 2gb`);
   return bytes;
 }

@@ -1,5 +1,5 @@
-import type { RespRelay } from '../api/resp/definition.js';
-import type { RelayMessage } from '../peers/relay-codec.js';
+import type { RelayMessage } from '@dcache/protocol/commands';
+import type { RespRelay } from '../api/resp/node/peers.js';
 
 /** Passes messages between the nodes of one process, as `Relay` does between machines. */
 export class LocalRelay implements RespRelay {

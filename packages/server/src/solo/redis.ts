@@ -2,10 +2,12 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { ArgumentError, formatAddress, isLoopback, type Known, silentLogger, warnOfUnknownOptions } from '@dcache/base';
 import { CommandType, DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
 import type { Authorize } from '../api/access.js';
+import { ClientResources } from '../api/client-resources.js';
 import { RespApi } from '../api/resp/resp.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { SlowLog } from '../observe/slow-log.js';
 import type { ServerStatus } from '../observe/status.js';
+import { InputGuard } from '../security/input-guard.js';
 import { version } from '../version.js';
 import { type CommandFault, CommandFaults } from './command-faults.js';
 import { DataFile } from './data-file.js';
@@ -243,7 +245,9 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   const file = options.file === undefined ? undefined : await DataFile.open(options.file, cache, clock);
   for (let at = 0; at < count; at++) {
     const api = new RespApi({
-      cache,
+      data: cache,
+      resources: new ClientResources({ clock }),
+      guard: new InputGuard(silentLogger, clock),
       faults,
       relay: new LocalRelay(relays),
       limits: defaultLimits,

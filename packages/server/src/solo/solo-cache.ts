@@ -9,13 +9,14 @@ import {
   type ReadOptions,
   type Reply,
   type ServerInfo,
+  type WriteReceiver,
 } from '@dcache/protocol/commands';
 import type { EvictionPolicy, Store } from '@dcache/store';
-import type { RespCache } from '../api/resp/cache.js';
-import { limited } from '../group/read-limit.js';
-import { report, type WriteReceiver } from '../log/write-receiver.js';
+import type { RespCache } from '../api/resp/node/cache.js';
+import { report } from '../log/write-receiver.js';
 import type { ChangeListener } from '../state/changes.js';
 import type { Find, FindView } from '../state/found.js';
+import { limited } from '../state/read-limit.js';
 import { CacheStateMachine } from '../state/state-machine.js';
 import { unlessExpired } from '../state/unless-expired.js';
 import { ChangeFeed } from '../watch/change-feed.js';
@@ -47,6 +48,10 @@ export class SoloCache implements RespCache, CommandHandler {
 
   get store(): Store {
     return this.#machine.store;
+  }
+
+  get usage(): Store {
+    return this.store;
   }
 
   get eviction(): EvictionPolicy {

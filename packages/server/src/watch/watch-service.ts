@@ -1,4 +1,5 @@
 import type { Clock } from '@dcache/base';
+import { FairLimit } from '@dcache/base';
 import {
   DcacheError,
   type WatchedChange,
@@ -7,7 +8,6 @@ import {
   type WatchFilter,
 } from '@dcache/protocol/commands';
 import type { ChangeKind } from '../state/changes.js';
-import { FairLimit } from './fair-limit.js';
 import { formatPosition, type Position, parsePosition } from './position.js';
 import type { Taken, Watch, Watches } from './watches.js';
 

@@ -4,11 +4,13 @@ import type { LogStorage, NodeId, RaftNodeOptions, Transport } from '@dcache/raf
 import {
   type CacheStateMachine,
   type Change,
+  ClientResources,
   commands,
   featureLevel,
   type GossipMember,
   Group,
   handlePeerFrame,
+  InputGuard,
   type Links,
   nearCall,
   nearReads,
@@ -149,7 +151,9 @@ export class CacheNode {
     };
     this.#server = respServerOf(
       {
-        cache: requests,
+        data: requests,
+        resources: new ClientResources({ clock }),
+        guard: new InputGuard(silentLogger, clock),
         relay,
         limits: defaultLimits,
         version: '',

@@ -1,8 +1,8 @@
 import { type Logger, utf8 } from '@dcache/base';
 import { type Answer, ResponsePostponed, type UnaryCall } from '@dcache/grpc';
 import { type DcacheError, errorMetadata, type GrpcMethod, type Reply, toDcacheError } from '@dcache/protocol';
+import type { WriteReceiver } from '@dcache/protocol/commands';
 import { type handleUnaryCall, Metadata, type ServiceError, type UntypedServiceImplementation } from '@grpc/grpc-js';
-import type { WriteReceiver } from '../../log/write-receiver.js';
 import type { RequestDetails, RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
 import { WriteCall } from './write-call.js';
 

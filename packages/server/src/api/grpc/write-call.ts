@@ -1,5 +1,6 @@
 import type { Command, CommandHandler, Reply, RequestOptions } from '@dcache/protocol';
-import { report, type WriteReceiver } from '../../log/write-receiver.js';
+import type { WriteReceiver } from '@dcache/protocol/commands';
+import { report } from '../../log/write-receiver.js';
 
 /** Starts a write. Calls one method of `receiver`, once. */
 type Submit = (command: Command, receiver: WriteReceiver, options: RequestOptions) => void;

@@ -36,7 +36,7 @@ export class AnswerWriter {
   }
 
   get room(): AnswerRoom {
-    this.#room ??= new AnswerRoom(this.#resources.answersOf(this.#socket), this.#resources.turns);
+    this.#room ??= new AnswerRoom(this.#resources.answersOf(this.#socket), this.#resources.slices);
     return this.#room;
   }
 

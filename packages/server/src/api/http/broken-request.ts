@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
+import { endWith } from '@dcache/base';
 import { allowedMethods } from '@dcache/protocol/commands';
-import { endWith } from './linger.js';
 import { refusal } from './responses.js';
 
 /** An error of the parser of `node:http`. */

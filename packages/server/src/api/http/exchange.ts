@@ -110,7 +110,7 @@ export class NodeExchange implements HttpExchange {
 
   get room(): AnswerRoom {
     if (!this.#room) {
-      const room = new AnswerRoom(this.#resources.answersOf(this.#request.socket), this.#resources.turns);
+      const room = new AnswerRoom(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
       this.#room = room;
       this.#response.once('close', () => room.release());
     }

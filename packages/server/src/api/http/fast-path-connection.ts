@@ -364,11 +364,11 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   }
 
   #giveWay(): void {
-    const { turns } = this.#host.options.resources;
-    if (this.#givesWay || this.#hasLeft || turns.hasTime) return;
+    const { slices } = this.#host.options.resources;
+    if (this.#givesWay || this.#hasLeft || slices.hasTime) return;
     this.#givesWay = true;
     this.#socket.pause();
-    void turns.next().then(() => {
+    void slices.next().then(() => {
       this.#givesWay = false;
       this.#readOn();
     });

@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { endWith } from '@dcache/base';
 import { allowedMethods } from '@dcache/protocol/commands';
 import type { ApiOptions } from '../api-options.js';
 import { ClientResources } from '../client-resources.js';
@@ -9,7 +10,7 @@ import { NodeExchange } from './exchange.js';
 import type { HttpFastPath } from './fast-path.js';
 import type { ValueViews } from './get-fast-path.js';
 import { type HeadFault, headFault } from './head.js';
-import { answerEarly, endWith } from './linger.js';
+import { answerEarly } from './linger.js';
 import { plainPath } from './plain-path.js';
 import { errorHeaders, refusal } from './responses.js';
 import { HttpService, type HttpServiceOptions } from './service.js';

@@ -1,8 +1,8 @@
 import { DcacheError, type ErrorCode, RespError, toDcacheError } from '@dcache/protocol/commands';
-import type { RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
 import type { Arguments, Description } from './description.js';
 import type { GetFastPath } from './get-fast-path.js';
 import { firstKey, keysIn } from './key-places.js';
+import type { Metrics, Series } from './node/metrics.js';
 import { UnknownCommandError } from './unknown-commands.js';
 
 /** Error codes of Redis that have an equivalent in dcache. All others mean an invalid request. */
@@ -17,21 +17,26 @@ const asking: ReadonlySet<string> = new Set(
 );
 
 /** The calls of one command. */
-type Calls = Pick<RequestMetrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
+type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
 
 /** Counts commands in the metrics that all protocols share. */
 export class Accounting {
-  readonly #metrics: RequestMetrics;
-  readonly #series = new Map<Description, RequestSeries>();
-  #get: RequestSeries | undefined;
-  #set: RequestSeries | undefined;
+  readonly #metrics: Metrics;
+  readonly #series = new Map<Description, Series>();
+  #get: Series | undefined;
+  #set: Series | undefined;
   /** Error replies by their first word, for INFO. */
   readonly errors: Map<string, number> = new Map();
   /** The calls of each command before CONFIG RESETSTAT. The metrics go on counting. */
   readonly #before = new Map<string, Calls>();
 
-  constructor(metrics: RequestMetrics) {
+  constructor(metrics: Metrics) {
     this.#metrics = metrics;
+  }
+
+  /** The upper bounds of `Calls.counts`, in seconds. */
+  get boundsSeconds(): readonly number[] {
+    return this.#metrics.boundsSeconds;
   }
 
   /** The calls of each command since the start or CONFIG RESETSTAT. */

@@ -1,9 +1,9 @@
 import { currentMeter, type Meter, objectBytes, withMeter } from '@dcache/base';
 import { DcacheError, type RespReply } from '@dcache/protocol/commands';
-import { mostReadBytes } from '../../group/read-limit.js';
 import type { Find } from '../../state/found.js';
 import { nameOf } from '../../state/key-name.js';
-import type { RespCache } from './cache.js';
+import { mostReadBytes } from '../../state/read-limit.js';
+import type { RespCache } from './node/cache.js';
 import { bytesOf, overheadBytes } from './reply-bytes.js';
 
 /** A request may copy this many times as much as it may hold at once. This limits its time. */
@@ -139,11 +139,14 @@ export function withAllowances(cache: RespCache): RespCache {
     submit: (command, receiver) => cache.submit(command, receiver),
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),
-    ...(cache.turns && { turns: cache.turns }),
+    ...(cache.locks && { locks: cache.locks }),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.jobs && { jobs: cache.jobs }),
     get store() {
       return cache.store;
+    },
+    get usage() {
+      return cache.usage;
     },
     get eviction() {
       return cache.eviction;

@@ -1,15 +1,14 @@
+import { parseSize } from '@dcache/base';
 import {
   CommandType,
   checkReply,
   databaseCount,
   ok,
+  RelayTopic,
   RespError,
   RespMap,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { mostSlow } from '../../observe/slow-log.js';
-import { RelayTopic } from '../../peers/relay-codec.js';
-import { parseBytes } from '../../settings/options.js';
 import { syntaxError, textOf, word } from './arguments.js';
 import type { Arguments, RespClient, RespServer } from './definition.js';
 import { type EncodingLimits, limitName } from './encodings.js';
@@ -20,7 +19,7 @@ import { blockEntries } from './streams.js';
 
 /** The settings of Redis that programs use. The others do not exist. */
 function configuration({ server }: RespClient): Readonly<Record<string, string>> {
-  const { maxBytes } = server.cache.store.stats();
+  const { maxBytes } = server.data.usage.stats();
   return {
     appendonly: 'no',
     databases: String(server.engine?.databases ?? databaseCount),
@@ -34,7 +33,7 @@ function configuration({ server }: RespClient): Readonly<Record<string, string>>
     save: '',
     // The slowest requests of any duration.
     'slowlog-log-slower-than': '0',
-    'slowlog-max-len': String(mostSlow),
+    'slowlog-max-len': String(server.metrics.slow.maxLength),
     'stream-node-max-entries': String(blockEntries),
     timeout: '0',
     [frequencySetting]: server.metrics.frequencies.isOn ? 'yes' : 'no',
@@ -87,8 +86,8 @@ const changes: Readonly<Record<string, (text: string, server: RespServer) => Cha
   maxmemory: (text) => {
     const maxBytes = bytesOf(text);
     return async ({ server }) => {
-      const { eviction } = server.cache;
-      checkReply(await server.cache.write({ type: CommandType.configure, maxBytes, eviction }));
+      const { eviction } = server.data;
+      checkReply(await server.data.write({ type: CommandType.configure, maxBytes, eviction }));
     };
   },
 };
@@ -171,12 +170,8 @@ function changeLimit(name: keyof EncodingLimits, text: string): Change {
 const leastBytes = 1_048_576;
 
 function bytesOf(text: string): number {
-  let bytes: number;
-  try {
-    bytes = parseBytes(text, 'maxmemory');
-  } catch {
-    throw new RespError('argument must be a memory value');
-  }
+  const bytes = parseSize(text);
+  if (bytes === undefined) throw new RespError('argument must be a memory value');
   if (bytes < leastBytes) throw new RespError(`argument must be ${leastBytes} or more: a cache has a limit`);
   return bytes;
 }

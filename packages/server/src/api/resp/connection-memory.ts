@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Share } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
-import { AnswerRoom } from '../answer-room.js';
-import type { ClientResources } from '../client-resources.js';
+import type { ReplyRoom, Resources } from './node/resources.js';
 import { UnreadReplies } from './unread-replies.js';
 
 /** Memory that is reserved at a time for an incomplete command, in bytes. */
@@ -17,7 +16,7 @@ const stalled = new RespError(
  * client has not read. `onRoom` is called when the connection can continue after it had to wait.
  */
 export class ConnectionMemory {
-  readonly #resources: ClientResources;
+  readonly #resources: Resources;
   readonly #requests: Share;
   readonly #answers: Share;
   readonly #onRoom: () => void;
@@ -29,7 +28,7 @@ export class ConnectionMemory {
   waitsForRequests = false;
 
   /** `onStalled` is called with the error for the client if the rest of a command does not arrive and other clients need the memory. */
-  constructor(socket: Socket, resources: ClientResources, onStalled: (reason: RespError) => void, onRoom: () => void) {
+  constructor(socket: Socket, resources: Resources, onStalled: (reason: RespError) => void, onRoom: () => void) {
     this.#resources = resources;
     this.#requests = resources.requests.open(() => onStalled(stalled));
     this.#answers = resources.answersOf(socket);
@@ -79,7 +78,7 @@ export class ConnectionMemory {
     return false;
   }
 
-  openRoom(): AnswerRoom {
-    return new AnswerRoom(this.#answers, this.#resources.turns);
+  openRoom(): ReplyRoom {
+    return this.#resources.roomIn(this.#answers);
   }
 }

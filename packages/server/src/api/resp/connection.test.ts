@@ -4,14 +4,15 @@ import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { silentLogger, systemClock } from '@dcache/base';
 import { type Command, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
+import type { WriteReceiver } from '@dcache/protocol/commands';
 import { HandClock, turn, until } from '@dcache/testing';
-import type { WriteReceiver } from '../../log/write-receiver.js';
 import { RequestMetrics } from '../../observe/metrics-requests.js';
 import { SlowLog } from '../../observe/slow-log.js';
+import { InputGuard } from '../../security/input-guard.js';
 import type { Find, FindView } from '../../state/found.js';
 import { ClientResources } from '../client-resources.js';
-import type { RespCache } from './cache.js';
 import { RespConnection } from './connection.js';
+import type { RespCache } from './node/cache.js';
 import { respServerOf } from './resp.js';
 
 /** A client of a connection to a fake cache. The test decides when reads end. */
@@ -42,7 +43,7 @@ function visit({
     findNow: () => undefined,
     views: () => views?.(),
     nowMs: () => 5,
-    store: { stats: () => ({ entries: 1 }) },
+    usage: { stats: () => ({ entries: 1 }) },
     listen: () => () => {},
     eviction: 'none',
   };
@@ -51,7 +52,8 @@ function visit({
   const server = respServerOf(
     {
       resources,
-      cache,
+      data: cache,
+      guard: new InputGuard(logger, clock),
       limits: defaultLimits,
       metrics,
       clock,

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { SocketWriter } from '@dcache/grpc';
+import { endWith, SocketWriter } from '@dcache/base';
 import {
   noReply,
   queued,
@@ -10,8 +10,6 @@ import {
   type RespRequestReader,
   RespTooLargeError,
 } from '@dcache/protocol/commands';
-import type { AnswerRoom } from '../answer-room.js';
-import { endWith } from '../http/linger.js';
 import { checked } from './admission.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { tellMonitors } from './databases.js';
@@ -22,6 +20,7 @@ import { JoinedChanges } from './joined-changes.js';
 import { JoinedWrites } from './joined-writes.js';
 import { type Claim, claimOf } from './key-claims.js';
 import { withStoredKeys } from './key-places.js';
+import type { ReplyRoom } from './node/resources.js';
 import { type EndCommand, mostAheadBytes, Pipeline } from './pipeline.js';
 import { isPlain, QuickCommands, type QuickConnection } from './quick-commands.js';
 import type { ReplyQueue, Slot } from './reply-queue.js';
@@ -183,11 +182,11 @@ export class RespConnection implements QuickConnection {
 
   /** After much input, other clients are served before the rest is read. */
   #giveWay(): void {
-    const { turns } = this.client.server.resources;
-    if (turns.hasTime || this.#givesWay) return;
+    const { slices } = this.client.server.resources;
+    if (slices.hasTime || this.#givesWay) return;
     this.#givesWay = true;
     this.#socket.pause();
-    void turns.next().then(() => {
+    void slices.next().then(() => {
       this.#givesWay = false;
       this.#pump();
     });
@@ -202,7 +201,7 @@ export class RespConnection implements QuickConnection {
   }
 
   /** Returns the memory for the reply to the command that was started last. */
-  #openRoom(): AnswerRoom {
+  #openRoom(): ReplyRoom {
     const slot = this.#slot ?? this.#replies.last;
     const room = slot?.room ?? this.#memory.openRoom();
     if (slot) slot.room = room;

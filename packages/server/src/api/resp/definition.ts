@@ -1,8 +1,10 @@
-import type { Collection, CollectionType, Item } from '@dcache/base';
+import type { Clock, Collection, CollectionType, Item, Logger } from '@dcache/base';
 import type {
   Check,
   Command,
   Found,
+  Limits,
+  NodeStatus,
   Reply,
   RespError,
   RespReply,
@@ -11,23 +13,20 @@ import type {
   RespVersion,
   TransactionWrite,
 } from '@dcache/protocol';
-import type { NodeBasis } from '../../node-basis.js';
-import type { ServerStatus } from '../../observe/status.js';
-import type { RemoteCommand } from '../../peers/job-codec.js';
-import type { Relay } from '../../peers/relay.js';
-import type { Access } from '../../security/tokens.js';
+import type { RemoteCommand } from '@dcache/protocol/commands';
 import type { ScannedPage } from '../../state/overlay.js';
-import type { Authorize, HoldToken } from '../access.js';
-import { AnswerRoom } from '../answer-room.js';
-import type { ClientResources } from '../client-resources.js';
 import type { Accounting } from './accounting.js';
-import type { RespCache } from './cache.js';
 import type { Arguments, Description } from './description.js';
 import type { EncodingLimits } from './encodings.js';
 import type { GetFastPath } from './get-fast-path.js';
 import type { JobPlace } from './job-place.js';
 import type { MasterWatch } from './master-watch.js';
 import type { Monitors } from './monitors.js';
+import type { RespCache, RespData } from './node/cache.js';
+import type { Metrics } from './node/metrics.js';
+import type { RespRelay } from './node/peers.js';
+import type { ReplyRoom, Resources } from './node/resources.js';
+import type { Access, Authorize, Guard, HoldToken } from './node/security.js';
 import type { Notifications } from './notifications.js';
 import type { Pause } from './pause.js';
 import type { Scripts } from './script/scripts.js';
@@ -285,7 +284,7 @@ export class RespClient implements TrackedClient {
   /** Ends the connection after the pending replies. */
   readonly end: () => void;
   /** Returns the memory for the reply to the command that was started last. */
-  readonly openRoom: () => AnswerRoom;
+  readonly openRoom: () => ReplyRoom;
   /** The address that the client has connected to. */
   readonly localAddress: string;
   /** Bytes of incomplete requests and of replies that the client has not read. */
@@ -340,8 +339,8 @@ export class RespClient implements TrackedClient {
     this.lastMs = parts.sinceMs;
     this.push = parts.push;
     this.end = parts.end;
-    const { answers, turns } = parts.server.resources;
-    this.openRoom = parts.openRoom ?? (() => new AnswerRoom(answers.open(parts.end), turns));
+    const { resources } = parts.server;
+    this.openRoom = parts.openRoom ?? (() => resources.roomIn(resources.answers.open(parts.end)));
     this.localAddress = parts.localAddress ?? '';
     this.buffered = parts.buffered ?? (() => ({ requests: 0, replies: 0 }));
     this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));
@@ -404,18 +403,25 @@ export interface RespEngine {
   onMessage: (kind: SubscriptionKind, name: string, channel: Uint8Array, message: Uint8Array) => void;
 }
 
-export type RespRelay = Pick<Relay, 'send' | 'ask' | 'onMessage' | 'onQuestion'>;
-
 /** Changes the execution of commands: see `CommandFaults`. */
 export interface RespFaults {
   run(name: string, run: () => RespReply | Promise<RespReply>, end: () => void): RespReply | Promise<RespReply>;
 }
 
 /** The state that all connections of a node share. */
-export interface RespServer extends Pick<NodeBasis, 'limits' | 'guard' | 'clock' | 'logger' | 'metrics'> {
+export interface RespServer {
+  readonly limits: Limits;
+  readonly guard: Guard;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly data: RespData;
+  /** False if an engine holds the data. */
+  readonly hasCache: boolean;
+  /** Throws `unsupported` unless `hasCache`. */
   readonly cache: RespCache;
   readonly clients: ReadonlyMap<number, RespClient>;
-  readonly status: () => ServerStatus;
+  readonly status: () => NodeStatus;
   /** Whether the node has not been ready since its start. */
   readonly isLoading: boolean;
   /** See `Topology`. */
@@ -437,8 +443,8 @@ export interface RespServer extends Pick<NodeBasis, 'limits' | 'guard' | 'clock'
   /** Lets clients wait for items: `waits.ts`. */
   readonly waits: { wait(plan: WaitPlan, client: RespClient): Promise<RespReply> };
   readonly masters: MasterWatch;
-  readonly relay: Pick<Relay, 'send' | 'ask'>;
-  readonly resources: ClientResources;
+  readonly relay: Pick<RespRelay, 'send' | 'ask'>;
+  readonly resources: Resources;
   readonly engine?: RespEngine | undefined;
   /** Set if a test may order faults. */
   readonly faults?: RespFaults | undefined;

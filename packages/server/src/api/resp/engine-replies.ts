@@ -1,5 +1,4 @@
-import { DcacheError, type RespReply } from '@dcache/protocol/commands';
-import { smallBytes } from '../answer-room.js';
+import { DcacheError, type RespReply, smallBytes } from '@dcache/protocol/commands';
 import type { RespClient } from './definition.js';
 import { bytesOf } from './reply-bytes.js';
 

@@ -21,7 +21,7 @@ export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'
       // As for reads, an entry can expire before the log removes it.
       return { entries: entries.filter(({ expiresAtMs }) => !hasExpired(expiresAtMs, nowMs)), next };
     },
-    sizeOf: (database) => cache.store.countOf(database).entries,
+    sizeOf: (database) => cache.usage.countOf(database).entries,
     nowMs: cache.nowMs(),
     maxValueBytes: limits.maxValueBytes,
     server,

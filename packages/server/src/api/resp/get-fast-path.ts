@@ -1,8 +1,8 @@
 import type { RespVersion } from '@dcache/protocol';
 import { hasTypePrefix } from '@dcache/protocol/commands';
-import type { KeyFrequencies } from '../../observe/key-frequencies.js';
 import type { FindView } from '../../state/found.js';
 import { beginsWith, bulkEnd, bulkStart } from './bulk.js';
+import type { Frequencies } from './node/metrics.js';
 
 /** `*2`, `$3`, `GET` and `$`, with their line ends. `GET` may be in lower case. */
 const begin = Buffer.from('*2\r\n$3\r\nGET\r\n$');
@@ -25,14 +25,14 @@ const frameBytes = 16;
  */
 export class GetFastPath {
   readonly #out = Buffer.allocUnsafeSlow(outBytes);
-  readonly #frequencies: KeyFrequencies | undefined;
+  readonly #frequencies: Frequencies | undefined;
   #length = 0;
   /** Results of the last `run`: the number of answered commands, the number of values found, and the last key. */
   count = 0;
   hits = 0;
   key: Uint8Array = begin;
 
-  constructor(frequencies?: KeyFrequencies) {
+  constructor(frequencies?: Frequencies) {
     this.#frequencies = frequencies;
   }
 

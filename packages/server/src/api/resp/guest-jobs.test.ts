@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { DcacheError, RespEncoded } from '@dcache/protocol';
-import { turn } from '@dcache/testing';
 import {
   decodeJobResults,
   encodeJobRequest,
   type JobOutcome,
   type JobResults,
   type RemoteJob,
-} from '../../peers/job-codec.js';
+} from '@dcache/protocol/commands';
+import { turn } from '@dcache/testing';
 import type { Entries, RespServer } from './definition.js';
 import { GuestJobs, receiptsFor } from './guest-jobs.js';
 import { Scripts } from './script/scripts.js';

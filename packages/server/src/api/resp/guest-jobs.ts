@@ -1,16 +1,20 @@
-import { RespEncoded, RespError, type RespReply, RespReplyWriter, toDcacheError } from '@dcache/protocol/commands';
 import {
   decodeJobRequest,
   encodeJobResults,
   type JobOutcome,
   type RemoteCommand,
   type RemoteJob,
-} from '../../peers/job-codec.js';
-import type { JobLink, SendResults } from '../../peers/job-link.js';
-import { smallBytes } from '../answer-room.js';
+  RespEncoded,
+  RespError,
+  type RespReply,
+  RespReplyWriter,
+  smallBytes,
+  toDcacheError,
+} from '@dcache/protocol/commands';
 import type { Entries, RespServer } from './definition.js';
 import { failureOf } from './errors.js';
 import type { Guest, GuestRequest, KnownOutcome } from './job-place.js';
+import type { JobLink, SendResults } from './node/peers.js';
 import { runQuickPart } from './quick-part.js';
 import { bytesOf } from './reply-bytes.js';
 import { runOn } from './run.js';

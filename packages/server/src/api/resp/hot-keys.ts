@@ -4,18 +4,18 @@ import type { Arguments, RespServer } from './definition.js';
 /** The setting of CONFIG that turns the counting of `KeyFrequencies` on. Redis does not have it. */
 export const frequencySetting = 'track-key-frequency';
 
-type Parts = Pick<RespServer, 'cache' | 'metrics' | 'clock'>;
+type Parts = Pick<RespServer, 'data' | 'metrics' | 'clock'>;
 
 /** The closest eviction policy of Redis. Programs that must not lose keys ask for it. */
-export function policyOf({ cache, metrics }: Parts): string {
-  if (cache.eviction === 'none') return 'noeviction';
+export function policyOf({ data, metrics }: Parts): string {
+  if (data.eviction === 'none') return 'noeviction';
   return metrics.frequencies.isOn ? 'allkeys-lfu' : 'allkeys-lru';
 }
 
 /** Whether uses are counted after `maxmemory-policy` is set. Throws a `RespError` if the policy evicts other keys than this node may. */
-export function countsWith(policy: string, { cache }: Parts): boolean {
+export function countsWith(policy: string, { data }: Parts): boolean {
   const name = policy.toLowerCase();
-  if (cache.eviction !== 'none' && ['allkeys-lfu', 'allkeys-lru'].includes(name)) return name === 'allkeys-lfu';
+  if (data.eviction !== 'none' && ['allkeys-lfu', 'allkeys-lru'].includes(name)) return name === 'allkeys-lfu';
   const advice = `: --eviction decides what is evicted. For OBJECT FREQ, set ${frequencySetting} to yes`;
   throw new RespError(`can't set immutable config${name.endsWith('-lfu') ? advice : ''}`);
 }

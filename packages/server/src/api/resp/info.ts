@@ -14,10 +14,10 @@ type Fields = Readonly<Record<string, string | number>>;
 /** Sections that INFO returns only if they are named, or for `all` or `everything`. */
 const onRequest: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
 
-function keyspace({ cache }: RespServer): Fields {
+function keyspace({ data }: RespServer): Fields {
   const databases = Array.from({ length: databaseCount }, (_, database) => ({
     database,
-    ...cache.store.countOf(database),
+    ...data.usage.countOf(database),
   }));
   return Object.fromEntries(
     databases
@@ -59,16 +59,16 @@ function ratio(bytes: number, of: number): string {
 }
 
 function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> {
-  const { accounting, cache, clock, metrics, scripts, subscriptions, tracking } = server;
+  const { accounting, data, clock, metrics, scripts, subscriptions, tracking } = server;
   const status = server.status();
-  const { liveBytes, allocatedBytes, maxBytes, evictions, expirations } = cache.store.stats();
-  const libraries = scripts.libraries(cache.store.get(librariesKey)?.value);
+  const { liveBytes, allocatedBytes, maxBytes, evictions, expirations } = data.usage.stats();
+  const libraries = scripts.libraries(server.hasCache ? server.cache.store.get(librariesKey)?.value : undefined);
   const uptime = Math.floor((clock.monotonicMs() - server.startedMs) / 1_000);
   const cpu = process.cpuUsage();
   const clients = [...server.clients.values()];
   const buffered = clients.map((client) => client.buffered());
   const rss = process.memoryUsage.rss();
-  const peakBytes = Math.max(cache.store.peakBytes, liveBytes);
+  const peakBytes = Math.max(data.usage.peakBytes, liveBytes);
   return {
     Server: () => ({
       redis_version: redisVersion,

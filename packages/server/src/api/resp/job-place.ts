@@ -1,4 +1,4 @@
-import type { JobOutcome, JobRequest, RemoteJob } from '../../peers/job-codec.js';
+import type { JobOutcome, JobRequest, RemoteJob } from '@dcache/protocol/commands';
 
 /** A result of a request, with the place of the job there. */
 export type KnownOutcome = readonly [job: number, outcome: JobOutcome];

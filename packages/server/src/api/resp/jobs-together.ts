@@ -1,9 +1,9 @@
 import type { Clock } from '@dcache/base';
 import { toDcacheError } from '@dcache/protocol/commands';
 import type { Overlay } from '../../state/overlay.js';
-import type { RespCache } from './cache.js';
 import type { Entries } from './definition.js';
 import { forPart } from './entries.js';
+import type { RespData } from './node/cache.js';
 
 /** Limits for the jobs of one log entry: the time for which they block the event loop, and the bytes that they write. */
 const mostMs = 20;
@@ -31,9 +31,9 @@ export class UndoneError extends Error {
  * Whether a cache without eviction exceeds its limit. It refuses a transaction only at its first write. So each job then needs a
  * transaction of its own: behind a job that deletes something, others could add data without end.
  */
-export function isOverfull({ eviction, store }: Pick<RespCache, 'eviction' | 'store'>): boolean {
+export function isOverfull({ eviction, usage }: RespData): boolean {
   if (eviction !== 'none') return false;
-  const { liveBytes, maxBytes } = store.stats();
+  const { liveBytes, maxBytes } = usage.stats();
   return liveBytes > maxBytes;
 }
 

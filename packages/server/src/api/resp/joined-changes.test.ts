@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DcacheError, RespError } from '@dcache/protocol';
+import type { RemoteJob } from '@dcache/protocol/commands';
 import { HandClock } from '@dcache/testing';
-import type { RemoteJob } from '../../peers/job-codec.js';
 import type { Entries, RespClient } from './definition.js';
 import { JoinedChanges } from './joined-changes.js';
 import { commands } from './table.js';

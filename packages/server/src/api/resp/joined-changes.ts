@@ -1,5 +1,5 @@
+import type { RemoteCommand } from '@dcache/protocol/commands';
 import { RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
-import type { RemoteCommand } from '../../peers/job-codec.js';
 import type { Arguments, Entries, RespClient, RespCommand } from './definition.js';
 import { KeyGroups } from './key-groups.js';
 import { runQuickPart } from './quick-part.js';

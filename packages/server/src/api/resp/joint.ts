@@ -1,14 +1,13 @@
 import type { Clock } from '@dcache/base';
-import { type Reply, toDcacheError } from '@dcache/protocol/commands';
-import { Gathering } from '../../log/crowd.js';
-import { NotAppendedError } from '../../log/replicated-log.js';
-import type { JobOutcome, RemoteJob } from '../../peers/job-codec.js';
-import type { JobLink } from '../../peers/job-link.js';
+import { Gathering } from '@dcache/base';
+import type { JobOutcome, RemoteJob } from '@dcache/protocol/commands';
+import { NotAppendedError, type Reply, toDcacheError } from '@dcache/protocol/commands';
 import { checkRefused, textOf } from './arguments.js';
 import type { Entries, RespServer } from './definition.js';
 import { Declined, GuestJobs, isUnknownScript, receiptsFor } from './guest-jobs.js';
 import type { JobPlace } from './job-place.js';
 import { isOverfull, type Outcome, runTogether, UndoneError } from './jobs-together.js';
+import type { JobLink } from './node/peers.js';
 import { resend } from './script/sharing.js';
 import { SentJobs } from './sent-jobs.js';
 import { transact } from './transact.js';
@@ -136,8 +135,8 @@ export class Joint {
         this.#failed(jobs, error, hasGuests);
       }
       // Scripts could use all the time, but other clients and the log need some.
-      const { turns } = this.#server().resources;
-      if (!turns.hasTime) await turns.next();
+      const { slices } = this.#server().resources;
+      if (!slices.hasTime) await slices.next();
     }
     this.#isWorking = false;
   }

@@ -1,5 +1,4 @@
 import { RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
-import { requestBoundsSeconds } from '../../observe/metrics-requests.js';
 import { textOf, word } from './arguments.js';
 import type { Definition } from './define.js';
 import type { Arguments, RespClient, RespServer } from './definition.js';
@@ -26,7 +25,7 @@ function histogram(names: Arguments, { accounting }: RespServer): RespReply {
       .filter(({ verb }) => wanted.size === 0 || wanted.has(verb))
       .map(({ verb, count, counts }) => {
         let sum = 0;
-        const rows = requestBoundsSeconds.map((seconds, at) => {
+        const rows = accounting.boundsSeconds.map((seconds, at) => {
           sum += counts[at]!;
           return [Math.round(seconds * 1_000_000), sum] as const;
         });
@@ -52,7 +51,7 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
           sum += one;
           return sum >= share * count;
         });
-        const seconds = requestBoundsSeconds[at] ?? requestBoundsSeconds.at(-1)!;
+        const seconds = accounting.boundsSeconds[at] ?? accounting.boundsSeconds.at(-1)!;
         return (seconds * 1_000_000).toFixed(3);
       };
       return [`latency_percentiles_usec_${verb}`, `p50=${within(0.5)},p99=${within(0.99)},p99.9=${within(0.999)}`];

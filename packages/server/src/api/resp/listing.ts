@@ -20,8 +20,8 @@ import {
   type RespShape,
   type RespVersion,
 } from '@dcache/protocol/commands';
-import { mostReadBytes } from '../../group/read-limit.js';
 import { randomRanks } from '../../state/random-ranks.js';
+import { mostReadBytes } from '../../state/read-limit.js';
 import { type Allowance, briefly } from './allowance.js';
 import type { Definition } from './define.js';
 import type { Listing, ReadCommand, Removal } from './definition.js';

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import type { RespReply, RespReplyWriter } from '@dcache/protocol/commands';
-import type { InputGuard } from '../../security/input-guard.js';
 import type { Accounting } from './accounting.js';
 import type { Arguments, RespCommand } from './definition.js';
 import { type Claim, KeyClaims } from './key-claims.js';
+import type { Guard } from './node/security.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
 
 /** Limit for the concurrent commands of one connection. */
@@ -22,7 +22,7 @@ export type EndCommand = (reply: RespReply, error?: unknown) => void;
 export class Pipeline {
   readonly replies: ReplyQueue;
   readonly #socket: Socket;
-  readonly #guard: InputGuard;
+  readonly #guard: Guard;
   readonly #accounting: Accounting;
   readonly #onTurn: () => void;
   readonly #claims = new KeyClaims();
@@ -38,7 +38,7 @@ export class Pipeline {
   constructor(
     socket: Socket,
     writer: RespReplyWriter,
-    { guard, accounting }: { readonly guard: InputGuard; readonly accounting: Accounting },
+    { guard, accounting }: { readonly guard: Guard; readonly accounting: Accounting },
     onTurn: () => void,
   ) {
     this.#socket = socket;

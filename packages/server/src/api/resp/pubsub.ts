@@ -1,6 +1,5 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
-import { RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
-import { RelayTopic } from '../../peers/relay-codec.js';
+import { RelayTopic, RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '../../state/key-name.js';
 import { textOf, word } from './arguments.js';
 import { type Definition, define } from './define.js';

@@ -1,12 +1,12 @@
 import { noBytes } from '@dcache/base';
+import type { WriteReceiver } from '@dcache/protocol/commands';
 import { type Reply, ReplyType, type SetCommand } from '@dcache/protocol/commands';
 import { hasExpired, type StoredValue } from '@dcache/store';
-import type { WriteReceiver } from '../../log/write-receiver.js';
 import type { FindView } from '../../state/found.js';
-import type { RespCache } from './cache.js';
 import type { Arguments, RespClient, RespCommand } from './definition.js';
 import { toError } from './errors.js';
 import { beginsWithGet } from './get-fast-path.js';
+import type { RespCache } from './node/cache.js';
 import { type EndCommand, mostAheadBytes } from './pipeline.js';
 import { plainSet } from './set-fast-path.js';
 import { commands } from './table.js';
@@ -121,8 +121,8 @@ export class QuickCommands {
   }
 
   #runGets(chunk: Uint8Array): number {
-    if (!beginsWithGet(chunk)) return 0;
     const { client } = this.#connection;
+    if (!beginsWithGet(chunk) || !client.server.hasCache) return 0;
     const views = client.server.cache.views();
     if (!(views instanceof Promise)) return views ? this.#answerGets(chunk, views, performance.now()) : 0;
     // The general path counts the memory of more bytes.

@@ -1,5 +1,4 @@
-import { DcacheError, type RespError, type RespReply, toDcacheError } from '@dcache/protocol/commands';
-import { smallBytes } from '../answer-room.js';
+import { DcacheError, type RespError, type RespReply, smallBytes, toDcacheError } from '@dcache/protocol/commands';
 import type { Entries } from './definition.js';
 import { forPart } from './entries.js';
 import { failureOf } from './errors.js';

@@ -6,7 +6,7 @@ import {
   type RespReply,
   type RespReplyWriter,
 } from '@dcache/protocol/commands';
-import type { AnswerRoom } from '../answer-room.js';
+import type { ReplyRoom } from './node/resources.js';
 import { bytesOf } from './reply-bytes.js';
 
 /** The place of a reply in the order of commands. */
@@ -18,7 +18,7 @@ export interface Slot {
   /** The size of a message that waits for the replies before it. */
   readonly pushedBytes?: number;
   /** Set if the reply is large. */
-  room?: AnswerRoom;
+  room?: ReplyRoom;
 }
 
 /** The expected size of the first reply, in bytes. */

@@ -1,20 +1,19 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '@dcache/base';
-import { RelayedSocket } from '../../io/relayed-socket.js';
-import { type RelayMessage, RelayTopic } from '../../peers/relay-codec.js';
-import { InputGuard } from '../../security/input-guard.js';
-import type { ApiOptions } from '../api-options.js';
-import { ClientResources } from '../client-resources.js';
+import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
+import type { ChangeListener } from '../../state/changes.js';
 import { Accounting } from './accounting.js';
 import { withAllowances } from './allowance.js';
 import { textOf } from './arguments.js';
 import { RespConnection } from './connection.js';
-import type { RespClient, RespFaults, RespRelay, RespServer } from './definition.js';
+import type { RespClient, RespFaults, RespServer } from './definition.js';
 import { defaultLimits } from './encodings.js';
 import { GetFastPath } from './get-fast-path.js';
 import { Joint } from './joint.js';
 import { MasterWatch } from './master-watch.js';
 import { Monitors } from './monitors.js';
+import type { RespCache, RespData } from './node/cache.js';
+import type { RespRelay } from './node/peers.js';
 import { Notifications } from './notifications.js';
 import { Pause } from './pause.js';
 import { answerPubsub } from './pubsub.js';
@@ -29,15 +28,27 @@ import { UnknownCommands } from './unknown-commands.js';
 import { Waits } from './waits.js';
 
 export interface RespApiOptions
-  extends Pick<ApiOptions, 'limits' | 'logger' | 'authorize' | 'hold' | 'resources'>,
-    Pick<RespServer, 'cache' | 'engine' | 'status' | 'version' | 'clock' | 'metrics' | 'refusedClients'> {
+  extends Pick<
+      RespServer,
+      | 'limits'
+      | 'logger'
+      | 'resources'
+      | 'guard'
+      | 'engine'
+      | 'status'
+      | 'version'
+      | 'clock'
+      | 'metrics'
+      | 'refusedClients'
+    >,
+    Partial<Pick<RespServer, 'authorize' | 'hold'>> {
+  /** The cache, or what is known about the data of an engine. */
+  readonly data: RespCache | RespData;
   readonly relay: RespRelay;
   /** How many clients can be connected. Default: no limit. */
   readonly maxClients?: number;
   /** See `Topology`. Default: all nodes answer. */
   readonly isAlive?: (name: string) => boolean;
-  /** Default: one that logs to `logger`. */
-  readonly guard?: InputGuard;
   /** Default: none. */
   readonly faults?: RespFaults;
   /** For simulations: the leader runs all scripts and transactions of this node. */
@@ -50,30 +61,35 @@ export interface RespApiOptions
 
 /** Creates the state that the connections of a node share, and listens to the other nodes. */
 export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<number, RespClient>): RespServer {
-  const { authorize, cache, clock, engine, relay } = options;
+  const { authorize, data, clock, engine, relay } = options;
+  const cache = 'look' in data ? withAllowances(data) : undefined;
+  // An engine does not report its changes.
+  const listen = (listener: ChangeListener): (() => void) => cache?.listen(listener) ?? (() => {});
   const subscriptions = new Subscriptions();
   let wasReady = false;
   const server: RespServer = {
     ...options,
-    cache: withAllowances(cache),
+    hasCache: cache !== undefined,
+    get cache() {
+      if (!cache) throw new DcacheError('unsupported', 'the engine holds the data');
+      return cache;
+    },
     get isLoading() {
       wasReady ||= options.status().isReady;
       return !wasReady;
     },
-    resources: options.resources ?? new ClientResources({ clock }),
-    guard: options.guard ?? new InputGuard(options.logger, clock),
-    joint: new Joint(() => server, cache.jobs, clock, options.isBusy),
+    joint: new Joint(() => server, cache?.jobs, clock, options.isBusy),
     accounting: new Accounting(options.metrics),
     unknownCommands: new UnknownCommands(options.metrics, options.logger),
     gets: new GetFastPath(options.metrics.frequencies),
-    tracking: new Tracking(clients, cache),
+    tracking: new Tracking(clients, { write: (command) => data.write(command), listen }),
     subscriptions,
-    notifications: new Notifications(subscriptions, (listener) => cache.listen(listener)),
+    notifications: new Notifications(subscriptions, listen),
     scripts: new Scripts({
       monotonicMs: () => clock.monotonicMs(),
       cpuMs: processorMs,
       timeoutMs: options.scriptTimeoutMs,
-      announceBusy: () => cache.announceBusy?.(),
+      announceBusy: () => cache?.announceBusy?.(),
     }),
     time: new ServerTime(clock),
     clients,
@@ -153,10 +169,11 @@ export class RespApi {
     for (const [name, count] of errors) known.set(name, (known.get(name) ?? 0) + count);
   }
 
-  accept(socket: Socket): void {
+  /** Serves a connection. A socket with the field `respConnection` gets it there. */
+  accept(socket: Socket & { respConnection?: unknown }): void {
     const connection = new RespConnection(socket, ++this.#lastId, this.#server);
     const { client } = connection;
-    if (socket instanceof RelayedSocket) socket.respConnection = connection;
+    if ('respConnection' in socket) socket.respConnection = connection;
     this.#server.accepted++;
     this.#clients.set(client.id, client);
     this.#connections.add(connection);

@@ -1,8 +1,7 @@
 import { finish, type KeptCollection } from '@dcache/base';
-import { ReplyType, RespError, type RespReply } from '@dcache/protocol/commands';
+import { maxEntryBytes, ReplyType, RespError, type RespReply, smallBytes } from '@dcache/protocol/commands';
 import type { Find } from '../../state/found.js';
 import { nameOf } from '../../state/key-name.js';
-import { smallBytes } from '../answer-room.js';
 import { Allowance, metered, replying } from './allowance.js';
 import type {
   Arguments,
@@ -34,8 +33,6 @@ const mostEntries = 10_000;
 const stepsMs = 5;
 /** Maximum number of steps in one turn. */
 const mostSteps = 50;
-/** Maximum size of an entry of the log beyond the largest value, in bytes. See `maxEntryBytes`. */
-const entryBytes = 2_097_152;
 
 const later: unique symbol = Symbol('the reply is created in steps');
 
@@ -255,7 +252,7 @@ function isLong({ isLong = false, group }: ReadCommand): boolean {
 
 function takesLong(command: ReadCommand, args: Arguments, { server }: RespClient): command is LongCommand {
   if (!command.runInSteps) return false;
-  return command.keys ? args.length > mostAtOnce : server.cache.store.stats().entries > mostEntries;
+  return command.keys ? args.length > mostAtOnce : server.cache.usage.stats().entries > mostEntries;
 }
 
 /**
@@ -300,7 +297,7 @@ async function write(command: WriteCommand, args: Arguments, client: RespClient)
   if (args.length > mostAtOnce) {
     if (command.isDivisible) return writeInParts(command, args, client);
     const bytes = args.reduce((sum, one) => sum + one.length, 0);
-    const mostBytes = limits.maxValueBytes + entryBytes;
+    const mostBytes = maxEntryBytes(limits.maxValueBytes, []);
     if (bytes > mostBytes)
       throw new RespError(
         `ERR the command has ${bytes} bytes, and at most ${mostBytes} are written at once; divide it, or raise --max-value-bytes`,
@@ -341,12 +338,12 @@ async function runInParts(
 
 async function writeInParts(command: WriteCommand, args: Arguments, client: RespClient): Promise<RespReply> {
   const [name, ...keys] = args as [Uint8Array, ...Uint8Array[]];
-  const { turns } = client.server.resources;
+  const { slices } = client.server.resources;
   let count = 0;
   for (let at = 0; at < keys.length; at += mostAtOnce - 1) {
     count += Number(await write(command, [name, ...keys.slice(at, at + mostAtOnce - 1)], client));
     // Continues even if the client disconnects, so that the command is applied completely.
-    await turns.next();
+    await slices.next();
   }
   return count;
 }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { RespEncoded, RespError } from '@dcache/protocol';
+import { decodeJobRequest, encodeJobResults, type JobOutcome, type JobRequest } from '@dcache/protocol/commands';
 import { HandClock, turn } from '@dcache/testing';
-import { decodeJobRequest, encodeJobResults, type JobOutcome, type JobRequest } from '../../peers/job-codec.js';
 import { type Sendable, SentJobs } from './sent-jobs.js';
 
 const remote = { kind: 'single' as const, version: 2 as const, commands: [{ database: 0, args: [utf8('INCR')] }] };

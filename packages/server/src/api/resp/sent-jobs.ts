@@ -1,14 +1,14 @@
 import { randomInt } from 'node:crypto';
 import { ByteWriter, type Clock, pause } from '@dcache/base';
-import { DcacheError } from '@dcache/protocol/commands';
 import {
+  DcacheError,
   decodeJobResults,
   encodeJobRequest,
   type JobOutcome,
   type JobResults,
   type RemoteJob,
-} from '../../peers/job-codec.js';
-import type { JobLink } from '../../peers/job-link.js';
+} from '@dcache/protocol/commands';
+import type { JobLink } from './node/peers.js';
 
 /** Limits for one request: the number of its jobs, and the size of their arguments in bytes. */
 const mostJobs = 256;

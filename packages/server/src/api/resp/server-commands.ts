@@ -38,7 +38,7 @@ function wait([, wanted, timeout]: Arguments, client: RespClient): RespReply {
 }
 
 function time(_: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
-  const nowUs = server.time.nextUs(server.cache.nowMs());
+  const nowUs = server.time.nextUs(server.data.nowMs());
   return [String(Math.floor(nowUs / 1_000_000)), String(nowUs % 1_000_000)];
 }
 

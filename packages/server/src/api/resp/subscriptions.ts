@@ -1,6 +1,6 @@
+import { FairLimit } from '@dcache/base';
 import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '../../state/key-name.js';
-import { FairLimit } from '../../watch/fair-limit.js';
 import { matches } from './glob.js';
 
 /** Channels, patterns of channels, and the separate channels of SPUBLISH. */

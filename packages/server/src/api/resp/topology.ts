@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { ServerStatus } from '../../observe/status.js';
+import type { NodeStatus } from '@dcache/protocol';
 
 /*
  * Redis clients find a living server by Sentinel or by Redis Cluster. Every node answers both kinds of questions itself.
@@ -21,7 +21,7 @@ export interface Place {
 }
 
 export interface Topology {
-  readonly status: () => Pick<ServerStatus, 'id' | 'rpcAddr' | 'leader' | 'servers'>;
+  readonly status: () => Pick<NodeStatus, 'id' | 'rpcAddr' | 'leader' | 'servers'>;
   /** Whether the node with this name answers, according to gossip. */
   readonly isAlive: (name: string) => boolean;
 }

@@ -9,7 +9,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Change } from '../../state/changes.js';
 import { nameOf } from '../../state/key-name.js';
-import type { RespCache } from './cache.js';
+import type { RespCache } from './node/cache.js';
 import type { Subscriber } from './subscriptions.js';
 
 /** Memory for the keys that clients have read, in bytes. Above it, the oldest keys are invalidated. */

@@ -1,8 +1,11 @@
+import type { JobKind, RemoteCommand, RemoteJob } from '@dcache/protocol/commands';
 import {
   type Check,
   type Command,
   CommandType,
   commandBytes,
+  entryTooLarge,
+  maxTransactionBytes,
   nullArray,
   type Reply,
   ReplyType,
@@ -10,31 +13,29 @@ import {
   type RespReply,
   UpdateType,
 } from '@dcache/protocol/commands';
-import { limited } from '../../group/read-limit.js';
-import { entryTooLarge, maxTransactionBytes } from '../../log/entry-size.js';
-import type { JobKind, RemoteCommand, RemoteJob } from '../../peers/job-codec.js';
-import { maxTurnKeys, type Turn } from '../../peers/turn-taker.js';
 import { holds } from '../../state/apply.js';
 import { nameOf } from '../../state/key-name.js';
 import { Overlay } from '../../state/overlay.js';
+import { limited } from '../../state/read-limit.js';
 import { isRefused } from '../../state/refused.js';
 import { Allowance } from './allowance.js';
 import { checkRefused } from './arguments.js';
 import type { Entries, RespClient, RespServer } from './definition.js';
 import { entriesOf } from './entries.js';
+import type { KeyLock } from './node/peers.js';
 import { bytesOf } from './reply-bytes.js';
 import { checkWrite } from './sizes.js';
 
 /**
- * Number of attempts beside the writes of others. Later ones take a turn, in which the other writes of their keys wait.
- * Sooner turns would cost throughput, because each needs several messages.
+ * Number of attempts beside the writes of others. Later ones take a lock, in which the other writes of their keys wait.
+ * Sooner locks would cost throughput, because each needs several messages.
  */
 const mostBeside = 3;
-/** After this time, the second attempt takes a turn already: the first one has waited for a long write. In milliseconds. */
+/** After this time, the second attempt takes a lock already: the first one has waited for a long write. In milliseconds. */
 const mostWaitMs = 200;
 /** Number of attempts after which the writes of all keys wait, because each attempt uses other keys. */
 const mostNamed = 6;
-/** Maximum number of attempts. More than four are rare: a turn has expired, or there is another leader. */
+/** Maximum number of attempts. More than four are rare: a lock has expired, or there is another leader. */
 const mostTries = 100;
 
 /** The result of a transaction, and the writes that the store refused, by the names of their keys. */
@@ -62,14 +63,14 @@ export async function transact<Result>(
   const { cache } = server;
   /** The keys of all attempts. */
   const names = new Set<string>();
-  let turn: Turn | undefined;
+  let lock: KeyLock | undefined;
   const startMs = server.clock.monotonicMs();
   try {
     for (let tries = 0; tries < mostTries; tries++) {
       if (tries >= mostBeside || (tries > 0 && server.clock.monotonicMs() - startMs > mostWaitMs)) {
-        turn?.end();
-        turn = await cache.turns?.take(tries < mostNamed || names.size > maxTurnKeys ? names : 'all');
-      } else if (cache.turns?.taken) await cache.turns.taken;
+        lock?.end();
+        lock = await cache.locks?.take(tries < mostNamed || names.size > cache.locks.maxKeys ? names : 'all');
+      } else if (cache.locks?.taken) await cache.locks.taken;
       // A stale read fails the checks. The retry reads at the level linearizable.
       const level = tries === 0 ? {} : { level: 'linearizable' as const };
       const { store } = cache;
@@ -104,7 +105,7 @@ export async function transact<Result>(
         checkRefused(reply);
         if (reply.type !== ReplyType.ok) {
           if ((reply.count ?? 0) < watched.length) return undefined;
-          for (const { key } of overlay.checks.slice(0, maxTurnKeys + 1)) names.add(nameOf(key));
+          for (const { key } of overlay.checks.slice(0, (cache.locks?.maxKeys ?? 0) + 1)) names.add(nameOf(key));
           continue;
         }
         isWholeRefused = writes.length > 0 && (reply.results?.every(isRefused) ?? false);
@@ -117,7 +118,7 @@ export async function transact<Result>(
       return { result, refused, failures: tries, isRefused: isWholeRefused };
     }
   } finally {
-    turn?.end();
+    lock?.end();
   }
   throw new RespError(`BUSY other clients wrote the same keys ${mostTries} times in between; nothing was done`);
 }

@@ -5,11 +5,11 @@ import {
   ok,
   RespError,
   type RespReply,
+  smallBytes,
   toDcacheError,
 } from '@dcache/protocol/commands';
-import { mostReadBytes } from '../../group/read-limit.js';
 import { nameOf } from '../../state/key-name.js';
-import { smallBytes } from '../answer-room.js';
+import { mostReadBytes } from '../../state/read-limit.js';
 import { writeBlindly } from './blind-writes.js';
 import { tellMonitors } from './databases.js';
 import { define } from './define.js';
@@ -43,7 +43,7 @@ const dropped = new RespError(
 
 /** Runs the session commands of one transaction, after the others. They cannot be repeated, so a reply without memory is dropped. */
 function sessionsOf(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
-  const { turns } = client.server.resources;
+  const { slices } = client.server.resources;
   const room = client.openRoom();
   let heldBytes = 0;
   return async (command, args) => {
@@ -56,7 +56,7 @@ function sessionsOf(client: RespClient): (command: SessionCommand, args: Argumen
     }
     const bytes = bytesOf(reply);
     if (bytes <= tinyBytes) return reply;
-    if (heldBytes > smallBytes && !turns.hasTime) await turns.next();
+    if (heldBytes > smallBytes && !slices.hasTime) await slices.next();
     if (heldBytes + bytes > mostReadBytes || (heldBytes > 0 && !room.fits(heldBytes + bytes))) return dropped;
     heldBytes += bytes;
     return reply;

@@ -1,6 +1,6 @@
 import type { Logger } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
-import type { RequestMetrics } from '../../observe/metrics-requests.js';
+import type { Metrics } from './node/metrics.js';
 
 /** Clients can send any name, so only this many are remembered and logged. */
 const mostNames = 128;
@@ -10,11 +10,11 @@ export class UnknownCommandError extends RespError {}
 
 /** Counts the commands that do not exist here, and logs each name once, because many libraries hide these errors. */
 export class UnknownCommands {
-  readonly #metrics: Pick<RequestMetrics, 'failed'>;
+  readonly #metrics: Pick<Metrics, 'failed'>;
   readonly #logger: Pick<Logger, 'warn'>;
   readonly #names = new Set<string>();
 
-  constructor(metrics: Pick<RequestMetrics, 'failed'>, logger: Pick<Logger, 'warn'>) {
+  constructor(metrics: Pick<Metrics, 'failed'>, logger: Pick<Logger, 'warn'>) {
     this.#metrics = metrics;
     this.#logger = logger;
   }

@@ -1,14 +1,14 @@
 import type { Socket } from 'node:net';
-import { smallBytes } from '../answer-room.js';
-import type { ClientResources } from '../client-resources.js';
+import { smallBytes } from '@dcache/protocol/commands';
+import type { Resources } from './node/resources.js';
 
 /** The replies that one client has not read, in the memory for those of all clients. Small ones are free. */
 export class UnreadReplies {
   readonly #socket: Socket;
-  readonly #resources: ClientResources;
+  readonly #resources: Resources;
   #bytes = 0;
 
-  constructor(socket: Socket, resources: ClientResources) {
+  constructor(socket: Socket, resources: Resources) {
     this.#socket = socket;
     this.#resources = resources;
   }

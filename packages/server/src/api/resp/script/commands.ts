@@ -1,5 +1,4 @@
-import { ok, RespError, type RespReply } from '@dcache/protocol/commands';
-import { RelayTopic } from '../../../peers/relay-codec.js';
+import { ok, RelayTopic, RespError, type RespReply } from '@dcache/protocol/commands';
 import { textOf, word } from '../arguments.js';
 import { type Definition, define } from '../define.js';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../definition.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RespError } from '@dcache/protocol';
-import { type RelayMessage, RelayTopic } from '../../../peers/relay-codec.js';
+import { type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { RespClient, SessionCommand } from '../definition.js';
 import { commands } from '../table.js';
 import { Scripts } from './scripts.js';

@@ -73,8 +73,9 @@ function calling(isReadOnly: boolean, all: Table): Definition {
   return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
 }
 
-function declaresNoWrites([, name]: Arguments, { scripts, cache }: RespServer): boolean {
-  const found = scripts.libraries(cache.store.get(librariesKey)?.value).find(textOf(name!));
+function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
+  if (!server.hasCache) return false;
+  const found = server.scripts.libraries(server.cache.store.get(librariesKey)?.value).find(textOf(name!));
   return found?.[1].flags.includes('no-writes') ?? false;
 }
 

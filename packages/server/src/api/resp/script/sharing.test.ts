@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type RelayMessage, RelayTopic } from '../../../peers/relay-codec.js';
+import { type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import { checked } from '../admission.js';
 import type { RespClient } from '../definition.js';
 import { Monitors } from '../monitors.js';

@@ -1,4 +1,4 @@
-import { type RelayMessage, RelayTopic } from '../../../peers/relay-codec.js';
+import { type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import { textOf } from '../arguments.js';
 import type { RespClient, RespServer } from '../definition.js';
 import { type Owner, writers } from './script-cache.js';

@@ -32,7 +32,7 @@ export class CopyOutput {
   async #waitForRoom(): Promise<void> {
     const { server, buffered } = this.#client;
     const { clock, resources } = server;
-    if (!resources.turns.hasTime) await resources.turns.next();
+    if (!resources.slices.hasTime) await resources.slices.next();
     const untilMs = clock.monotonicMs() + mostStalledMs;
     while (buffered().replies > mostUnreadBytes) {
       if (clock.monotonicMs() > untilMs) throw new CopyEnded(`the client has read nothing for ${mostStalledMs} ms`);

@@ -107,13 +107,13 @@ export class Copy {
   }
 
   async #dump(collection: Collection): Promise<Uint8Array> {
-    const { turns } = this.#server.resources;
+    const { slices } = this.#server.resources;
     const kept = collection.keep();
     try {
       for (const steps = dumpCollection(kept); ; ) {
         const { done, value } = steps.next();
         if (done) return value;
-        if (!turns.hasTime) await turns.next();
+        if (!slices.hasTime) await slices.next();
       }
     } finally {
       kept.release();

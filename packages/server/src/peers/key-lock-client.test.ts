@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, turn } from '@dcache/testing';
-import { Turns } from '../log/turns.js';
+import { KeyLocks } from '../log/key-locks.js';
 import { ForwardFrame } from './forwarder.js';
-import { answerTurnRequest, endTurn, TurnTaker } from './turn-taker.js';
+import { answerLockRequest, endLock, KeyLockClient } from './key-lock-client.js';
 
 /** A follower with the id 2 and its leader with the id 1. The leader has the level `level`. */
 function make(level = 7) {
   const clock = new HandClock();
-  const turns = new Turns(async () => undefined, clock);
+  const locks = new KeyLocks(async () => undefined, clock);
   const state = { leader: 1, isLinked: true };
   const sendFrame = (to: number, kind: number, payload: Uint8Array): 'sent' | 'no-link' => {
     assert.equal(to, 1);
     if (!state.isLinked) return 'no-link';
-    if (kind === ForwardFrame.turnEnd) endTurn(turns, 2, payload);
-    else answerTurnRequest(turns, 2, payload.slice(), (_, answer) => taker.receive(answer));
+    if (kind === ForwardFrame.lockEnd) endLock(locks, 2, payload);
+    else answerLockRequest(locks, 2, payload.slice(), (_, answer) => taker.receive(answer));
     return 'sent';
   };
-  const common = { sender: { sendFrame }, turns, leader: () => state.leader, featureOf: () => level, clock };
-  const taker = new TurnTaker({ ...common, self: () => 2 });
-  const ofLeader = new TurnTaker({ ...common, self: () => 1 });
+  const common = { sender: { sendFrame }, locks, leader: () => state.leader, featureOf: () => level, clock };
+  const taker = new KeyLockClient({ ...common, self: () => 2 });
+  const ofLeader = new KeyLockClient({ ...common, self: () => 1 });
   return { clock, state, taker, ofLeader };
 }
 
@@ -29,7 +29,7 @@ async function isDone(promise: Promise<unknown>): Promise<boolean> {
   return first;
 }
 
-test('a follower and its leader have turns one after the other', async () => {
+test('a follower and its leader have locks one after the other', async () => {
   const { clock, taker, ofLeader } = make();
   const first = await taker.take(new Set(['a']));
   const second = ofLeader.take(new Set(['b']));
@@ -41,7 +41,7 @@ test('a follower and its leader have turns one after the other', async () => {
   assert.equal(clock.pendingTimers, 0);
 });
 
-test('a node has one turn at a time', async () => {
+test('a node has one lock at a time', async () => {
   const { taker } = make();
   const first = await taker.take('all');
   const second = taker.take('all');
@@ -50,7 +50,7 @@ test('a node has one turn at a time', async () => {
   (await second).end();
 });
 
-test('a node continues without a turn if the leader cannot give one', async () => {
+test('a node continues without a lock if the leader cannot give one', async () => {
   const ofEarlier = make(5);
   (await ofEarlier.taker.take('all')).end();
   const { clock, state, taker, ofLeader } = make();

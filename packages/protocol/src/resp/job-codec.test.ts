@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError, utf8 } from '@dcache/base';
-import { DcacheError, RespEncoded, RespError } from '@dcache/protocol';
+import { DcacheError } from '../errors.js';
 import {
   decodeJobRequest,
   decodeJobResults,
@@ -9,6 +9,7 @@ import {
   encodeJobResults,
   type JobResults,
 } from './job-codec.js';
+import { RespEncoded, RespError } from './reply.js';
 
 const request = {
   number: 300,

@@ -1,7 +1,7 @@
 import type { NodeReport } from '../diagnostics.js';
+import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
-import { isReady } from '../observe/status.js';
-import type { Group } from './group.js';
+import { isReady } from './status.js';
 
 /** Returns a function that tells whether the node is ready. It remembers whether the node was ready before. */
 export function readinessOf(group: Group, isLeaving: () => boolean): () => boolean {

@@ -4,47 +4,47 @@ import { changedKeysOf } from '../state/changed-keys.js';
 import { nameOf } from '../state/key-name.js';
 
 /** The names of keys, with one character for each byte, or all keys. */
-export type TurnKeys = ReadonlySet<string> | 'all';
+export type LockedKeys = ReadonlySet<string> | 'all';
 
-/** Maximum duration of a turn, in milliseconds. A node that takes longer may have failed. */
+/** Maximum duration of a lock, in milliseconds. A node that takes longer may have failed. */
 const mostMs = 500;
-/** The same for a long turn, from the last request of its node. */
+/** The same for a long lock, from the last request of its node. */
 const longMs = 5_000;
-/** Maximum time until a turn begins, because earlier writes must be applied before. */
+/** Maximum time until a lock begins, because earlier writes must be applied before. */
 const mostSettleMs = 2_000;
 
-interface Turn {
+interface Lock {
   readonly from: number;
   readonly number: number;
-  readonly keys: TurnKeys;
+  readonly keys: LockedKeys;
   readonly grant: () => void;
 }
 
-interface AskedTurn extends Turn {
+interface AskedLock extends Lock {
   isLong: boolean;
 }
 
-interface CurrentTurn extends AskedTurn {
+interface CurrentLock extends AskedLock {
   readonly ended: Promise<void>;
   readonly end: () => void;
-  /** Lets the turn end after this time. */
+  /** Lets the lock end after this time. */
   readonly endAfter: (ms: number) => void;
 }
 
 /**
- * Turns of nodes, on the leader. A node reads keys, runs a script on them, and writes the result if the keys have not
+ * Locks of nodes, on the leader. A node reads keys, runs a script on them, and writes the result if the keys have not
  * changed. Under constant writes of other nodes, this could fail again and again. So after the first failure, the node
- * takes a turn: until it ends, the writes of others to these keys wait. One node has its turn at a time.
+ * takes a lock: until it ends, the writes of others to these keys wait. One node has the lock at a time.
  *
- * Turns only prevent repetition. The checks of the transaction prevent wrong results, also when a turn has expired or the
+ * Locks only prevent repetition. The checks of the transaction prevent wrong results, also when a lock has expired or the
  * leader has changed. (Herlihy, Moss: Transactional memory, ISCA 1993, calls this contention management.)
  */
-export class Turns {
+export class KeyLocks {
   readonly #settle: () => Promise<unknown>;
   readonly #clock: Clock;
-  /** At most one turn for each node. */
-  readonly #waiting = new Map<number, AskedTurn>();
-  #current: CurrentTurn | undefined;
+  /** At most one lock for each node. */
+  readonly #waiting = new Map<number, AskedLock>();
+  #current: CurrentLock | undefined;
 
   /** `settle` resolves when this node has applied everything that was appended before. */
   constructor(settle: () => Promise<unknown>, clock: Clock) {
@@ -53,18 +53,18 @@ export class Turns {
   }
 
   /**
-   * Calls `grant` when it is the turn of this node. A node that asks for another one gives its earlier turn back.
-   * One that asks for the same turn again makes it a long one, or renews it.
+   * Calls `grant` when this node has the lock. A node that asks for another one gives its earlier lock back.
+   * One that asks for the same lock again makes it a long one, or renews it.
    */
-  ask(turn: Turn): void {
+  ask(lock: Lock): void {
     const current = this.#current;
-    if (current?.from === turn.from && current.number === turn.number) {
+    if (current?.from === lock.from && current.number === lock.number) {
       current.isLong = true;
       return current.endAfter(longMs);
     }
-    const isLong = this.#waiting.get(turn.from)?.number === turn.number;
-    this.leave(turn.from);
-    this.#waiting.set(turn.from, { ...turn, isLong });
+    const isLong = this.#waiting.get(lock.from)?.number === lock.number;
+    this.leave(lock.from);
+    this.#waiting.set(lock.from, { ...lock, isLong });
     if (!this.#current) this.#next();
   }
 
@@ -90,26 +90,26 @@ export class Turns {
    * may be now.
    */
   delay(command: Command, from: number): Promise<void> | undefined {
-    const turn = this.#current;
-    if (!turn) return undefined;
-    // The node whose turn it is must not wait for others.
-    if (turn.from === from && command.type === CommandType.transaction && command.checks.length > 0) return undefined;
+    const lock = this.#current;
+    if (!lock) return undefined;
+    // The node that has the lock must not wait for others.
+    if (lock.from === from && command.type === CommandType.transaction && command.checks.length > 0) return undefined;
     const changed = changedKeysOf(command);
-    const waits = changed === 'all' || changed.some((key) => turn.keys === 'all' || turn.keys.has(nameOf(key)));
-    return waits ? turn.ended : undefined;
+    const waits = changed === 'all' || changed.some((key) => lock.keys === 'all' || lock.keys.has(nameOf(key)));
+    return waits ? lock.ended : undefined;
   }
 
   #next(): void {
-    const [turn] = this.#waiting.values();
-    if (!turn) return;
-    this.#waiting.delete(turn.from);
+    const [lock] = this.#waiting.values();
+    if (!lock) return;
+    this.#waiting.delete(lock.from);
     let end = (): void => {};
     const ended = new Promise<void>((resolve) => {
       end = resolve;
     });
     let cancel = this.#clock.after(mostSettleMs, () => current.end());
-    const current: CurrentTurn = {
-      ...turn,
+    const current: CurrentLock = {
+      ...lock,
       ended,
       endAfter: (ms) => {
         cancel();
@@ -120,7 +120,7 @@ export class Turns {
         cancel();
         this.#current = undefined;
         end();
-        // The writes that have waited are appended first. Otherwise nodes that take turns would delay them for ever.
+        // The writes that have waited are appended first. Otherwise nodes that take locks would delay them for ever.
         void ended.then(() => {
           if (!this.#current) this.#next();
         });

@@ -1,4 +1,6 @@
-import { type Command, CommandType, DcacheError, defaultLimits } from '@dcache/protocol/commands';
+import { type Command, CommandType } from './command.js';
+import { DcacheError } from './errors.js';
+import { defaultLimits } from './limits.js';
 
 /** A transaction may exceed the usual limit by this many bytes for each key that it checks. */
 const bytesOfCheck = 128;

@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import type { Clock } from './clock.js';
 
 /** Smaller numbers are not worth waiting for. */
 const leastCrowd = 8;

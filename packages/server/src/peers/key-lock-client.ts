@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type Clock } from '@dcache/base';
-import type { TurnKeys, Turns } from '../log/turns.js';
+import type { KeyLocks, LockedKeys } from '../log/key-locks.js';
 import { nameOf } from '../state/key-name.js';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 
@@ -9,47 +9,48 @@ import { ForwardFrame, type FrameSender } from './forwarder.js';
  *   end       number:varint
  */
 
-/** With more keys, a turn is a long one, for all keys. */
-export const maxTurnKeys = 1_000;
-/** Maximum time to wait for a turn, in milliseconds. */
+/** With more keys, a lock is a long one, for all keys. */
+const maxLockedKeys = 1_000;
+/** Maximum time to wait for a lock, in milliseconds. */
 const mostWaitMs = 2_000;
 
-export interface Turn {
+export interface Lock {
   end(): void;
 }
 
-export interface TurnTakerParts {
+export interface KeyLockClientParts {
   readonly sender: FrameSender;
-  readonly turns: Turns;
+  readonly locks: KeyLocks;
   /** The id of the leader, or 0. */
   readonly leader: () => number;
   readonly self: () => number;
   readonly clock: Clock;
 }
 
-/** Takes turns for this node: see `Turns`. */
-export class TurnTaker {
-  readonly #parts: TurnTakerParts;
+/** Takes locks for this node: see `KeyLocks`. */
+export class KeyLockClient {
+  readonly maxKeys: number = maxLockedKeys;
+  readonly #parts: KeyLockClientParts;
   #taken: Promise<void> | undefined;
   #number = 0;
   #granted: () => void = () => {};
-  /** Asks for the turn that this node has again. */
+  /** Asks for the lock that this node has again. */
   #renew: (() => void) | undefined;
 
-  constructor(parts: TurnTakerParts) {
+  constructor(parts: KeyLockClientParts) {
     this.#parts = parts;
   }
 
-  /** Resolves at the end of the turn that this node has now. Undefined if it has none. */
+  /** Resolves at the end of the lock that this node has now. Undefined if it has none. */
   get taken(): Promise<void> | undefined {
     return this.#taken;
   }
 
   /**
-   * Resolves when it is the turn of this node, or when it is certain that there is none soon: the caller can always
-   * continue. It must end the turn.
+   * Resolves when this node has the lock, or when it is certain that there is none soon: the caller can always
+   * continue. It must end the lock.
    */
-  async take(keys: TurnKeys): Promise<Turn> {
+  async take(keys: LockedKeys): Promise<Lock> {
     while (this.#taken) await this.#taken;
     let ended = (): void => {};
     this.#taken = new Promise((resolve) => {
@@ -67,7 +68,7 @@ export class TurnTaker {
     };
   }
 
-  /** Keeps the turn of this node, if it has one, during long work. */
+  /** Keeps the lock of this node, if it has one, during long work. */
   renew(): void {
     this.#renew?.();
   }
@@ -82,20 +83,20 @@ export class TurnTaker {
     if (new ByteReader(payload).varint() === this.#number) this.#granted();
   }
 
-  /** Returns a function that ends the turn. Undefined if there is no leader. */
-  async #ask(number: number, keys: TurnKeys): Promise<(() => void) | undefined> {
-    const { sender, turns, clock } = this.#parts;
+  /** Returns a function that ends the lock. Undefined if there is no leader. */
+  async #ask(number: number, keys: LockedKeys): Promise<(() => void) | undefined> {
+    const { sender, locks, clock } = this.#parts;
     const [leader, self] = [this.#parts.leader(), this.#parts.self()];
     if (leader === 0) return undefined;
     const granted = new Promise<void>((resolve) => {
       this.#granted = resolve;
     });
-    const isLong = keys !== 'all' && keys.size > maxTurnKeys;
+    const isLong = keys !== 'all' && keys.size > maxLockedKeys;
     const cancel = clock.after(isLong ? 3 * mostWaitMs : mostWaitMs, this.#granted);
     const wanted = isLong ? 'all' : keys;
     const ask = (grant: () => void): void => {
-      if (leader === self) turns.ask({ from: self, number, keys: wanted, grant });
-      else if (sender.sendFrame(leader, ForwardFrame.turnRequest, encodeRequest(number, wanted)) !== 'sent') grant();
+      if (leader === self) locks.ask({ from: self, number, keys: wanted, grant });
+      else if (sender.sendFrame(leader, ForwardFrame.lockRequest, encodeRequest(number, wanted)) !== 'sent') grant();
     };
     ask(this.#granted);
     if (isLong) ask(this.#granted);
@@ -103,21 +104,21 @@ export class TurnTaker {
     cancel();
     this.#renew = () => ask(() => {});
     return () => {
-      if (leader === self) turns.end(self, number);
-      else sender.sendFrame(leader, ForwardFrame.turnEnd, new ByteWriter(8).varint(number).finish());
+      if (leader === self) locks.end(self, number);
+      else sender.sendFrame(leader, ForwardFrame.lockEnd, new ByteWriter(8).varint(number).finish());
     };
   }
 }
 
-function encodeRequest(number: number, keys: TurnKeys): Uint8Array {
+function encodeRequest(number: number, keys: LockedKeys): Uint8Array {
   const writer = new ByteWriter(64).varint(number).varint(keys === 'all' ? 0 : keys.size);
   if (keys !== 'all') for (const key of keys) writer.bytes(Buffer.from(key, 'latin1'));
   return writer.finish();
 }
 
 /** The leader's side: handles the request of another node. Throws a `BytesError`. */
-export function answerTurnRequest(
-  turns: Turns,
+export function answerLockRequest(
+  locks: KeyLocks,
   from: number,
   payload: Uint8Array,
   reply: (kind: number, payload: Uint8Array) => unknown,
@@ -125,11 +126,11 @@ export function answerTurnRequest(
   const reader = new ByteReader(payload);
   const number = reader.varint();
   const keys = new Set(reader.many(() => nameOf(reader.bytes())));
-  const grant = (): void => void reply(ForwardFrame.turnGranted, new ByteWriter(8).varint(number).finish());
-  turns.ask({ from, number, keys: keys.size === 0 ? 'all' : keys, grant });
+  const grant = (): void => void reply(ForwardFrame.lockGranted, new ByteWriter(8).varint(number).finish());
+  locks.ask({ from, number, keys: keys.size === 0 ? 'all' : keys, grant });
 }
 
-/** The leader's side: ends the turn of another node. Throws a `BytesError`. */
-export function endTurn(turns: Turns, from: number, payload: Uint8Array): void {
-  turns.end(from, new ByteReader(payload).varint());
+/** The leader's side: ends the lock of another node. Throws a `BytesError`. */
+export function endLock(locks: KeyLocks, from: number, payload: Uint8Array): void {
+  locks.end(from, new ByteReader(payload).varint());
 }

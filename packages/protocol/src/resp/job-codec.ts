@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
-import { DcacheError, RespEncoded, RespError } from '@dcache/protocol/commands';
-import { readError } from './forward-codec.js';
+import { DcacheError } from '../errors.js';
+import { readError } from '../reply-codec.js';
+import { RespEncoded, RespError } from './reply.js';
 
 /*
  * The messages with which a node gives the scripts and transactions of its clients to the leader:

@@ -8,7 +8,7 @@ const shortBytes = 2_097_152;
  * Divides the time of the event loop between large requests and everything else. In each turn, large requests run for
  * about 10 ms. After that, small requests and the messages of Raft are handled.
  */
-export class Turns {
+export class TimeSlices {
   /** Waiting requests, short and long ones. They alternate, so that short ones do not wait for all long ones. */
   readonly #waiting: readonly [short: (() => void)[], long: (() => void)[]] = [[], []];
   #wasLong = true;

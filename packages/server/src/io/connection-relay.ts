@@ -18,7 +18,7 @@ export interface RelayOptions {
 }
 
 /** The I/O thread's end of a connection that the main thread serves. */
-export class Relay implements RelayTarget {
+export class ConnectionRelay implements RelayTarget {
   readonly id: number;
   readonly #link: MainLink;
   readonly #socket: Socket;
@@ -108,7 +108,7 @@ export class Relay implements RelayTarget {
 
 /** Lets the main thread serve a connection from here on. */
 export function relay(link: MainLink, socket: Socket, protocol: RelayedProtocol, onProven?: () => void): void {
-  const one = new Relay(link, socket, protocol, {
+  const one = new ConnectionRelay(link, socket, protocol, {
     onRoom: () => socket.resume(),
     onEnd: () => void socket.end(),
     ...(onProven ? { onProven } : {}),

@@ -1,5 +1,5 @@
 import { DcacheError, type Found } from '@dcache/protocol/commands';
-import type { Find } from '../state/found.js';
+import type { Find } from './found.js';
 
 /** Limit for the values that one request reads, in bytes. */
 export const mostReadBytes = 134_217_728;

@@ -1,0 +1,31 @@
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+
+/*
+ * If a connection is closed while bytes of the client are unread, the system resets it. Then the client may lose the
+ * answer (RFC 9112 §9.6). So the server reads and drops what arrives after an answer for a limited time.
+ */
+
+/** Maximum number of dropped bytes. After that, the connection is closed. */
+export const maxDroppedBytes: number = 16 * 1_048_576;
+
+/** The connection is closed if the client sends nothing for this time, in milliseconds. */
+export const lingerMs = 5_000;
+
+/**
+ * Sends `text` as the last data on a connection that no parser reads any more. `mostBytes` limits what the client may still
+ * send.
+ */
+export function endWith(socket: Duplex, text: string, mostBytes: number = maxDroppedBytes): void {
+  socket.removeAllListeners('data');
+  let droppedBytes = 0;
+  socket.on('data', (part: Buffer) => {
+    droppedBytes += part.length;
+    if (droppedBytes > mostBytes) socket.destroy();
+  });
+  socket.once('end', () => (socket as Socket).destroySoon());
+  socket.on('error', () => socket.destroy());
+  (socket as Socket).setTimeout(lingerMs, () => socket.destroy());
+  socket.end(text);
+  socket.resume();
+}

@@ -1,0 +1,61 @@
+/** The statistics that all protocols of a node share. */
+
+import type { Clock } from '@dcache/base';
+import type { DcacheError, ErrorCode } from '@dcache/protocol/commands';
+
+export interface Metrics {
+  /** The upper bounds of `Series.counts`, in seconds. */
+  readonly boundsSeconds: readonly number[];
+  readonly series: readonly Series[];
+  readonly slow: SlowRequests;
+  readonly frequencies: Frequencies;
+  /** Whether single requests are logged or traced. */
+  readonly tellsEach: boolean;
+  hits: number;
+  misses: number;
+  of(protocol: string, verb: string): Series;
+  nextId(): number | undefined;
+  /** A request that began at `startMs` of `performance.now()` has ended. */
+  done(
+    series: Series,
+    startMs: number,
+    about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined },
+  ): void;
+  doneTogether(series: Series, startMs: number, count: number, key: Uint8Array): void;
+  failed(protocol: string, code: ErrorCode | 'unknown-command'): void;
+  observeRead(isHit: boolean): void;
+}
+
+/** The durations of all requests with one protocol and verb. */
+export interface Series {
+  readonly protocol: string;
+  readonly verb: string;
+  /** One count for each bound, and one for slower requests. */
+  readonly counts: Float64Array;
+  readonly count: number;
+  readonly sumSeconds: number;
+}
+
+export interface SlowRequests {
+  /** Requests that take at least this long are logged. 0 for none. */
+  thresholdMs: number;
+  readonly maxLength: number;
+  /** The slowest requests of the last ten minutes, slowest first. */
+  slowest(): readonly {
+    readonly protocol: string;
+    readonly verb: string;
+    readonly key: string;
+    readonly ms: number;
+    readonly atMs: number;
+  }[];
+  clear(): void;
+}
+
+/** Estimates how often each key is used. */
+export interface Frequencies {
+  readonly isOn: boolean;
+  start(clock: Clock): void;
+  stop(): void;
+  add(key: Uint8Array): void;
+  countOf(key: Uint8Array): number;
+}

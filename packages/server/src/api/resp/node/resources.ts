@@ -1,0 +1,37 @@
+/** The memory and time that the clients of all protocols share. */
+
+import type { Socket } from 'node:net';
+import type { Share, SharedBudget } from '@dcache/base';
+
+export interface Resources {
+  /** Memory for requests that are not complete. */
+  readonly requests: SharedBudget;
+  /** Memory for replies that clients have not read. */
+  readonly answers: SharedBudget;
+  readonly slices: {
+    /** Whether a large request may run in this turn of the event loop. */
+    readonly hasTime: boolean;
+    /** Resolves in a later turn. `bytes` is the size of the work, if known. */
+    next(bytes?: number): Promise<void>;
+  };
+  /** The share of a connection in `answers`. */
+  answersOf(socket: Socket): Share;
+  roomIn(share: Share): ReplyRoom;
+}
+
+/** The memory of one reply. Sizes are in bytes. */
+export interface ReplyRoom {
+  /** Reserves memory. Returns false if there is too little. */
+  fits(bytes: number): boolean;
+  /** Reserves memory for a reply that exists already. */
+  hold(bytes: number): void;
+  /** Runs `read`, which calls `admit` with the size of its reply. Without memory or time, it ends there and runs again later. */
+  read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result>;
+  /** Call it first in a `read` that can take milliseconds. */
+  begin(): void;
+  /** Continues in a later turn of the event loop. Rejects if the client has disconnected. */
+  nextTurn(bytes?: number): Promise<void>;
+  release(): void;
+  /** The client has accepted a part of the reply. */
+  moved(): void;
+}

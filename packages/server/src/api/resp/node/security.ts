@@ -1,0 +1,14 @@
+/** What a token allows. */
+export type Access = 'read' | 'write';
+
+/** Throws a `DcacheError` if the token in `authorization` does not allow the access. */
+export type Authorize = (authorization: string | undefined, access: Access) => void;
+
+/** Calls `revoked` when the token is revoked. Returns a function that stops this. */
+export type HoldToken = (authorization: string | undefined, access: Access, revoked: () => void) => () => void;
+
+/** Prevents that an exception in a handler of a client's input stops the process. */
+export interface Guard {
+  /** If `handler` throws, logs the cause and calls `failed`. */
+  run(source: 'client', handler: () => void, failed?: (error: Error) => void): void;
+}
