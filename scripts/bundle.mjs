@@ -208,9 +208,10 @@ const { outside } = bundleTypes({
   packages: {
     dcache: index('server'),
     bcache: index('bcache'),
+    '@dcache/redis/thread': built('redis/dist/thread.d.ts'),
     '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
     ...Object.fromEntries(
-      ['base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'serf', 'store'].map((name) => [
+      ['base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map((name) => [
         `@dcache/${name}`,
         index(name),
       ]),

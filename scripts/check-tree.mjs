@@ -1,4 +1,5 @@
-// Checks rules that the linter does not cover: which package may import which, no deep imports, no test helpers in
+// Checks rules that the linter does not cover: which package and folder may import which, the size of folders, no deep
+// imports, no test helpers in
 // published code, no Math.random in the pure cores, and no second copy of some rules. Prints each line that breaks a
 // rule, and exits with 1.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -18,6 +19,8 @@ const arrows = {
   grpc: ['@dcache/base'],
   protocol: ['@dcache/base'],
   lua: ['@dcache/base'],
+  state: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol'],
+  redis: ['@dcache/base', '@dcache/store', '@dcache/protocol', '@dcache/state', '@dcache/lua'],
   server: [
     '@dcache/base',
     '@dcache/raft',
@@ -26,27 +29,36 @@ const arrows = {
     '@dcache/mux',
     '@dcache/grpc',
     '@dcache/protocol',
-    '@dcache/lua',
+    '@dcache/state',
+    '@dcache/redis',
   ],
   client: ['@dcache/base', '@dcache/protocol'],
   bcache: ['@dcache/base', '@dcache/serf'],
   all: ['dcache', '@dcache/client', 'bcache'],
   sim: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol', 'bcache', 'dcache', '@dcache/client'],
 };
-/** Entry points other than the index, and the only package that may import each of them. */
+/** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
-  'dcache/simulation': 'sim',
-  '@dcache/client/simulation': 'sim',
-  '@dcache/protocol/commands': 'server',
+  'dcache/simulation': ['sim'],
+  '@dcache/client/simulation': ['sim'],
+  '@dcache/protocol/commands': ['state', 'redis', 'server'],
+  '@dcache/redis/thread': ['server'],
+  '@dcache/state/testing': ['redis', 'server'],
 };
+/** The folders of a package. Each may import only from those before it. Tests and the files beside the folders may import all. */
+const folderOrders = {
+  redis: 'node syntax shared command execution types rdb scripts admin connection'.split(' '),
+  server: 'settings security log peers members watch near group observe page api admin io engine solo'.split(' '),
+};
+const maxFolderFiles = 40;
 /**
  * Rules of connections that exist once, for the main thread and for I/O threads: the constructor of what applies them, and the
  * only file that may call it.
  */
 const owners = {
-  KeyClaims: 'api/resp/pipeline.ts',
-  ReplyQueue: 'api/resp/pipeline.ts',
-  RespRequestReader: 'api/resp/sizes.ts',
+  KeyClaims: 'connection/pipeline.ts',
+  ReplyQueue: 'connection/pipeline.ts',
+  RespRequestReader: 'syntax/sizes.ts',
   HttpGetFastPath: 'api/http/plain-path.ts',
   HttpSetFastPath: 'api/http/plain-path.ts',
 };
@@ -65,7 +77,7 @@ const single = [
   {
     what: 'the name of a key',
     looks: /Buffer\.from\((\w+)\.buffer, \1\.byteOffset, \1\.length\)\.toString\('latin1'\)/,
-    home: 'packages/server/src/state/key-name.ts',
+    home: 'packages/state/src/key-name.ts',
   },
   {
     what: 'which time to live a write gets by default',
@@ -98,6 +110,30 @@ function unpublished({ files = [] }) {
   return files.map((pattern) => /^!dist\/([\w-]+)$/.exec(pattern)?.[1]).filter((folder) => folder !== undefined);
 }
 
+/** Why a file must not import a relative path. Undefined if it may. */
+function againstOrder(name, file, target) {
+  const order = folderOrders[name] ?? [];
+  const [from, to] = [file, join(dirname(file), target)].map((path) => path.split(sep)[0]);
+  const isLater = order.includes(from) && order.indexOf(to) > order.indexOf(from);
+  return isLater ? `${from} may import only from the folders before it in: ${order.join(', ')}` : undefined;
+}
+
+function checkFolders(name, source) {
+  const counts = new Map();
+  for (const file of readdirSync(source, { recursive: true }).map(String))
+    if (file.endsWith('.ts') && !file.includes('.test.'))
+      counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
+  for (const [folder, count] of counts) {
+    const place = relative(root, join(source, folder));
+    if (count > maxFolderFiles)
+      faults.push(`${place} has ${count} source files: divide a folder above ${maxFolderFiles}`);
+    if (folder !== '.' && folderOrders[name]?.includes(folder.split(sep)[0]) === false)
+      faults.push(
+        `${place} has no place in the order of folders: add it to ARCHITECTURE.md and scripts/check-tree.mjs`,
+      );
+  }
+}
+
 for (const name of readdirSync(join(root, 'packages')))
   if (arrows[name] === undefined && existsSync(join(root, 'packages', name, 'package.json')))
     faults.push(`packages/${name} has no arrows: add them to ARCHITECTURE.md and scripts/check-tree.mjs`);
@@ -109,6 +145,7 @@ for (const [name, allowed] of Object.entries(arrows)) {
   if (helpers in (manifest.dependencies ?? {}))
     faults.push(`packages/${name}/package.json has ${helpers} among its dependencies: move it to the devDependencies`);
   const forTests = unpublished(manifest);
+  checkFolders(name, source);
   for (const file of readdirSync(source, { recursive: true }).map(String)) {
     if (!file.endsWith('.ts')) continue;
     const path = join(source, file);
@@ -121,7 +158,7 @@ for (const [name, allowed] of Object.entries(arrows)) {
         const target = from?.[1] ?? from?.[2] ?? from?.[3];
         if (target !== undefined && !target.startsWith('.')) {
           const owner = target.startsWith('@') ? target.split('/').slice(0, 2).join('/') : target.split('/')[0];
-          if (ours.has(owner) && target !== owner && entries[target] !== name)
+          if (ours.has(owner) && target !== owner && !entries[target]?.includes(name))
             faults.push(`${place}:${at + 1} imports ${target}: only a package's index may be imported`);
           else if (owner === helpers) {
             if (!isForTests) faults.push(`${place}:${at + 1} imports ${helpers}: only tests may do that`);
@@ -130,10 +167,14 @@ for (const [name, allowed] of Object.entries(arrows)) {
               `${place}:${at + 1} imports ${owner}: packages/${name} may import ${allowed.join(', ') || 'nothing'}`,
             );
         }
+        const against = target?.startsWith('.') && !isForTests && againstOrder(name, file, target);
+        if (against) faults.push(`${place}:${at + 1} imports ${target}: ${against}`);
         const owner = owners[/\bnew (\w+)\(/.exec(line)?.[1]];
-        if (name === 'server' && owner && !isForTests && file !== owner.replaceAll('/', sep))
+        if (['server', 'redis'].includes(name) && owner && !isForTests && file !== owner.replaceAll('/', sep))
           faults.push(`${place}:${at + 1} repeats a rule of connections: use what ${owner} offers`);
-        for (const { what, looks, home } of isForTests || !['server', 'store'].includes(name) ? [] : single)
+        for (const { what, looks, home } of isForTests || !['server', 'redis', 'state', 'store'].includes(name)
+          ? []
+          : single)
           if (looks.test(line) && place !== home)
             faults.push(`${place}:${at + 1} decides ${what}, as ${home} does: call that`);
         if (file.startsWith('core/') && !file.endsWith('.test.ts') && line.includes('Math.random'))

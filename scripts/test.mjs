@@ -26,7 +26,8 @@ const soonOfSystem = ['cluster.test.ts', 'start.test.ts'];
  * The tests in each of these folders run in one process, because loading their modules takes longer than running them.
  * They use no global state. Files with hooks run alone, because the hooks would also apply to the other files.
  */
-const together = /^((base|protocol|lua)|\w+\/core|server\/(state|watch|near|group|log|api\/resp))\/[^/]+$/;
+const together =
+  /^(base|lua|(protocol|state)(\/\w+)?|redis\/(?!scripts)\w+|\w+\/core|server\/(watch|near|group|log))\/[^/]+$/;
 const hooks = /^(before|after)(Each)?\(/m;
 
 /**

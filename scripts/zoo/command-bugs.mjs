@@ -10,7 +10,7 @@ export const commandBugs = [
   {
     name: 'rank-fails-its-batch',
     story: 'a rank of 2^52 or more cannot be encoded, and all writes of its log entry fail',
-    file: 'server/dist/api/resp/arguments.js',
+    file: 'redis/dist/syntax/arguments.js',
     edits: [['2 ** 52 - 1', 'Number.MAX_SAFE_INTEGER']],
     also: { file: 'protocol/dist/check-command.js', edits: [['writeCommand(rehearsal, command);', '']] },
   },
@@ -30,7 +30,7 @@ export const commandBugs = [
     name: 'swaps-any-key',
     story:
       'SWAPDB moves a key into database 0 that looks like one of another database, or out of it although it is too long',
-    file: 'server/dist/api/resp/databases.js',
+    file: 'redis/dist/types/databases.js',
     edits: [['checksKeys: true', 'checksKeys: false']],
   },
   {
@@ -42,13 +42,13 @@ export const commandBugs = [
   {
     name: 'counts-to-infinity',
     story: 'PFCOUNT of a damaged value answers with an integer that is not one',
-    file: 'server/dist/api/resp/hyperloglog.js',
+    file: 'redis/dist/types/hyperloglog.js',
     edits: [['Number.isSafeInteger(estimate)', 'true']],
   },
   {
     name: 'copies-without-limit',
     story: 'a command that names one large value thousands of times takes gigabytes',
-    file: 'server/dist/api/resp/allowance.js',
+    file: 'redis/dist/node/allowance.js',
     edits: [['    #check(bytes) {', '    #check(bytes) { return;']],
   },
 ];

@@ -101,19 +101,19 @@ export const serverBugs = [
   {
     name: 'snapshot-forgets-the-sessions',
     story: 'a snapshot does not contain the results of earlier writes, which repeated writes need',
-    file: 'server/dist/state/state-machine.js',
+    file: 'state/dist/state-machine.js',
     edits: [['this.#sessions = sessions;', '']],
   },
   {
     name: 'snapshot-forgets-the-keys',
     story: 'a snapshot does not contain the idempotency keys',
-    file: 'server/dist/state/state-machine.js',
+    file: 'state/dist/state-machine.js',
     edits: [['this.#idempotency = idempotency;', '']],
   },
   {
     name: 'expires-by-its-own-clock',
     story: 'each node expires values by its own clock instead of log time',
-    file: 'server/dist/state/cache-content.js',
+    file: 'state/dist/cache-content.js',
     edits: [
       ['return isLater;', 'this.store.advance(this.stampMs + (this.#options.seed % 500), workBudget); return isLater;'],
     ],

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { ByteReader, ByteWriter, utf8 } from '@dcache/base';
 import { type Command, CommandType, takesSession, withSession } from './command.js';
 import { readCommand, writeCommand } from './command-codec.js';
-import { grpcSetCommand } from './grpc.js';
-import { v1SetCommand } from './grpc-cache.js';
-import { v1SetRequest } from './grpc-requests.js';
-import { httpWriteCommand, parseHttpRequest } from './http.js';
+import { v1SetCommand } from './grpc/cache.js';
+import { grpcSetCommand } from './grpc/grpc.js';
+import { v1SetRequest } from './grpc/requests.js';
+import { httpWriteCommand, parseHttpRequest } from './http/http.js';
 import { defaultLimits } from './limits.js';
 
 const stamp = { session: 9, sequence: 2, lowestUnanswered: 1 };

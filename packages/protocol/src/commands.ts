@@ -70,6 +70,7 @@ export {
 export { maxDurationMs, parseDuration } from './duration.js';
 export { entryTooLarge, maxEntryBytes, maxTransactionBytes } from './entry-size.js';
 export { DcacheError, type ErrorCode, errorMetadata, errorTable, NotAppendedError, toDcacheError } from './errors.js';
+export { type EtagList, formatEtag, judgeRead, type ReadConditions } from './http/condition.js';
 export {
   allowedMethods,
   type HttpHeaders,
@@ -78,10 +79,9 @@ export {
   httpWriteCommand,
   isInternalPath,
   parseHttpRequest,
-} from './http.js';
-export { type EtagList, formatEtag, judgeRead, type ReadConditions } from './http-condition.js';
-export { encodeKey } from './http-key.js';
-export type { HttpKeysRequest } from './http-keys.js';
+} from './http/http.js';
+export { encodeKey } from './http/key.js';
+export type { HttpKeysRequest } from './http/keys.js';
 export { maxIdempotencyKeyBytes, parseIdempotencyKey } from './idempotency-key.js';
 export { itemsValue, readItems } from './items-codec.js';
 export {

@@ -15,20 +15,6 @@
 // biome-ignore lint/performance/noReExportAll: this entry point is the other one and gRPC.
 export * from './commands.js';
 export {
-  cacheService,
-  consistencyMetadata,
-  grpcDeleteCommand,
-  grpcDeleteRequest,
-  grpcEmpty,
-  grpcGetRequest,
-  grpcGetResponse,
-  grpcKey,
-  grpcServers,
-  grpcSetCommand,
-  grpcSetRequest,
-  requestKey,
-} from './grpc.js';
-export {
   adminService,
   fromGrpcSnapshotChunk,
   fromGrpcStatus,
@@ -41,7 +27,7 @@ export {
   type NodeStatus,
   type RestoreResult,
   type SavedMoment,
-} from './grpc-admin.js';
+} from './grpc/admin.js';
 export {
   cacheServiceV1,
   v1CloseSessionCommand,
@@ -58,7 +44,7 @@ export {
   v1SetManyCommand,
   v1SetManyResponse,
   v1SetResponse,
-} from './grpc-cache.js';
+} from './grpc/cache.js';
 export {
   v1DeleteManyCommand,
   v1DeleteManyResponse,
@@ -68,8 +54,22 @@ export {
   v1ScanResponse,
   v1TouchCommand,
   v1TouchResponse,
-} from './grpc-cache-more.js';
-export { type GrpcMethod, type GrpcMethods, keepByteOrderMarks } from './grpc-method.js';
+} from './grpc/cache-more.js';
+export {
+  cacheService,
+  consistencyMetadata,
+  grpcDeleteCommand,
+  grpcDeleteRequest,
+  grpcEmpty,
+  grpcGetRequest,
+  grpcGetResponse,
+  grpcKey,
+  grpcServers,
+  grpcSetCommand,
+  grpcSetRequest,
+  requestKey,
+} from './grpc/grpc.js';
+export { type GrpcMethod, type GrpcMethods, keepByteOrderMarks } from './grpc/method.js';
 export {
   fromV1GetNearResponse,
   fromV1NearRequest,
@@ -80,8 +80,8 @@ export {
   v1GetNearResponse,
   v1NearRequest,
   v1NearResponse,
-} from './grpc-near.js';
-export { grpcFileDescriptors } from './grpc-reflection.js';
+} from './grpc/near.js';
+export { grpcFileDescriptors } from './grpc/reflection.js';
 export {
   type EntryView,
   fromV1GetResponse,
@@ -103,5 +103,5 @@ export {
   v1TouchRequest,
   v1TransferLeadershipRequest,
   type WriteInit,
-} from './grpc-requests.js';
-export { fromV1WatchResponse, v1WatchRequest, v1WatchResponse } from './grpc-watch.js';
+} from './grpc/requests.js';
+export { fromV1WatchResponse, v1WatchRequest, v1WatchResponse } from './grpc/watch.js';

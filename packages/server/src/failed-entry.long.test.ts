@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
 import { fromUtf8, silentLogger, utf8 } from '@dcache/base';
+import { CacheContent, type ContentCommand } from '@dcache/state';
+import { set } from '@dcache/state/testing';
 import { eventually, freePort } from '@dcache/testing';
 import { SnapshotFileReader } from './admin/snapshot-file.js';
 import { Server } from './server.js';
 import type { ServerOptions } from './settings/options.js';
-import { CacheContent, type ContentCommand } from './state/cache-content.js';
-import { set } from './state/state-machine.test.helper.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-failed-entry-'));
 after(() => rmSync(folder, { recursive: true, force: true }));

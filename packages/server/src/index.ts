@@ -14,10 +14,11 @@
  * (which node handles a request), `state/state-machine.ts` (the replicated state), `members/membership.ts` and
  * `members/reconcile.ts` (the members of the cluster).
  */
+
+/** The replicated state without a server, for simulations and tools. */
+export { CacheStateMachine } from '@dcache/state';
 export { main } from './main.js';
 export type { ServerStatus } from './observe/status.js';
 export { Server } from './server.js';
 export type { ServerContext, ServerParts } from './server-context.js';
 export type { ServerOptions } from './settings/options.js';
-/** The replicated state without a server, for simulations and tools. */
-export { CacheStateMachine } from './state/state-machine.js';

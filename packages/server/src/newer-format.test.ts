@@ -8,10 +8,10 @@ import { crc32 } from 'node:zlib';
 import { concatBytes, fromUtf8, silentLogger, systemClock, utf8 } from '@dcache/base';
 import { CommandType, encodeLogEntry, ReadLevel } from '@dcache/protocol';
 import { EntryType } from '@dcache/raft';
+import { CacheStateMachine } from '@dcache/state';
 import { freePort, until } from '@dcache/testing';
 import { LocalLog } from './log/local-log.js';
 import { Server } from './server.js';
-import { CacheStateMachine } from './state/state-machine.js';
 
 /** Creates a stopped durable node with one key. `spoil` then changes its files like a newer version would. */
 async function durable(

@@ -11,6 +11,7 @@ import {
   type ServerInfo,
 } from '@dcache/protocol/commands';
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
+import { CacheStateMachine } from '@dcache/state';
 import { StoreSharing } from '@dcache/store';
 import { Admin } from './admin/admin.js';
 import { withRescue } from './admin/rescue.js';
@@ -30,7 +31,6 @@ import { featureLevel } from './peers/handshake.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import type { ServerOptions } from './settings/options.js';
 import { depart, takeDown } from './shutdown.js';
-import { CacheStateMachine } from './state/state-machine.js';
 import { WatchService } from './watch/watch-service.js';
 
 /** The revision after the founder has written the cache's limits. All later revisions are writes of clients. */

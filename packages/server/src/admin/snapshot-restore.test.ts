@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, fromUtf8, item, systemClock, utf8 } from '@dcache/base';
 import { type Command, CommandType, DcacheError, encodeLogEntry } from '@dcache/protocol';
+import { CacheStateMachine } from '@dcache/state';
 import { Store } from '@dcache/store';
-import { CacheStateMachine } from '../state/state-machine.js';
 import { SnapshotFileReader, writeSnapshotFile } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
+import type { RespApi, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
@@ -20,10 +21,6 @@ import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
 import { type ClientPort, clientLimit, makePort, type PortOptions, type PortStats } from './port.js';
-import type { RespEngine } from './resp/definition.js';
-import type { RespCache, RespData } from './resp/node/cache.js';
-import type { RespRelay } from './resp/node/peers.js';
-import type { RespApi } from './resp/resp.js';
 
 export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly handler: CommandHandler;
@@ -117,7 +114,7 @@ export class ApiServer {
       this.#grpc = new GrpcApi({ ...api, ...(options.near ? { near: options.near } : {}), admin, clock });
     }
     if (settings.resp) {
-      const { RespApi } = await import('./resp/resp.js');
+      const { RespApi } = await import('@dcache/redis');
       this.#resp = new RespApi({
         ...api,
         data: options.data,

@@ -10,7 +10,7 @@ import {
   type RequestOptions,
   type ServerInfo,
 } from '@dcache/protocol';
-import type { FindView } from '../state/found.js';
+import type { FindView } from '@dcache/state';
 import type { ScannedCache } from './key-pages.js';
 
 /** A cache in a Map, for tests of the protocols. A test can delay its answers. */

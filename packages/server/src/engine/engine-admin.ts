@@ -1,10 +1,10 @@
 import type { RestoreResult } from '@dcache/protocol';
 import { type Command, DcacheError } from '@dcache/protocol/commands';
+import { keyCountOf } from '@dcache/state';
 import { SnapshotFileReader, writeSnapshotFile } from '../admin/snapshot-file.js';
 import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
 import type { NodeBasis } from '../node-basis.js';
-import { keyCountOf } from '../state/database-content.js';
 import { EngineBackup } from './engine-backup.js';
 import type { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';

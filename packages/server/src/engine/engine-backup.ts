@@ -8,11 +8,8 @@ import {
   librariesKey,
   typedValue,
 } from '@dcache/protocol/commands';
+import { type Dumped, type FunctionFlag, FunctionLibraries, fill, readDump, Stream } from '@dcache/redis';
 import { Store } from '@dcache/store';
-import { type Dumped, readDump } from '../api/resp/dump/payload.js';
-import { fill } from '../api/resp/dump/streams.js';
-import { type FunctionFlag, FunctionLibraries } from '../api/resp/script/function-libraries.js';
-import { Stream } from '../api/resp/stream-data.js';
 import { typeBeside } from './beside.js';
 import type { EngineLink } from './engine-link.js';
 import { bulkLane, placeOf, type UsedDatabase, usedDatabases } from './keyspace.js';

@@ -14,9 +14,9 @@ import {
   type TransactionWrite,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
+import { mostReadBytes, tooManyBytes } from '@dcache/state';
 import type { RequestTarget } from '../group/request-gate.js';
 import { report } from '../log/write-receiver.js';
-import { mostReadBytes, tooManyBytes } from '../state/read-limit.js';
 import { typeBeside } from './beside.js';
 import type { EngineLink } from './engine-link.js';
 import { digestOf, nameBeside, revisionFrom, revisionOf } from './names.js';

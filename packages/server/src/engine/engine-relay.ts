@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '@dcache/base';
 import { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
-import { textOf } from '../api/resp/arguments.js';
-import type { RespRelay } from '../api/resp/node/peers.js';
+import type { RespRelay } from '@dcache/redis';
+import { textOf } from '@dcache/redis';
 import type { EngineLink } from './engine-link.js';
 import { ownPrefix } from './names.js';
 

@@ -8,12 +8,9 @@ import {
   type RespReply,
   type RespVersion,
 } from '@dcache/protocol/commands';
-import { word } from '../api/resp/arguments.js';
-import type { Arguments, EngineUser, Queued, RespCommand, RespEngine } from '../api/resp/definition.js';
-import { keysIn, withKeys } from '../api/resp/key-places.js';
-import { setDebugMode } from '../api/resp/script/debug/mode.js';
-import type { SubscriptionKind } from '../api/resp/subscriptions.js';
-import { nameOf } from '../state/key-name.js';
+import type { Arguments, EngineUser, Queued, RespCommand, RespEngine, SubscriptionKind } from '@dcache/redis';
+import { keysIn, setDebugMode, withKeys, word } from '@dcache/redis';
+import { nameOf } from '@dcache/state';
 import type { EngineLink } from './engine-link.js';
 import { ownPrefix, revisionFrom } from './names.js';
 import { watchScript } from './scripts.js';

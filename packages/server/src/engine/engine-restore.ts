@@ -12,12 +12,10 @@ import {
   type Reply,
   splitTyped,
 } from '@dcache/protocol/commands';
+import { dumpCollection, dumpString, FunctionLibraries, latest, libraryType, sealed, stringParts } from '@dcache/redis';
 import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
-import { dumpCollection, dumpString, latest, libraryType } from '../api/resp/dump/payload.js';
-import { sealed, stringParts } from '../api/resp/dump/payload-writer.js';
-import { FunctionLibraries } from '../api/resp/script/function-libraries.js';
-import { Turns } from '../api/turns.js';
+import { TimeSlices } from '../api/time-slices.js';
 import type { EngineLink } from './engine-link.js';
 import { bulkLane, placeOf, usedDatabases } from './keyspace.js';
 import { EngineError } from './wire/reply.js';
@@ -38,7 +36,7 @@ export interface RestoreParts {
 export class EngineRestore {
   readonly #parts: RestoreParts;
   readonly #saved: Store;
-  readonly #turns = new Turns();
+  readonly #slices = new TimeSlices();
   readonly #counts = { restored: 0, expired: 0, skipped: 0 };
 
   /** `saved` is changed. */
@@ -86,7 +84,7 @@ export class EngineRestore {
     try {
       for (const { key } of entries) {
         if (!isLibrariesKey(key)) last = Math.max(last, databaseOf(key));
-        if (!this.#turns.hasTime) await this.#turns.next();
+        if (!this.#slices.hasTime) await this.#slices.next();
       }
     } finally {
       entries.close();
@@ -128,7 +126,7 @@ export class EngineRestore {
     };
     try {
       for (const entry of entries) {
-        if (!this.#turns.hasTime) await this.#turns.next();
+        if (!this.#slices.hasTime) await this.#slices.next();
         if (!entry.collection && databaseOf(entry.key) === 0) continue;
         const payload = await this.#dump(entry);
         bytes += payload.length;
@@ -145,7 +143,7 @@ export class EngineRestore {
     for (const steps = dumpCollection(collection); ; ) {
       const step = steps.next();
       if (step.done) return step.value;
-      if (!this.#turns.hasTime) await this.#turns.next();
+      if (!this.#slices.hasTime) await this.#slices.next();
     }
   }
 

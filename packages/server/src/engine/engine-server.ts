@@ -1,8 +1,8 @@
 import { type Clock, formatAddress, isUnspecified } from '@dcache/base';
 import { type CommandHandler, DcacheError, type ServerInfo } from '@dcache/protocol/commands';
+import type { RespData } from '@dcache/redis';
 import { listenAddresses } from '@dcache/serf';
 import { ApiServer } from '../api/api-server.js';
-import type { RespData } from '../api/resp/node/cache.js';
 import { NodeDiagnostics, type NodeReport } from '../diagnostics.js';
 import { RequestGate } from '../group/request-gate.js';
 import { basisOf, Lifecycle } from '../lifecycle.js';

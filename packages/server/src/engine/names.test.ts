@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { slotOf } from '../api/resp/slot.js';
+import { slotOf } from '@dcache/redis';
 import { digestOf, nameBeside, revisionFrom, revisionOf } from './names.js';
 
 test('additional data of a key is in the same shard of the engine', () => {

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { concatBytes, fromLatin1, utf8 } from '@dcache/base';
-import { slotOf } from '../api/resp/slot.js';
+import { slotOf } from '@dcache/redis';
 
 /** The prefix of the keys that dcache stores for itself. Scans do not return them. */
 export const ownPrefix = 'dcache:';

@@ -1,8 +1,6 @@
 import { RespError } from '@dcache/protocol/commands';
-import { word } from '../api/resp/arguments.js';
-import type { Arguments, RespCommand } from '../api/resp/definition.js';
-import { keysIn } from '../api/resp/key-places.js';
-import { slotCount, slotOf } from '../api/resp/slot.js';
+import type { Arguments, RespCommand } from '@dcache/redis';
+import { keysIn, slotCount, slotOf, word } from '@dcache/redis';
 import type { EngineLink, EnginePrimary } from './engine-link.js';
 import type { EngineReply } from './wire/reply.js';
 import { textOf } from './wire/topology.js';

@@ -1,7 +1,6 @@
 import { keySizeFault, type Limits, RespError, valueSizeFault } from '@dcache/protocol/commands';
-import { word } from '../api/resp/arguments.js';
-import type { Arguments, RespCommand } from '../api/resp/definition.js';
-import { keysIn } from '../api/resp/key-places.js';
+import type { Arguments, RespCommand } from '@dcache/redis';
+import { keysIn, word } from '@dcache/redis';
 
 const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 

@@ -4,10 +4,9 @@ import { ByteWriter, silentLogger, systemClock } from '@dcache/base';
 import { CommandType } from '@dcache/protocol/commands';
 import { MemoryStorage } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
+import { CacheStateMachine, writeIdentity } from '@dcache/state';
 import { featureLevel, oldestLevel } from '../peers/handshake.js';
 import { resolveOptions } from '../settings/options.js';
-import { writeIdentity } from '../state/directory.js';
-import { CacheStateMachine } from '../state/state-machine.js';
 import { Group, type Links } from './group.js';
 
 test('a founder writes its first entries before it adds a node that waits, which may run an earlier version', async () => {

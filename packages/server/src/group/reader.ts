@@ -10,11 +10,10 @@ import {
   type RequestOptions,
 } from '@dcache/protocol/commands';
 import type { RaftStatus } from '@dcache/raft';
+import type { CacheStateMachine, Find, FindView } from '@dcache/state';
+import { unlessExpired } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import type { Find, FindView } from '../state/found.js';
-import type { CacheStateMachine } from '../state/state-machine.js';
-import { unlessExpired } from '../state/unless-expired.js';
 import type { LeaderDeadline, WaitLimit } from './leader-deadline.js';
 
 /** The replica to read, and the default consistency level. */

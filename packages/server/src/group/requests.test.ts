@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServerInfo } from '@dcache/protocol';
+import type { CacheStateMachine } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
 import type { Contention } from '../peers/contention.js';
-import type { CacheStateMachine } from '../state/state-machine.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
 import { Requests } from './requests.js';
 import type { Router } from './router.js';

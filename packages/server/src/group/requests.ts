@@ -1,12 +1,10 @@
 import { DcacheError, type ReadLevel, type ReadOptions, type ServerInfo } from '@dcache/protocol/commands';
+import type { CacheStateMachine, ChangeListener, Find, FindView } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { LogTime } from '../log/log-time.js';
 import type { Contention } from '../peers/contention.js';
 import type { JobLink } from '../peers/job-link.js';
 import type { KeyLockClient } from '../peers/key-lock-client.js';
-import type { ChangeListener } from '../state/changes.js';
-import type { Find, FindView } from '../state/found.js';
-import type { CacheStateMachine } from '../state/state-machine.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
 import { RequestGate, type WriteSettings } from './request-gate.js';
 import type { Router } from './router.js';

@@ -11,8 +11,8 @@ import {
   ReadLevel,
   UpdateType,
 } from '@dcache/protocol';
+import { asValue } from '@dcache/state';
 import { Store } from '@dcache/store';
-import { asValue } from '../state/collection-json.js';
 import { make, set } from './router.test.helper.js';
 
 test('a linearizable read waits for a barrier and then sees everything that was applied meanwhile', async () => {

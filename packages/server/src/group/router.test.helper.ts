@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { fromUtf8, utf8 } from '@dcache/base';
 import { type Command, CommandType, DcacheError, encodeLogEntry, ReadLevel, type Reply } from '@dcache/protocol';
 import type { ConfState, RaftStatus } from '@dcache/raft';
+import { CacheStateMachine } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
 import { GroupCommit, type Settled } from '../log/group-commit.js';
 import { LogTime } from '../log/log-time.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
 import { decodeForwardRequest, encodeForwardResponse } from '../peers/forward-codec.js';
 import { answerForwarded, Forwarder } from '../peers/forwarder.js';
-import { CacheStateMachine } from '../state/state-machine.js';
 import { Router, type RouterOptions } from './router.js';
 
 export const self = 1;

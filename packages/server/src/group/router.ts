@@ -16,13 +16,12 @@ import {
   type WriteReceiver,
   withSession,
 } from '@dcache/protocol/commands';
+import { asValue, limited, mostJsonBytes } from '@dcache/state';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
 import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
 import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
-import { asValue, mostJsonBytes } from '../state/collection-json.js';
-import { limited } from '../state/read-limit.js';
 import { LeaderDeadline, type WaitLimit } from './leader-deadline.js';
 import { isMember, Reader, type ReplicaView } from './reader.js';
 

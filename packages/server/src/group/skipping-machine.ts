@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { Logger } from '@dcache/base';
 import type { Reply } from '@dcache/protocol/commands';
 import type { StateMachine } from '@dcache/raft';
-import type { CacheStateMachine } from '../state/state-machine.js';
+import type { CacheStateMachine } from '@dcache/state';
 
 interface LoggedEntry {
   readonly index: number;

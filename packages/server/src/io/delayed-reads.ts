@@ -1,9 +1,6 @@
 import { noReply, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, ReadCommand } from '../api/resp/definition.js';
-import type { Claim } from '../api/resp/key-claims.js';
-import type { EndCommand, Pipeline } from '../api/resp/pipeline.js';
-import type { Slot } from '../api/resp/reply-queue.js';
-import type { FindView } from '../state/found.js';
+import type { Arguments, Claim, EndCommand, Pipeline, ReadCommand, Slot } from '@dcache/redis/thread';
+import type { FindView } from '@dcache/state';
 
 /** The connection of the reads. */
 export interface ReadingClient {

@@ -1,23 +1,28 @@
 import type { Socket } from 'node:net';
 import type { Limits } from '@dcache/protocol';
 import { databaseOf, type RespReply, RespReplyWriter } from '@dcache/protocol/commands';
-import type { Accounting } from '../api/resp/accounting.js';
-import { textOf } from '../api/resp/arguments.js';
-import type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '../api/resp/definition.js';
-import { toError } from '../api/resp/errors.js';
-import { beginsWithGet, type GetFastPath } from '../api/resp/get-fast-path.js';
-import { type Claim, claimOf } from '../api/resp/key-claims.js';
-import { keysIn } from '../api/resp/key-places.js';
-import { keyCommands } from '../api/resp/keys.js';
-import { mostAheadBytes, Pipeline } from '../api/resp/pipeline.js';
-import { mostNow } from '../api/resp/run.js';
-import { singleWrite } from '../api/resp/single-write.js';
-import { checkWrite, requestReader } from '../api/resp/sizes.js';
-import { stringCommands } from '../api/resp/strings.js';
-import { hasArity } from '../api/resp/subcommands.js';
-import { UnreadReplies } from '../api/resp/unread-replies.js';
+import type { Accounting, Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '@dcache/redis/thread';
+import {
+  beginsWithGet,
+  type Claim,
+  checkWrite,
+  claimOf,
+  type GetFastPath,
+  hasArity,
+  keyCommands,
+  keysIn,
+  mostAheadBytes,
+  mostNow,
+  Pipeline,
+  requestReader,
+  singleWrite,
+  stringCommands,
+  textOf,
+  toError,
+  UnreadReplies,
+} from '@dcache/redis/thread';
+import type { FindView } from '@dcache/state';
 import type { InputGuard } from '../security/input-guard.js';
-import type { FindView } from '../state/found.js';
 import { ConnectionRelay } from './connection-relay.js';
 import { DelayedReads } from './delayed-reads.js';
 import type { PlainState } from './messages.js';

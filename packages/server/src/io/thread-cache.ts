@@ -10,10 +10,9 @@ import {
   type ServerInfo,
   smallBytes,
 } from '@dcache/protocol/commands';
+import type { Find, FindView } from '@dcache/state';
+import { foundOf, unlessExpired } from '@dcache/state';
 import type { SharedReader, StoredValue } from '@dcache/store';
-import type { Find, FindView } from '../state/found.js';
-import { foundOf } from '../state/found.js';
-import { unlessExpired } from '../state/unless-expired.js';
 import { LargeValues, type MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 

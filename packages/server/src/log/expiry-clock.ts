@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import type { CacheStateMachine } from '../state/state-machine.js';
+import type { CacheStateMachine } from '@dcache/state';
 import type { GroupCommit } from './group-commit.js';
 import type { LogTime } from './log-time.js';
 import type { RaftReplicatedLog } from './replicated-log.js';

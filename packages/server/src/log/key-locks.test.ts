@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { type Command, CommandType, ConditionType } from '@dcache/protocol';
+import { del, set } from '@dcache/state/testing';
 import { HandClock, turn } from '@dcache/testing';
-import { del, set } from '../state/state-machine.test.helper.js';
 import { KeyLocks } from './key-locks.js';
 
 const a: ReadonlySet<string> = new Set(['a']);

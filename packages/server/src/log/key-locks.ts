@@ -1,7 +1,6 @@
 import type { Clock } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol/commands';
-import { changedKeysOf } from '../state/changed-keys.js';
-import { nameOf } from '../state/key-name.js';
+import { changedKeysOf, nameOf } from '@dcache/state';
 
 /** The names of keys, with one character for each byte, or all keys. */
 export type LockedKeys = ReadonlySet<string> | 'all';

@@ -9,7 +9,7 @@ import {
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
-import { Machine, set } from '../state/state-machine.test.helper.js';
+import { Machine, set } from '@dcache/state/testing';
 import { GroupCommit } from './group-commit.js';
 import { LongWrites } from './long-writes.js';
 

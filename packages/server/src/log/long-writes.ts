@@ -1,10 +1,8 @@
 import { type Clock, pause } from '@dcache/base';
 import { type Command, CommandType, type PrepareCommand, type Reply, UpdateType } from '@dcache/protocol/commands';
+import type { Preparations } from '@dcache/state';
+import { changedKeysOf, movedItems, nameOf, usedKeysOf } from '@dcache/state';
 import type { Store } from '@dcache/store';
-import { changedKeysOf, usedKeysOf } from '../state/changed-keys.js';
-import { nameOf } from '../state/key-name.js';
-import { movedItems } from '../state/moved-items.js';
-import type { Preparations } from '../state/preparations.js';
 
 /** Updates that move more items are prepared. This number takes a few milliseconds. */
 const fewItems = 4_000;

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry } from '@dcache/protocol';
+import { CacheStateMachine } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { HandClock, turn } from '@dcache/testing';
-import { CacheStateMachine } from '../state/state-machine.js';
 import { TouchFeed, touchBatchBytes, touchBatchKeys, touchIntervalMs } from './touch-feed.js';
 
 const entryBytes = 200;

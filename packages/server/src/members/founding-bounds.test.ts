@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { CommandType, encodeLogEntry } from '@dcache/protocol';
+import { type Bounds, CacheStateMachine } from '@dcache/state';
 import { freePort, until } from '@dcache/testing';
 import { Server } from '../server.js';
 import type { ServerOptions } from '../settings/options.js';
-import { type Bounds, CacheStateMachine } from '../state/state-machine.js';
 import { FoundingBounds } from './founding-bounds.js';
 
 const founded = { maxBytes: 64 * 2 ** 20, eviction: 'none' } as const;

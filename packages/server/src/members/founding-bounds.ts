@@ -1,6 +1,6 @@
 import type { Logger } from '@dcache/base';
+import type { Bounds } from '@dcache/state';
 import type { ResolvedOptions } from '../settings/options.js';
-import type { Bounds } from '../state/state-machine.js';
 
 /**
  * Warns if this node was started with other limits than the cluster has. The limits are replicated state, because all

@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net';
 import { assert, ByteWriter, isLoopback } from '@dcache/base';
 import type { ConflictReport, Serf } from '@dcache/serf';
+import { writeIdentity } from '@dcache/state';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
 import type { NodeBasis } from '../node-basis.js';
 import { defaultDataDir } from '../settings/options.js';
-import { writeIdentity } from '../state/directory.js';
 import { ClusterWatch } from './cluster-watch.js';
 import { takeFirstStart, whyUnsought } from './first-start.js';
 import { isMet, isToFound } from './founding.js';

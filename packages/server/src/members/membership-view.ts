@@ -1,5 +1,5 @@
 import type { ConfState } from '@dcache/raft';
-import type { Identity } from '../state/directory.js';
+import type { Identity } from '@dcache/state';
 
 /** A member in gossip, with the content of its tags. */
 export interface GossipMember {

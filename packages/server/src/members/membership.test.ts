@@ -4,9 +4,9 @@ import { ByteReader, ByteWriter, type Logger, silentLogger } from '@dcache/base'
 import { DcacheError, type ErrorCode } from '@dcache/protocol';
 import { ConfChangeType, type ConfState, type MembershipChange, type RaftStatus } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
+import { Directory, readIdentity, writeIdentity } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import { Directory, readIdentity, writeIdentity } from '../state/directory.js';
 import { Membership, memberTags } from './membership.js';
 
 const member = (

@@ -1,6 +1,6 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { ConfState } from '@dcache/raft';
-import type { Identity } from '../state/directory.js';
+import type { Identity } from '@dcache/state';
 import type { GossipMember } from './membership-view.js';
 
 /** The data that shows whether the running members can be a majority. */

@@ -1,5 +1,5 @@
 import type { ConfState, NodeId } from '@dcache/raft';
-import type { Identity } from '../state/directory.js';
+import type { Identity } from '@dcache/state';
 import type { GossipMember } from './membership-view.js';
 
 /*

@@ -1,9 +1,9 @@
 import { ByteReader, ByteWriter, type Clock, type Logger } from '@dcache/base';
 import { CommandType, encodeLogEntry } from '@dcache/protocol/commands';
+import type { Directory } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
-import type { Directory } from '../state/directory.js';
 import type { GossipMember } from './membership-view.js';
 import { type DataReport, type Farewell, planRecovery, type RecoveryPlan } from './recovery-plan.js';
 

@@ -1,9 +1,9 @@
 import { utf8 } from '@dcache/base';
 import { CommandType, type NearNews } from '@dcache/protocol';
+import { Machine, set } from '@dcache/state/testing';
 import { HandClock, turn } from '@dcache/testing';
 import { GroupCommit } from '../log/group-commit.js';
 import { LogTime } from '../log/log-time.js';
-import { Machine, set } from '../state/state-machine.test.helper.js';
 import type { NearCache } from './near-cache.js';
 import { NearCaches } from './near-caches.js';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8 } from '@dcache/base';
 import { CommandType, DcacheError } from '@dcache/protocol';
+import { del, set } from '@dcache/state/testing';
 import { turn } from '@dcache/testing';
-import { del, set } from '../state/state-machine.test.helper.js';
 import { Keeper, Leader } from './leader.test.helper.js';
 
 /** A leader with a client that has a valid lease and has cached a key. */

@@ -1,10 +1,8 @@
 import { randomInt } from 'node:crypto';
 import { type Clock, pause } from '@dcache/base';
 import { type Command, DcacheError, type Found, type ReadOptions } from '@dcache/protocol/commands';
+import { asValue, changedKeysOf, nameOf } from '@dcache/state';
 import type { Admission } from '../log/group-commit.js';
-import { changedKeysOf } from '../state/changed-keys.js';
-import { asValue } from '../state/collection-json.js';
-import { nameOf } from '../state/key-name.js';
 import { NearCache, type NearConnection } from './near-cache.js';
 
 /** This node as near caches need it: while it leads, it can lend them a part of its lease. */

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { CommandType, DcacheError, type NearNews, type NearWord, type Reply } from '@dcache/protocol';
+import { del, Machine, set } from '@dcache/state/testing';
 import { HandClock } from '@dcache/testing';
 import { GroupCommit } from '../log/group-commit.js';
 import { LogTime } from '../log/log-time.js';
-import { del, Machine, set } from '../state/state-machine.test.helper.js';
 import type { NearCache } from './near-cache.js';
 import { NearCaches } from './near-caches.js';
 

@@ -1,8 +1,8 @@
 import type { RaftStats, RaftStatus } from '@dcache/raft';
 import type { SerfStats } from '@dcache/serf';
+import { renewedBy } from '@dcache/state';
 import type { StoreStats } from '@dcache/store';
 import type { PortStats } from '../api/port.js';
-import { renewedBy } from '../state/cache-content.js';
 import {
   counter,
   type Family,

@@ -1,6 +1,6 @@
 import type { Command, Reply } from '@dcache/protocol/commands';
 import { decodeJobRequest, encodeJobResults } from '@dcache/protocol/commands';
-import type { JobLink as RedisJobLink, SendResults } from '../api/resp/node/peers.js';
+import type { JobLink as RedisJobLink, SendResults } from '@dcache/redis';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 
 export interface JobLinkParts {

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, type Clock } from '@dcache/base';
+import { nameOf } from '@dcache/state';
 import type { KeyLocks, LockedKeys } from '../log/key-locks.js';
-import { nameOf } from '../state/key-name.js';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 
 /*

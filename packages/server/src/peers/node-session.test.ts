@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Command, CommandType, DcacheError, type Reply, ReplyType } from '@dcache/protocol';
-import { maxUnanswered, SessionTable } from '../state/session-table.js';
+import { maxUnanswered, SessionTable } from '@dcache/state';
 import { NodeSession } from './node-session.js';
 
 /** Opens sessions with the ids 100, 200, and so on, and counts them. */

@@ -1,5 +1,5 @@
 import type { RelayMessage } from '@dcache/protocol/commands';
-import type { RespRelay } from '../api/resp/node/peers.js';
+import type { RespRelay } from '@dcache/redis';
 
 /** Passes messages between the nodes of one process, as `Relay` does between machines. */
 export class LocalRelay implements RespRelay {

@@ -1,9 +1,9 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { ArgumentError, formatAddress, isLoopback, type Known, silentLogger, warnOfUnknownOptions } from '@dcache/base';
 import { CommandType, DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
+import { RespApi } from '@dcache/redis';
 import type { Authorize } from '../api/access.js';
 import { ClientResources } from '../api/client-resources.js';
-import { RespApi } from '../api/resp/resp.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { SlowLog } from '../observe/slow-log.js';
 import type { ServerStatus } from '../observe/status.js';

@@ -11,14 +11,11 @@ import {
   type ServerInfo,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
+import type { RespCache } from '@dcache/redis';
+import type { ChangeListener, Find, FindView } from '@dcache/state';
+import { CacheStateMachine, limited, unlessExpired } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
-import type { RespCache } from '../api/resp/node/cache.js';
 import { report } from '../log/write-receiver.js';
-import type { ChangeListener } from '../state/changes.js';
-import type { Find, FindView } from '../state/found.js';
-import { limited } from '../state/read-limit.js';
-import { CacheStateMachine } from '../state/state-machine.js';
-import { unlessExpired } from '../state/unless-expired.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 
 /** Interval at which expired entries are removed, in milliseconds. */

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol';
+import { cut, del, Machine, set } from '@dcache/state/testing';
 import { turn } from '@dcache/testing';
-import { cut, del, Machine, set } from '../state/state-machine.test.helper.js';
 import { ChangeFeed } from './change-feed.js';
 
 /** A replica and its recorded changes. */

@@ -1,6 +1,6 @@
 import { databaseOf, maxLimits } from '@dcache/protocol/commands';
+import type { Change, ChangeListener } from '@dcache/state';
 import type { InputGuard } from '../security/input-guard.js';
-import type { Change, ChangeListener } from '../state/changes.js';
 import { ChangeRing } from './change-ring.js';
 import { Watches } from './watches.js';
 

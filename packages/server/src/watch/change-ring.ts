@@ -1,5 +1,5 @@
 import { putBytes } from '@dcache/base';
-import type { Change, ChangeKind } from '../state/changes.js';
+import type { Change, ChangeKind } from '@dcache/state';
 import { isBefore, type Position, wholeEntry } from './position.js';
 
 /*

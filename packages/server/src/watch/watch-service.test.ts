@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
 import type { DcacheError, WatchedNews } from '@dcache/protocol';
+import { set } from '@dcache/state/testing';
 import { turn, until } from '@dcache/testing';
-import { set } from '../state/state-machine.test.helper.js';
 import { type OpenWatch, progressMs } from './watch-service.js';
 import { cluster, Watched } from './watched.test.helper.js';
 

@@ -7,7 +7,7 @@ import {
   type WatchedNews,
   type WatchFilter,
 } from '@dcache/protocol/commands';
-import type { ChangeKind } from '../state/changes.js';
+import type { ChangeKind } from '@dcache/state';
 import { formatPosition, type Position, parsePosition } from './position.js';
 import type { Taken, Watch, Watches } from './watches.js';
 

@@ -1,5 +1,5 @@
+import { Machine } from '@dcache/state/testing';
 import { HandClock } from '@dcache/testing';
-import { Machine } from '../state/state-machine.test.helper.js';
 import { ChangeFeed } from './change-feed.js';
 import { WatchService } from './watch-service.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
+import type { Change } from '@dcache/state';
 import fc from 'fast-check';
-import type { Change } from '../state/changes.js';
 import { ChangeRing, positionOf } from './change-ring.js';
 import { isBefore, type Position, wholeEntry } from './position.js';
 import { type Watch, Watches, type WatchFilter } from './watches.js';

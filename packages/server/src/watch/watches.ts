@@ -1,5 +1,5 @@
-import type { Change } from '../state/changes.js';
-import { nameOf } from '../state/key-name.js';
+import type { Change } from '@dcache/state';
+import { nameOf } from '@dcache/state';
 import { type ChangeRing, positionOf } from './change-ring.js';
 import { isBefore, type Position, wholeEntry } from './position.js';
 

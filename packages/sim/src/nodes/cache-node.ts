@@ -176,8 +176,8 @@ export class CacheNode {
     return node;
   }
 
-  get joint(): RespServer['joint'] {
-    return this.#server.joint;
+  get jobQueue(): RespServer['jobQueue'] {
+    return this.#server.jobQueue;
   }
 
   /** Long updates that begin before this time of `clock` take until then. */

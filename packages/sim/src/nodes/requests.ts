@@ -276,8 +276,8 @@ function move({ scheduler, accounts, usesScripts }: RequestWorld): Request {
       const reply = await ask(node.connect(), 'eval', moveScript, '2', key, to, String(amount));
       return [{ ...step, moved: Number(reply) === 1 }];
     }
-    const { joint } = node;
-    const moved = await joint.run((entries) => {
+    const { jobQueue } = node;
+    const moved = await jobQueue.run((entries) => {
       const [one, other] = [key, to].map((each) => Number(textOf(entries.find(Buffer.from(each))?.value, '0')));
       if (one! < amount) return false;
       const put = (account: string, value: number): void => {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { nameOf } from '../../state/key-name.js';
+import { nameOf } from '@dcache/state';
 import { AnswerRoom } from '../answer-room.js';
 import type { ClientResources } from '../client-resources.js';
 import { type AnswerBody, joinedBytes, partsOf } from './exchange.js';

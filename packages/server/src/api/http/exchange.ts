@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import type { HttpHeaders } from '@dcache/protocol';
-import { nameOf } from '../../state/key-name.js';
+import { nameOf } from '@dcache/state';
 import { AnswerRoom } from '../answer-room.js';
 import type { ClientResources } from '../client-resources.js';
 import { readBody } from './body.js';

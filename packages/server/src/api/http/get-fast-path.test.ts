@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DcacheError, ReadLevel } from '@dcache/protocol';
+import type { FindView } from '@dcache/state';
 import { until } from '@dcache/testing';
-import type { FindView } from '../../state/found.js';
 import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
 import type { ValueViews } from './get-fast-path.js';
 import type { HttpApiOptions } from './http.js';

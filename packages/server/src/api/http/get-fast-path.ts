@@ -1,7 +1,7 @@
 import { type HttpHeaders, hasTypePrefix, ReadLevel } from '@dcache/protocol/commands';
+import type { FindView } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
 import type { RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
-import type { FindView } from '../../state/found.js';
 import type { Authorize } from '../access.js';
 import { joinedBytes } from './exchange.js';
 import { isBrowser } from './origin.js';

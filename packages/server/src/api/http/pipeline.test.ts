@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import type { FindView } from '@dcache/state';
 import { turn, until } from '@dcache/testing';
-import type { FindView } from '../../state/found.js';
 import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
 import type { HttpApiOptions } from './http.js';
 import { Client, get, post, start } from './http.test.helper.js';

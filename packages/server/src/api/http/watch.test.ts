@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { set } from '@dcache/state/testing';
 import { until } from '@dcache/testing';
-import { set } from '../../state/state-machine.test.helper.js';
 import { progressMs } from '../../watch/watch-service.js';
 import { cluster, Watched } from '../../watch/watched.test.helper.js';
 import { Client, get, start } from './http.test.helper.js';

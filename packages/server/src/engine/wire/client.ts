@@ -1,5 +1,5 @@
 import { type Address, type Clock, formatAddress, type Logger, pause } from '@dcache/base';
-import { slotOf } from '../../api/resp/slot.js';
+import { slotOf } from '@dcache/redis';
 import { RepeatFilter } from '../../security/repeat-filter.js';
 import type { EngineAddress } from '../../settings/engine-address.js';
 import type { ConnectionOptions, EngineTls, LaneKind } from './connection.js';

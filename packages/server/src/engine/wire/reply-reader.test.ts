@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeRespReply, nullArray } from '@dcache/protocol';
-import { slotOf } from '../../api/resp/slot.js';
+import { slotOf } from '@dcache/redis';
 import { EngineError, type EngineReply, toReply } from './reply.js';
 import { ReplyReader } from './reply-reader.js';
 import { requestBytes } from './request-bytes.js';

@@ -1,5 +1,5 @@
 import { nullArray, RespBigNumber, RespDouble, RespMap, RespSet, RespVerbatim } from '@dcache/protocol/commands';
-import { mostReadBytes } from '../../state/read-limit.js';
+import { mostReadBytes } from '@dcache/state';
 import { EngineError, type EngineReply, toReply } from './reply.js';
 
 const lineFeed = 0x0a;

@@ -1,5 +1,5 @@
 import type { Address } from '@dcache/base';
-import { slotCount } from '../../api/resp/slot.js';
+import { slotCount } from '@dcache/redis';
 import type { EngineNode } from './node.js';
 import { EngineError, type EngineReply } from './reply.js';
 

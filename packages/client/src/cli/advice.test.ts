@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ClientError } from '../errors.js';
+import { explain } from './advice.js';
+
+const late = new ClientError('unavailable', 'h:1 does not answer in time', { reason: 'no-answer' });
+
+test('after a call with a very short timeout, the message names the timeout and does not suggest another address', () => {
+  assert.equal(
+    explain(late, 5),
+    'h:1 does not answer in time; --timeout gives it 5 ms; a time without a unit counts milliseconds [no-answer]',
+  );
+  assert.match(
+    explain(late, 10_000),
+    /^h:1 does not answer in time; --addr takes a server's RPC port[^;]* \[no-answer\]$/,
+  );
+  assert.match(
+    explain(new ClientError('timeout', 'h:1: no answer in time'), 5),
+    /--timeout gives it 5 ms.*\[timeout\]$/,
+  );
+  const refused = new ClientError('unavailable', 'h:1 refuses connections', { reason: 'refused' });
+  assert.doesNotMatch(explain(refused, 5), /--timeout/);
+});
+
+test('every message contains its code, even if the exit code is sufficient', () => {
+  for (const code of ['not-found', 'precondition-failed', 'internal'] as const)
+    assert.equal(explain(new ClientError(code, 'so it is'), 10_000), `so it is [${code}]`);
+});

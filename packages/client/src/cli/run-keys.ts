@@ -1,0 +1,82 @@
+import { isUtf8 } from 'node:buffer';
+import type { Client } from '../client.js';
+import type { KeyAction } from '../command-keys.js';
+import { ExitCode } from '../command-line.js';
+import { ClientError } from '../errors.js';
+import { formatKey } from '../format.js';
+import { json, line, tellMissing, write } from './output.js';
+
+/** Runs the commands that increment, touch, scan, watch and delete keys. Resolves with the exit code. */
+export async function runKeys(
+  client: Client,
+  action: KeyAction,
+  { isJson, signal }: { readonly isJson: boolean; readonly signal: AbortSignal },
+): Promise<ExitCode> {
+  switch (action.kind) {
+    case 'increment': {
+      const { key, amount, ttlMs } = action;
+      const value = await client.increment(key, amount, { ttlMs, signal });
+      // As a string, because many JSON parsers lose bits of large integers.
+      if (isJson) json({ key, value: String(value) });
+      else line(String(value));
+      return ExitCode.ok;
+    }
+    case 'touch': {
+      const { key, ttlMs } = action;
+      const touched = await client.touch(key, ttlMs, { signal });
+      if (isJson) json({ key, touched });
+      else if (!touched) tellMissing(key);
+      return touched ? ExitCode.ok : ExitCode.notFound;
+    }
+    case 'scan':
+      for await (const { key, revision, ttlMs } of client.scan(action.prefix, { level: action.level, signal })) {
+        if (isJson) await tell(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
+        else await tell(keyText(key, action.isNull), endOf(action.isNull), signal);
+      }
+      return ExitCode.ok;
+    case 'watch':
+      for await (const { kind, key, revision, position } of client.watch({
+        prefix: action.prefix,
+        position: action.position,
+        signal,
+      })) {
+        const ofAll = kind === 'clear' || kind === 'compacted';
+        const about = { kind, ...(ofAll ? {} : nameOf(key)), revision, position };
+        if (isJson) await tell(JSON.stringify(about), '\n', signal);
+        else {
+          const text = ofAll
+            ? kind
+            : Buffer.concat([Buffer.from(`${kind} `), Buffer.from(keyText(key, action.isNull))]);
+          await tell(text, endOf(action.isNull), signal);
+        }
+      }
+      return ExitCode.ok;
+    case 'delete-prefix': {
+      const { prefix } = action;
+      const deleted = await client.deletePrefix(prefix, { signal });
+      if (isJson) json({ prefix, deleted });
+      else line(String(deleted));
+      return ExitCode.ok;
+    }
+  }
+}
+
+function endOf(isNull: boolean): '\0' | '\n' {
+  return isNull ? '\0' : '\n';
+}
+
+function tell(text: string | Uint8Array, end: '\0' | '\n', signal: AbortSignal): Promise<void> {
+  return write(process.stdout, Buffer.concat([Buffer.from(text as string), Buffer.from(end)]), signal);
+}
+
+function nameOf(key: Uint8Array): object {
+  return isUtf8(key) ? { key: Buffer.from(key).toString() } : { keyBase64: Buffer.from(key).toString('base64') };
+}
+
+/** If a null byte follows each key, it is printed unchanged for other programs. Throws for a key with a null byte. */
+function keyText(key: Uint8Array, isNull: boolean): Uint8Array | string {
+  if (!isNull) return formatKey(key, process.stdout.isTTY === true);
+  if (key.includes(0))
+    throw new ClientError('bad-argument', `the key ${formatKey(key, true)} contains a null byte; use --json`);
+  return key;
+}

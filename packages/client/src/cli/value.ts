@@ -1,0 +1,65 @@
+import { fstatSync } from 'node:fs';
+import { ArgumentError } from '@dcache/base';
+import { ClientError } from '../errors.js';
+import { FileError, isOfDisk } from './file-error.js';
+import { openFor, unlessAborted } from './files.js';
+
+/** Maximum value size that a server can be configured for. */
+const mostValueBytes = 32 * 1_048_576;
+
+/** The default source of values. */
+export type Input = AsyncIterable<Buffer> & { readonly isTTY?: boolean };
+
+/**
+ * Reads the value for `set` from a file or standard input. Explicit standard input (`-`) may be empty, like a file.
+ * Otherwise, empty input is refused, because it usually results from a job without a terminal, a failed command before
+ * the pipe, or an unset variable. Reads at most as much as a server could accept.
+ */
+export async function readValue(
+  file: string | undefined,
+  signal: AbortSignal,
+  input: Input = process.stdin,
+  tell: (text: string) => void = (text) => process.stderr.write(text),
+): Promise<Buffer> {
+  const isFile = file !== undefined && file !== '-';
+  const name = isFile ? file : 'standard input';
+  // Tell the user that the program waits for input.
+  if (!isFile && input.isTTY)
+    tell('dcache-client: the value is read from standard input, to its end (Ctrl-D at the beginning of a line)\n');
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  try {
+    const source = isFile ? (await openFor('read', file, 'r', { signal })).createReadStream() : input;
+    const reading = (async () => {
+      for await (const part of source as AsyncIterable<Buffer>) {
+        bytes += part.length;
+        if (bytes > mostValueBytes)
+          throw new ClientError(
+            'too-large',
+            `the value in ${name} has more than ${mostValueBytes} bytes; no server takes more, by default 1048576 (--max-value-bytes)`,
+          );
+        parts.push(part);
+      }
+    })();
+    await unlessAborted(reading, signal);
+  } catch (error) {
+    if (signal.aborted) throw new ClientError('aborted', 'nothing was written', { cause: error });
+    throw isOfDisk(error) ? new FileError(name, 'read', error) : error;
+  }
+  // Reading a directory as standard input returns nothing.
+  if (bytes === 0 && !isFile && input === process.stdin && isFolder(0))
+    throw new ArgumentError('standard input is a folder; it takes a file or a pipe');
+  if (bytes === 0 && file === undefined)
+    throw new ArgumentError(
+      "there is no value: none was given, and standard input is empty; it takes one after the key, in --file or on standard input, and '' or --file - for an empty one",
+    );
+  return Buffer.concat(parts);
+}
+
+function isFolder(fd: number): boolean {
+  try {
+    return fstatSync(fd).isDirectory();
+  } catch {
+    return false;
+  }
+}

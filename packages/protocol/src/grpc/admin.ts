@@ -1,0 +1,190 @@
+import { create } from '@bufbuild/protobuf';
+import { ReadLevel, type ServerInfo } from '../command.js';
+import {
+  Admin,
+  type LeaveResponse,
+  LeaveResponseSchema,
+  type SnapshotChunk,
+  SnapshotChunkSchema,
+  type SnapshotRestoreResponse,
+  SnapshotRestoreResponseSchema,
+  type SnapshotSaveRequest,
+  type StatusResponse,
+  StatusResponseSchema,
+  type TransferLeadershipResponse,
+  TransferLeadershipResponseSchema,
+} from '../gen/dcache/v1/admin_pb.js';
+import { v1ReadLevel } from './cache.js';
+import { type GrpcMethods, grpcMethods } from './method.js';
+
+/** The methods of the service `dcache.v1.Admin`. */
+export const adminService: GrpcMethods<typeof Admin> = grpcMethods(Admin);
+
+/** The status of a node, as seen by itself. */
+export interface NodeStatus {
+  /** The node's name. */
+  readonly id: string;
+  readonly raftId: number;
+  readonly rpcAddr: string;
+  /** Undefined while the node is not in a cluster. */
+  readonly cluster: string | undefined;
+  readonly role: string;
+  readonly term: number;
+  /** The name of the leader. Undefined if it is unknown. */
+  readonly leader: string | undefined;
+  /** Whether the node is a member and has applied all entries that it knows to be committed. */
+  readonly isReady: boolean;
+  /** Whether the disk has no space for more log. The node then leads only if no other can. */
+  readonly isDiskFull: boolean;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly revision: number;
+  /** Log time of the last applied entry, in milliseconds since 1970. */
+  readonly stampMs: number;
+  readonly entries: number;
+  /** Logical size of all entries in bytes. */
+  readonly liveBytes: number;
+  /** Nodes with the same applied index have the same hash. */
+  readonly stateHash: string;
+  readonly servers: readonly ServerInfo[];
+}
+
+/** The result of a restore, in numbers of entries. */
+export interface RestoreResult {
+  /** Entries that were written and are in the cluster. */
+  readonly restored: number;
+  /** Entries that have expired since the snapshot was saved. */
+  readonly expired: number;
+  /** Entries that were skipped, because a client has written their key or because they do not fit. */
+  readonly skipped: number;
+  /** Entries that were written and then evicted, because the cache is smaller than the snapshot. */
+  readonly evicted: number;
+}
+
+/** The size and log position of a saved snapshot. */
+export interface SavedMoment {
+  readonly entries: number;
+  /** Logical size of all entries in bytes. */
+  readonly liveBytes: number;
+  /** The name of the node that created the snapshot. */
+  readonly id: string;
+  /** Undefined if the node is not in a cluster. */
+  readonly cluster: string | undefined;
+  /** Of two nodes of one cluster, the one with the higher index has all data of the other. */
+  readonly appliedIndex: number;
+  readonly appliedTerm: number;
+  /** Log time of the last applied entry, in milliseconds since 1970. */
+  readonly stampMs: number;
+}
+
+export function grpcStatus(status: NodeStatus, version: string): StatusResponse {
+  const { servers, isReady, cluster, leader, raftId, term, commitIndex, appliedIndex, ...rest } = status;
+  return create(StatusResponseSchema, {
+    id: rest.id,
+    rpcAddr: rest.rpcAddr,
+    role: rest.role,
+    stateHash: rest.stateHash,
+    raftId: BigInt(raftId),
+    cluster: cluster ?? '',
+    term: BigInt(term),
+    leader: leader ?? '',
+    ready: isReady,
+    diskFull: rest.isDiskFull,
+    commitIndex: BigInt(commitIndex),
+    appliedIndex: BigInt(appliedIndex),
+    revision: BigInt(rest.revision),
+    stampMs: BigInt(rest.stampMs),
+    entries: BigInt(rest.entries),
+    liveBytes: BigInt(rest.liveBytes),
+    version,
+    members: servers.map((server) => ({
+      id: server.id,
+      rpcAddr: server.rpcAddr,
+      leader: server.isLeader,
+      voteStatus: server.voteStatus,
+      raftId: BigInt(server.raftId ?? 0),
+    })),
+  });
+}
+
+/** Decodes the response for the client. The inverse of `grpcStatus`. */
+export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly version: string } {
+  return {
+    id: message.id,
+    raftId: Number(message.raftId),
+    rpcAddr: message.rpcAddr,
+    cluster: message.cluster || undefined,
+    role: message.role,
+    term: Number(message.term),
+    leader: message.leader || undefined,
+    isReady: message.ready,
+    isDiskFull: message.diskFull,
+    commitIndex: Number(message.commitIndex),
+    appliedIndex: Number(message.appliedIndex),
+    revision: Number(message.revision),
+    stampMs: Number(message.stampMs),
+    entries: Number(message.entries),
+    liveBytes: Number(message.liveBytes),
+    stateHash: message.stateHash,
+    version: message.version,
+    servers: message.members.map((member) => ({
+      id: member.id,
+      rpcAddr: member.rpcAddr,
+      isLeader: member.leader,
+      voteStatus: member.voteStatus as ServerInfo['voteStatus'],
+      // An older server does not send it.
+      ...(member.raftId === 0n ? {} : { raftId: Number(member.raftId) }),
+    })),
+  };
+}
+
+export function grpcTransferred(leader: string): TransferLeadershipResponse {
+  return create(TransferLeadershipResponseSchema, { leader });
+}
+
+export function grpcLeft(): LeaveResponse {
+  return create(LeaveResponseSchema);
+}
+
+/** The consistency level of the snapshot: that of the request, else that of its metadata, else linearizable. */
+export function grpcSaveLevel(request: SnapshotSaveRequest, metadata: string | undefined): ReadLevel {
+  return v1ReadLevel(request.consistency, metadata) ?? ReadLevel.linearizable;
+}
+
+/** The first chunk also contains the size and log position. */
+export function grpcSnapshotChunk(data: Uint8Array, moment?: SavedMoment): SnapshotChunk {
+  if (!moment) return create(SnapshotChunkSchema, { data });
+  const { id, cluster = '', entries, liveBytes, appliedIndex, appliedTerm, stampMs } = moment;
+  return create(SnapshotChunkSchema, {
+    data,
+    id,
+    cluster,
+    entries: BigInt(entries),
+    liveBytes: BigInt(liveBytes),
+    stampMs: BigInt(stampMs),
+    appliedIndex: BigInt(appliedIndex),
+    appliedTerm: BigInt(appliedTerm),
+  });
+}
+
+/** Decodes the first chunk for the client. The inverse of `grpcSnapshotChunk`. */
+export function fromGrpcSnapshotChunk(message: SnapshotChunk): SavedMoment {
+  return {
+    entries: Number(message.entries),
+    liveBytes: Number(message.liveBytes),
+    id: message.id,
+    cluster: message.cluster || undefined,
+    appliedIndex: Number(message.appliedIndex),
+    appliedTerm: Number(message.appliedTerm),
+    stampMs: Number(message.stampMs),
+  };
+}
+
+export function grpcRestored(result: RestoreResult): SnapshotRestoreResponse {
+  return create(SnapshotRestoreResponseSchema, {
+    restored: BigInt(result.restored),
+    expired: BigInt(result.expired),
+    skipped: BigInt(result.skipped),
+    evicted: BigInt(result.evicted),
+  });
+}

@@ -1,0 +1,78 @@
+import { create } from '@bufbuild/protobuf';
+import { type Command, type Reply, ReplyType } from '../command.js';
+import { maxDurationMs } from '../duration.js';
+import { DcacheError } from '../errors.js';
+import {
+  type DeleteManyRequest,
+  type DeleteManyResponse,
+  DeleteManyResponseSchema,
+  type IncrementRequest,
+  type IncrementResponse,
+  IncrementResponseSchema,
+  type ScanResponse,
+  ScanResponseSchema,
+  type TouchRequest,
+  type TouchResponse,
+  TouchResponseSchema,
+} from '../gen/dcache/v1/cache_pb.js';
+import { deletedOf, deleteManyCommand, type FoundKey, incrementCommand, sumOf, touchCommand } from '../key-commands.js';
+import { checkKey, type Limits, maxManyKeys } from '../limits.js';
+import { ttlLeft } from '../ttl.js';
+import { type Expiry, ExpiryType, keepExpiry } from '../update.js';
+import { checkStamped, sessionStamp, toNumber, v1Keys } from './cache.js';
+
+export function v1IncrementCommand(request: IncrementRequest, limits: Limits): Command {
+  const { key, amount, session } = request;
+  checkKey(key, limits);
+  return incrementCommand(key, amount, expiryOf(request) ?? keepExpiry, sessionStamp(session));
+}
+
+export function v1IncrementResponse(reply: Reply): IncrementResponse {
+  const revision = BigInt(checkStamped(reply));
+  return create(IncrementResponseSchema, { value: sumOf(reply), revision });
+}
+
+export function v1TouchCommand(request: TouchRequest, limits: Limits): Command {
+  const { key, session } = request;
+  checkKey(key, limits);
+  const expiry = expiryOf(request);
+  if (!expiry) throw new DcacheError('bad-argument', 'ttl_ms is 0; give a time to live, or no_ttl for no limit');
+  return touchCommand(key, expiry, sessionStamp(session));
+}
+
+export function v1TouchResponse(reply: Reply): TouchResponse {
+  if (reply.type === ReplyType.notFound) return create(TouchResponseSchema);
+  return create(TouchResponseSchema, { touched: true, revision: BigInt(checkStamped(reply)) });
+}
+
+/** The number of keys for a page of a scan. */
+export function v1ScanLimit(limit: number): number {
+  if (limit > maxManyKeys) throw new DcacheError('bad-argument', `limit is ${limit}; it takes 0 to ${maxManyKeys}`);
+  return limit === 0 ? maxManyKeys : limit;
+}
+
+/** `nowMs` is log time. */
+export function v1ScanResponse(found: readonly FoundKey[], cursor: string, nowMs: number): ScanResponse {
+  const keys = found.map(({ key, revision, expiresAtMs }) => {
+    return { key, revision: BigInt(revision), ttlMs: BigInt(ttlLeft(expiresAtMs, nowMs)) };
+  });
+  return create(ScanResponseSchema, { keys, cursor });
+}
+
+export function v1DeleteManyCommand(request: DeleteManyRequest, limits: Limits): Command {
+  return deleteManyCommand(v1Keys(request.keys, limits), sessionStamp(request.session));
+}
+
+export function v1DeleteManyResponse(reply: Reply): DeleteManyResponse {
+  checkStamped(reply);
+  return create(DeleteManyResponseSchema, { deleted: deletedOf(reply) });
+}
+
+/** Undefined if neither is given. */
+function expiryOf({ ttlMs, noTtl }: { readonly ttlMs: bigint; readonly noTtl: boolean }): Expiry | undefined {
+  const ms = toNumber(ttlMs, 'ttl_ms', maxDurationMs);
+  if (noTtl && ms !== 0)
+    throw new DcacheError('bad-argument', `ttl_ms is ${ms} and no_ttl is true; give only one of them`);
+  if (noTtl) return { type: ExpiryType.never, ms: 0 };
+  return ms === 0 ? undefined : { type: ExpiryType.after, ms };
+}

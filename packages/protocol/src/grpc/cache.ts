@@ -1,0 +1,265 @@
+import { create } from '@bufbuild/protobuf';
+import { checkReply } from '../check-reply.js';
+import {
+  type Command,
+  CommandType,
+  type Condition,
+  ConditionType,
+  type EntryWrite,
+  type Found,
+  noTtl,
+  type OpenSessionCommand,
+  ReadLevel,
+  type Reply,
+  ReplyType,
+  type SessionStamp,
+  type SetManyCommand,
+} from '../command.js';
+import { maxDurationMs } from '../duration.js';
+import { DcacheError } from '../errors.js';
+import {
+  Cache,
+  type CloseSessionResponse,
+  CloseSessionResponseSchema,
+  Consistency,
+  type DeleteRequest,
+  type DeleteResponse,
+  DeleteResponseSchema,
+  type Entry,
+  EntrySchema,
+  type GetManyResponse,
+  GetManyResponseSchema,
+  type GetResponse,
+  GetResponseSchema,
+  type OpenSessionRequest,
+  type OpenSessionResponse,
+  OpenSessionResponseSchema,
+  type SessionStamp as SessionStampMessage,
+  type SetManyRequest,
+  type SetManyResponse,
+  SetManyResponseSchema,
+  type SetRequest,
+  type SetResponse,
+  SetResponseSchema,
+} from '../gen/dcache/v1/cache_pb.js';
+import { checkKey, checkValueBytes, type Limits, maxManyBytes, maxManyKeys } from '../limits.js';
+import { parseReadLevel } from '../read-level.js';
+import { ttlLeft } from '../ttl.js';
+import { encodeGetResponse } from './large-entry.js';
+import { type GrpcMethods, grpcMethods } from './method.js';
+
+/**
+ * The methods of the service `dcache.v1.Cache`. These functions convert requests to commands, and replies to responses.
+ */
+export const cacheServiceV1: GrpcMethods<typeof Cache> = withLargeEntries(grpcMethods(Cache));
+
+function withLargeEntries(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
+  return { ...methods, get: { ...methods.get, responseSerialize: encodeGetResponse } };
+}
+
+const defaultSessionTtlMs = 300_000;
+const maxSessionTtlMs = 86_400_000;
+
+/** The consistency level of the request, else that of its metadata. Undefined means the default of the server. */
+export function v1ReadLevel(consistency: Consistency, metadata: string | undefined): ReadLevel | undefined {
+  switch (consistency) {
+    case Consistency.UNSPECIFIED:
+      return parseReadLevel(metadata, 'dcache-consistency');
+    case Consistency.LOCAL:
+      return ReadLevel.local;
+    case Consistency.LEASE:
+      return ReadLevel.lease;
+    case Consistency.LINEARIZABLE:
+      return ReadLevel.linearizable;
+    default:
+      throw new DcacheError('bad-argument', `consistency is ${consistency as number}; it takes 0 to 3`);
+  }
+}
+
+export function v1Keys(keys: readonly Uint8Array[], limits: Limits): readonly Uint8Array[] {
+  checkCount(keys.length, 'keys');
+  for (const key of keys) checkKey(key, limits);
+  return keys;
+}
+
+export function v1SetCommand(request: SetRequest, limits: Limits): Command {
+  const { key, value, ttlMs, flags, condition } = entryWrite(request, limits);
+  const session = sessionStamp(request.session);
+  return { type: CommandType.set, key, value, ttlMs, flags, condition, session, idempotency: undefined };
+}
+
+/** Also throws if a key occurs twice, because it would be unclear which value counts. */
+export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetManyCommand {
+  checkCount(request.sets.length, 'sets');
+  let bytes = 0;
+  const seen = new Set<string>();
+  const sets = request.sets.map((set, at) => {
+    if (set.session)
+      throw new DcacheError('bad-argument', `set ${at} has its own session; give one session for the whole request`);
+    bytes += set.key.length + set.value.length;
+    const name = Buffer.from(set.key).toString('latin1');
+    if (seen.has(name)) throw new DcacheError('bad-argument', `set ${at} writes the same key as an earlier one`);
+    seen.add(name);
+    return entryWrite(set, limits);
+  });
+  const maxBytes = limits.maxValueBytes + limits.maxKeyBytes;
+  if (bytes > maxBytes)
+    throw new DcacheError(
+      'too-large',
+      `the keys and values have ${bytes} bytes; at most ${maxBytes} are allowed in one SetMany`,
+    );
+  return { type: CommandType.setMany, sets, session: sessionStamp(request.session) };
+}
+
+export function v1DeleteCommand(request: DeleteRequest, limits: Limits): Command {
+  checkKey(request.key, limits);
+  return {
+    type: CommandType.delete,
+    key: request.key,
+    condition: toCondition(request.condition),
+    session: sessionStamp(request.session),
+  };
+}
+
+export function v1OpenSessionCommand(request: OpenSessionRequest): OpenSessionCommand {
+  const ttlMs = toNumber(request.ttlMs, 'ttl_ms', maxSessionTtlMs) || defaultSessionTtlMs;
+  return { type: CommandType.openSession, ttlMs };
+}
+
+export function v1CloseSessionCommand(session: bigint): Command {
+  return { type: CommandType.closeSession, id: toNumber(session, 'session') };
+}
+
+/** `nowMs` is log time. */
+export function v1GetResponse(found: Found | undefined, nowMs: number): GetResponse {
+  return create(GetResponseSchema, found ? { entry: entryMessage(found, nowMs) } : {});
+}
+
+export function v1GetManyResponse(found: readonly (Found | undefined)[], nowMs: number): GetManyResponse {
+  const bytes = found.reduce((sum, one) => sum + (one?.value.length ?? 0), 0);
+  if (bytes > maxManyBytes)
+    throw new DcacheError(
+      'too-large',
+      `the values have ${bytes} bytes; at most ${maxManyBytes} are given at once: ask for fewer keys`,
+    );
+  return create(GetManyResponseSchema, { results: found.map((one) => v1GetResponse(one, nowMs)) });
+}
+
+export function v1SetResponse(reply: Reply): SetResponse {
+  return create(SetResponseSchema, { revision: BigInt(checkStamped(reply)) });
+}
+
+/** The keys have consecutive revisions, and the reply contains the last one. */
+export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse {
+  if (reply.type !== ReplyType.ok && reply.count !== undefined) refuseMany(reply, reply.count);
+  const last = checkStamped(reply);
+  return create(SetManyResponseSchema, {
+    revisions: Array.from({ length: count }, (_, at) => BigInt(last - count + 1 + at)),
+  });
+}
+
+export function v1DeleteResponse(reply: Reply): DeleteResponse {
+  if (reply.type === ReplyType.notFound) return create(DeleteResponseSchema);
+  return create(DeleteResponseSchema, { deleted: true, revision: BigInt(checkStamped(reply)) });
+}
+
+export function v1OpenSessionResponse(reply: Reply, ttlMs: number): OpenSessionResponse {
+  return create(OpenSessionResponseSchema, { session: BigInt(checkReply(reply)), ttlMs: BigInt(ttlMs) });
+}
+
+export function v1CloseSessionResponse(): CloseSessionResponse {
+  return create(CloseSessionResponseSchema);
+}
+
+/**
+ * Like `checkReply`, but with a separate code for an expired session: a client that has sent the write only once can
+ * send it again.
+ */
+export function checkStamped(reply: Reply): number {
+  if (reply.type === ReplyType.sessionExpired)
+    throw new DcacheError(
+      'session-expired',
+      'the session is gone, so the write was not applied now; if it was sent before, read before writing again',
+    );
+  return checkReply(reply);
+}
+
+/** Throws an error that names the failed set. */
+function refuseMany(reply: Reply, at: number): never {
+  try {
+    checkReply(reply);
+  } catch (error) {
+    if (error instanceof DcacheError)
+      throw new DcacheError(error.code, `set ${at} was refused, so none was written: ${error.message}`);
+    throw error;
+  }
+  throw new DcacheError('internal', `a set was refused with reply type ${reply.type}`);
+}
+
+function entryMessage(found: Found, nowMs: number): Entry {
+  return create(EntrySchema, {
+    value: found.value,
+    revision: BigInt(found.revision),
+    ttlMs: BigInt(ttlLeft(found.expiresAtMs, nowMs)),
+  });
+}
+
+function entryWrite(request: SetRequest, limits: Limits): EntryWrite {
+  checkKey(request.key, limits);
+  checkValueBytes(request.value.length, limits);
+  return {
+    key: request.key,
+    value: request.value,
+    ttlMs: ttlOf(request),
+    flags: 0,
+    condition: toCondition(request.condition),
+  };
+}
+
+function ttlOf(request: SetRequest): number {
+  const ttlMs = toNumber(request.ttlMs, 'ttl_ms', maxDurationMs);
+  if (!request.noTtl) return ttlMs;
+  if (ttlMs !== 0)
+    throw new DcacheError('bad-argument', `ttl_ms is ${ttlMs} and no_ttl is true; give only one of them`);
+  return noTtl;
+}
+
+function toCondition(condition: SetRequest['condition'] | DeleteRequest['condition']): Condition | undefined {
+  switch (condition.case) {
+    case undefined:
+      return undefined;
+    case 'ifAbsent':
+    case 'ifPresent':
+      if (!condition.value)
+        throw new DcacheError(
+          'bad-argument',
+          `${condition.case === 'ifAbsent' ? 'if_absent' : 'if_present'} is false; leave it out`,
+        );
+      return { type: ConditionType[condition.case === 'ifAbsent' ? 'absent' : 'present'], revision: 0 };
+    case 'ifRevision':
+      return { type: ConditionType.revision, revision: toNumber(condition.value, 'if_revision') };
+  }
+}
+
+export function sessionStamp(stamp: SessionStampMessage | undefined): SessionStamp | undefined {
+  if (!stamp) return undefined;
+  const session = toNumber(stamp.session, 'session');
+  const sequence = toNumber(stamp.sequence, 'sequence');
+  const lowestUnanswered = toNumber(stamp.lowestUnanswered, 'lowest_unanswered');
+  if (session === 0 || sequence === 0 || lowestUnanswered > sequence)
+    throw new DcacheError(
+      'bad-argument',
+      `the session stamp is ${session}, ${sequence}, ${lowestUnanswered}; session and sequence are at least 1, and lowest_unanswered is at most the sequence`,
+    );
+  return { session, sequence, lowestUnanswered };
+}
+
+function checkCount(count: number, name: string): void {
+  if (count === 0 || count > maxManyKeys)
+    throw new DcacheError('bad-argument', `${count} ${name}; a call takes 1 to ${maxManyKeys}`);
+}
+
+export function toNumber(value: bigint, name: string, most: number = Number.MAX_SAFE_INTEGER): number {
+  if (value > BigInt(most)) throw new DcacheError('bad-argument', `${name} is ${value}; it takes 0 to ${most}`);
+  return Number(value);
+}

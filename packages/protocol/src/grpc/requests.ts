@@ -1,0 +1,204 @@
+import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { type Condition, ConditionType, noTtl, type ReadLevel, type SessionStamp } from '../command.js';
+import {
+  type LeaveRequest,
+  LeaveRequestSchema,
+  type SnapshotRestoreRequest,
+  SnapshotRestoreRequestSchema,
+  type SnapshotSaveRequest,
+  SnapshotSaveRequestSchema,
+  type StatusRequest,
+  StatusRequestSchema,
+  type TransferLeadershipRequest,
+  TransferLeadershipRequestSchema,
+} from '../gen/dcache/v1/admin_pb.js';
+import {
+  type CloseSessionRequest,
+  CloseSessionRequestSchema,
+  Consistency,
+  type DeleteManyRequest,
+  DeleteManyRequestSchema,
+  type DeleteRequest,
+  DeleteRequestSchema,
+  type GetManyRequest,
+  GetManyRequestSchema,
+  type GetRequest,
+  GetRequestSchema,
+  type GetResponse,
+  type IncrementRequest,
+  IncrementRequestSchema,
+  type OpenSessionRequest,
+  OpenSessionRequestSchema,
+  type ScanRequest,
+  ScanRequestSchema,
+  type SetManyRequest,
+  SetManyRequestSchema,
+  type SetRequest,
+  SetRequestSchema,
+  type TouchRequest,
+  TouchRequestSchema,
+} from '../gen/dcache/v1/cache_pb.js';
+
+/** The data of a write for one key. */
+export interface WriteInit {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** Time to live in milliseconds. 0 for the default of the server, `noTtl` for no limit. */
+  readonly ttlMs: number;
+  readonly condition?: Condition | undefined;
+}
+
+/** The result of a read for one key. */
+export interface EntryView {
+  readonly value: Uint8Array;
+  readonly revision: number;
+  /** Remaining time to live in milliseconds. Undefined means no limit. */
+  readonly ttlMs: number | undefined;
+}
+
+const consistencies: Readonly<Record<ReadLevel, Consistency>> = {
+  local: Consistency.LOCAL,
+  lease: Consistency.LEASE,
+  linearizable: Consistency.LINEARIZABLE,
+};
+
+export function v1GetRequest(key: Uint8Array, level: ReadLevel | undefined): GetRequest {
+  return create(GetRequestSchema, { key, consistency: level ? consistencies[level] : Consistency.UNSPECIFIED });
+}
+
+export function v1GetManyRequest(keys: readonly Uint8Array[], level: ReadLevel | undefined): GetManyRequest {
+  return create(GetManyRequestSchema, {
+    keys: [...keys],
+    consistency: level ? consistencies[level] : Consistency.UNSPECIFIED,
+  });
+}
+
+/** The entry of a response, or undefined if the key does not exist. The value is a view of the response. */
+export function fromV1GetResponse(response: Pick<GetResponse, 'entry'>): EntryView | undefined {
+  const { entry } = response;
+  if (!entry) return undefined;
+  return {
+    value: entry.value,
+    revision: Number(entry.revision),
+    ttlMs: ttlOfMessage(entry.ttlMs),
+  };
+}
+
+/** Converts the `ttl_ms` of a message. Undefined means no limit. */
+export function ttlOfMessage(ttlMs: bigint): number | undefined {
+  return ttlMs === 0n ? undefined : Number(ttlMs);
+}
+
+export function v1SetRequest(init: WriteInit, session: SessionStamp | undefined): SetRequest {
+  return create(SetRequestSchema, setInit(init, session));
+}
+
+export function v1SetManyRequest(sets: readonly WriteInit[], session: SessionStamp | undefined): SetManyRequest {
+  return create(SetManyRequestSchema, {
+    sets: sets.map((set) => setInit(set, undefined)),
+    ...(session ? { session: stampInit(session) } : {}),
+  });
+}
+
+/** A delete supports the conditions `present` and `revision`. */
+export function v1DeleteRequest(
+  key: Uint8Array,
+  condition: Condition | undefined,
+  session: SessionStamp | undefined,
+): DeleteRequest {
+  return create(DeleteRequestSchema, {
+    key,
+    ...(condition?.type === ConditionType.present ? { condition: { case: 'ifPresent', value: true } } : {}),
+    ...(condition?.type === ConditionType.revision
+      ? { condition: { case: 'ifRevision', value: BigInt(condition.revision) } }
+      : {}),
+    ...(session ? { session: stampInit(session) } : {}),
+  });
+}
+
+/** `ttlMs` applies only to a new entry: 0 for the default of the server, `noTtl` for no limit. */
+export function v1IncrementRequest(
+  key: Uint8Array,
+  amount: bigint,
+  ttlMs: number,
+  session: SessionStamp,
+): IncrementRequest {
+  return create(IncrementRequestSchema, { key, amount, ...ttlInit(ttlMs), session: stampInit(session) });
+}
+
+export function v1TouchRequest(key: Uint8Array, ttlMs: number, session: SessionStamp): TouchRequest {
+  return create(TouchRequestSchema, { key, ...ttlInit(ttlMs), session: stampInit(session) });
+}
+
+export function v1DeleteManyRequest(keys: readonly Uint8Array[], session: SessionStamp): DeleteManyRequest {
+  return create(DeleteManyRequestSchema, { keys: [...keys], session: stampInit(session) });
+}
+
+export function v1ScanRequest(prefix: Uint8Array, cursor: string, level: ReadLevel | undefined): ScanRequest {
+  const consistency = level ? consistencies[level] : Consistency.UNSPECIFIED;
+  return create(ScanRequestSchema, { prefix, cursor, consistency });
+}
+
+export function v1OpenSessionRequest(ttlMs: number): OpenSessionRequest {
+  return create(OpenSessionRequestSchema, { ttlMs: BigInt(ttlMs) });
+}
+
+export function v1CloseSessionRequest(session: number): CloseSessionRequest {
+  return create(CloseSessionRequestSchema, { session: BigInt(session) });
+}
+
+export function v1StatusRequest(): StatusRequest {
+  return create(StatusRequestSchema);
+}
+
+export function v1TransferLeadershipRequest(to: string | undefined): TransferLeadershipRequest {
+  return create(TransferLeadershipRequestSchema, { to: to ?? '' });
+}
+
+export function v1LeaveRequest(id: string): LeaveRequest {
+  return create(LeaveRequestSchema, { id });
+}
+
+export function v1SnapshotSaveRequest(level: ReadLevel | undefined): SnapshotSaveRequest {
+  return create(SnapshotSaveRequestSchema, {
+    consistency: level ? consistencies[level] : Consistency.UNSPECIFIED,
+  });
+}
+
+export function v1SnapshotRestoreRequest(data: Uint8Array, replace: boolean): SnapshotRestoreRequest {
+  return create(SnapshotRestoreRequestSchema, { data, replace });
+}
+
+function setInit(init: WriteInit, session: SessionStamp | undefined): MessageInitShape<typeof SetRequestSchema> {
+  const { key, value, ttlMs, condition } = init;
+  return {
+    key,
+    value,
+    ...ttlInit(ttlMs),
+    ...(condition ? { condition: conditionInit(condition) } : {}),
+    ...(session ? { session: stampInit(session) } : {}),
+  };
+}
+
+function ttlInit(ttlMs: number): { readonly noTtl: true } | { readonly ttlMs: bigint } {
+  return ttlMs === noTtl ? { noTtl: true } : { ttlMs: BigInt(ttlMs) };
+}
+
+function conditionInit(condition: Condition): SetRequest['condition'] {
+  switch (condition.type) {
+    case ConditionType.absent:
+      return { case: 'ifAbsent', value: true };
+    case ConditionType.present:
+      return { case: 'ifPresent', value: true };
+    case ConditionType.revision:
+      return { case: 'ifRevision', value: BigInt(condition.revision) };
+  }
+}
+
+function stampInit(stamp: SessionStamp): { session: bigint; sequence: bigint; lowestUnanswered: bigint } {
+  return {
+    session: BigInt(stamp.session),
+    sequence: BigInt(stamp.sequence),
+    lowestUnanswered: BigInt(stamp.lowestUnanswered),
+  };
+}

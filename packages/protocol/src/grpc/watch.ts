@@ -1,0 +1,48 @@
+import { create } from '@bufbuild/protobuf';
+import {
+  ChangeKind,
+  type WatchRequest,
+  WatchRequestSchema,
+  type WatchResponse,
+  WatchResponseSchema,
+} from '../gen/dcache/v1/cache_pb.js';
+import type { WatchedKind, WatchedNews, WatchFilter } from '../watch.js';
+
+const numbers: Readonly<Record<WatchedKind, ChangeKind>> = {
+  set: ChangeKind.SET,
+  delete: ChangeKind.DELETE,
+  touch: ChangeKind.TOUCH,
+  expired: ChangeKind.EXPIRED,
+  evicted: ChangeKind.EVICTED,
+  clear: ChangeKind.CLEAR,
+};
+const kinds = new Map(Object.entries(numbers).map(([kind, number]) => [number, kind as WatchedKind]));
+
+export function v1WatchRequest(filter: WatchFilter, position: string): WatchRequest {
+  return create(WatchRequestSchema, {
+    position,
+    ...('keys' in filter ? { keys: [...filter.keys] } : { prefix: filter.prefix }),
+  });
+}
+
+export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews): WatchResponse {
+  return create(WatchResponseSchema, {
+    changes: changes.map((one) => ({ ...one, kind: numbers[one.kind], revision: BigInt(one.revision) })),
+    position,
+    compacted: isCompacted,
+  });
+}
+
+/** An unknown kind from a later version becomes `set`, so that clients read the key again. */
+export function fromV1WatchResponse({ changes, position, compacted }: WatchResponse): WatchedNews {
+  return {
+    changes: changes.map((one) => ({
+      kind: kinds.get(one.kind) ?? 'set',
+      key: one.key,
+      revision: Number(one.revision),
+      position: one.position,
+    })),
+    position,
+    isCompacted: compacted,
+  };
+}

@@ -1,0 +1,116 @@
+import { type Condition, ConditionType } from '../command.js';
+import { DcacheError } from '../errors.js';
+
+/*
+ * If-Match and If-None-Match (RFC 9110 §13.1.1, §13.1.2). The ETag of a value is its revision, and is strong.
+ *
+ * For a read, If-Match is evaluated first: if none of its ETags is that of the value (strong comparison), the status is
+ * 412. Then If-None-Match: if one of its ETags is that of the value (weak comparison), the status is 304 (§13.2.2). For
+ * a missing key, the status is always 404 (§13.2.1).
+ *
+ * For a write, the log can evaluate a single condition: If-None-Match: *, If-Match: *, or If-Match with one ETag of
+ * this server. ETags from elsewhere never match. Anything else is refused, and never ignored. For the deletion of a
+ * missing key, the status is 404.
+ *
+ * If-Modified-Since, If-Unmodified-Since and If-Range are ignored, as the RFC requires for a server without dates and
+ * ranges.
+ */
+
+type Header = string | readonly string[] | undefined;
+
+/** The content of the header: `*` for any existing value, or unchanged ETags with their `W/`. */
+export type EtagList = '*' | readonly string[];
+
+/** The conditions of a read. */
+export interface ReadConditions {
+  readonly ifMatch: EtagList | undefined;
+  readonly ifNoneMatch: EtagList | undefined;
+}
+
+/** The strong ETag of a revision, RFC 9110 §8.8.3. */
+export function formatEtag(revision: number): string {
+  return `"${revision}"`;
+}
+
+/** Throws `bad-argument` for an invalid list of ETags. */
+export function parseReadConditions(match: Header, noneMatch: Header): ReadConditions {
+  return { ifMatch: parseEtags('If-Match', match), ifNoneMatch: parseEtags('If-None-Match', noneMatch) };
+}
+
+/**
+ * Evaluates the conditions for an existing value.
+ * @returns `unchanged` if the client already has this value (304), `failed` if it requires another one (412)
+ */
+export function judgeRead(
+  { ifMatch, ifNoneMatch }: ReadConditions,
+  revision: number,
+): 'found' | 'unchanged' | 'failed' {
+  const etag = formatEtag(revision);
+  if (ifMatch !== undefined && ifMatch !== '*' && !ifMatch.includes(etag)) return 'failed';
+  if (ifNoneMatch === undefined) return 'found';
+  const isListed = ifNoneMatch === '*' || ifNoneMatch.some((one) => one === etag || one === `W/${etag}`);
+  return isListed ? 'unchanged' : 'found';
+}
+
+/** No value has this revision: with a million writes per second, that would take 285 years. */
+const neverRevision = Number.MAX_SAFE_INTEGER;
+
+/**
+ * The condition of a write, or undefined without one. If no ETag of the list can belong to a value, returns a condition
+ * that is always false, because permission and existence of the key must be checked first. Throws `bad-argument` for
+ * unsupported conditions.
+ */
+export function parseWriteCondition(match: Header, noneMatch: Header): Condition | undefined {
+  const ifNoneMatch = parseEtags('If-None-Match', noneMatch, 'a write takes *');
+  const ifMatch = parseEtags('If-Match', match, 'a write takes * or one ETag in quotes, such as "42"');
+  if (ifNoneMatch !== undefined) {
+    if (ifNoneMatch !== '*' || ifMatch !== undefined)
+      throw new DcacheError('bad-argument', 'a write takes either If-None-Match: * or If-Match with * or one ETag');
+    return { type: ConditionType.absent, revision: 0 };
+  }
+  if (ifMatch === undefined) return undefined;
+  if (ifMatch === '*') return { type: ConditionType.present, revision: 0 };
+  const revisions = new Set(ifMatch.map(revisionOf).filter((revision) => revision !== undefined));
+  if (revisions.size > 1)
+    throw new DcacheError(
+      'bad-argument',
+      'If-Match of a write takes * or one ETag as this server gave it, such as "42"',
+    );
+  const [revision = neverRevision] = revisions;
+  return { type: ConditionType.revision, revision };
+}
+
+/**
+ * The revision in an ETag of this server. Undefined for any other ETag, and for a weak one, which If-Match never
+ * matches.
+ */
+function revisionOf(etag: string): number | undefined {
+  const digits = /^"([1-9]\d{0,15})"$/.exec(etag)?.[1];
+  return digits !== undefined && Number.isSafeInteger(Number(digits)) ? Number(digits) : undefined;
+}
+
+/**
+ * An `entity-tag` of RFC 9110 §8.8.3 with the surrounding commas and spaces. A list may have empty elements (§5.6.1).
+ */
+const element = /[\t ,]*((?:W\/)?"[!\x23-\x7e\x80-\xff]*")[\t ]*(?=,|$)/y;
+const takesList = 'it takes * or ETags in quotes, such as "42", with commas between';
+const nothing = /^[\t ,]*$/;
+
+function parseEtags(name: string, header: Header, takes = takesList): EtagList | undefined {
+  if (header === undefined) return undefined;
+  const text = typeof header === 'string' ? header : header.join();
+  if (text.trim() === '*') return '*';
+  const etags: string[] = [];
+  let at = 0;
+  for (;;) {
+    element.lastIndex = at;
+    const found = element.exec(text);
+    if (!found) break;
+    etags.push(found[1]!);
+    at = element.lastIndex;
+  }
+  if (etags.length === 0 || !nothing.test(text.slice(at)))
+    // Show the header without additional quotes, because missing quotes are a common error.
+    throw new DcacheError('bad-argument', `${name} is ${text.trim().slice(0, 80) || 'empty'}; ${takes}`);
+  return etags;
+}

@@ -1,0 +1,288 @@
+import { type Command, CommandType, type Condition, type Found, noTtl, type ReadLevel } from '../command.js';
+import { contentTypeOf, typedValue } from '../content-type.js';
+import { parseDuration } from '../duration.js';
+import { DcacheError } from '../errors.js';
+import { parseIdempotencyKey } from '../idempotency-key.js';
+import { checkKey, type Limits } from '../limits.js';
+import { parseReadLevel } from '../read-level.js';
+import { ttlLeft } from '../ttl.js';
+import { ExpireOnly, type Expiry, ExpiryType, isInteger64, keepExpiry, type Update, UpdateType } from '../update.js';
+import { formatEtag, parseReadConditions, parseWriteCondition, type ReadConditions } from './condition.js';
+import { decodeKey } from './key.js';
+import { type HttpKeysRequest, parseKeysRequest } from './keys.js';
+
+/*
+ * Converts between HTTP and commands, without sockets.
+ *
+ * The key is the path without its first slash, percent-decoded to bytes: `/a%20b` is the key `a b`, `//a` is `/a`, and
+ * `..` is a normal key. Encoded paths that start with `/-/` belong to the server itself. `/%2D/x` is the key `-/x`.
+ * `/?key=..` names a key in the query, because many clients remove dot segments from a path.
+ */
+
+export type HttpHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+/** A parsed request. The body of a write follows separately. */
+export type HttpRequest =
+  | {
+      readonly kind: 'read';
+      readonly key: Uint8Array;
+      readonly level: ReadLevel | undefined;
+      readonly isHead: boolean;
+      readonly conditions: ReadConditions;
+    }
+  | {
+      readonly kind: 'write';
+      readonly key: Uint8Array;
+      readonly ttlMs: number;
+      /** Stored unchanged with the value. */
+      readonly contentType: string | undefined;
+      readonly condition: Condition | undefined;
+      readonly idempotencyKey: string | undefined;
+    }
+  | {
+      readonly kind: 'delete';
+      readonly key: Uint8Array;
+      readonly condition: Condition | undefined;
+      readonly idempotencyKey: string | undefined;
+    }
+  /** Changes the value or its time to live, without a body. */
+  | {
+      readonly kind: 'update';
+      readonly key: Uint8Array;
+      readonly update: Update;
+      readonly condition: Condition | undefined;
+      readonly idempotencyKey: string | undefined;
+    }
+  | HttpKeysRequest
+  | { readonly kind: 'internal'; readonly path: string };
+
+/** Parses a request line and its headers. Throws a `DcacheError`. */
+export function parseHttpRequest(method: string, target: string, headers: HttpHeaders, limits: Limits): HttpRequest {
+  const cut = target.indexOf('?');
+  const path = cut === -1 ? target : target.slice(0, cut);
+  if (isInternalPath(path)) {
+    const query = cut === -1 ? '' : target.slice(cut + 1);
+    const ofKeys = parseKeysRequest(method, path, query, limits, textOf(headers['last-event-id']));
+    if (ofKeys) return ofKeys;
+    // For other methods, report the method as the error.
+    if (cut !== -1 && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, target.slice(cut));
+    return { kind: 'internal', path };
+  }
+  if (target === '*' && method === 'OPTIONS') throw methodNotAllowed(method);
+  if (!path.startsWith('/'))
+    throw new DcacheError('bad-argument', `the request target ${JSON.stringify(target.slice(0, 80))} is not a path`);
+  const named = path === '/' && cut !== -1 ? splitKey(target.slice(cut)) : undefined;
+  const text = named?.query ?? (cut === -1 ? '' : target.slice(cut));
+  const query = text === '' ? noParameters : parseQuery(method, text);
+  const key = decodeKey(named?.key ?? path.slice(1));
+  if (key.length === 0 && method === 'GET')
+    throw new DcacheError(
+      'bad-argument',
+      'the path names no key: GET /KEY reads one, and /-/ is a page about this node',
+    );
+  checkKey(key, limits);
+  switch (method) {
+    case 'GET':
+    case 'HEAD':
+      return {
+        kind: 'read',
+        key,
+        level: parseReadLevel(query.consistency, 'consistency'),
+        isHead: method === 'HEAD',
+        conditions: parseReadConditions(headers['if-match'], headers['if-none-match']),
+      };
+    case 'POST':
+    case 'PUT':
+      checkWhole(headers);
+      if (query.add !== undefined || query.touch !== undefined)
+        return {
+          kind: 'update',
+          key,
+          update: parseUpdate(query, headers),
+          condition: parseWriteCondition(headers['if-match'], headers['if-none-match']),
+          idempotencyKey: parseIdempotencyKey(headers['idempotency-key']),
+        };
+      return {
+        kind: 'write',
+        key,
+        ttlMs: parseTtl(query.ttl),
+        contentType: textOf(headers['content-type']),
+        condition: parseWriteCondition(headers['if-match'], headers['if-none-match']),
+        idempotencyKey: parseIdempotencyKey(headers['idempotency-key']),
+      };
+    case 'DELETE':
+      return {
+        kind: 'delete',
+        key,
+        condition: parseWriteCondition(headers['if-match'], headers['if-none-match']),
+        idempotencyKey: parseIdempotencyKey(headers['idempotency-key']),
+      };
+    default:
+      throw methodNotAllowed(method);
+  }
+}
+
+/** Separates the parameter `key` from the others. Undefined if there is none. */
+function splitKey(query: string): { readonly key: string; readonly query: string } | undefined {
+  const parts = query.slice(1).split('&');
+  const at = parts.findIndex((part) => part.startsWith('key='));
+  if (at === -1) return undefined;
+  const [key] = parts.splice(at, 1) as [string];
+  return { key: key.slice(4).replaceAll('+', ' '), query: parts.length === 0 ? '' : `?${parts.join('&')}` };
+}
+
+/** Parses `?add=5`, with an optional `ttl` for a new entry, or `?touch=10m`. */
+function parseUpdate({ add, touch, ttl }: Parameters, headers: HttpHeaders): Update {
+  const name = add === undefined ? 'touch' : 'add';
+  if ((textOf(headers['content-length']) ?? '0') !== '0' || headers['transfer-encoding'] !== undefined)
+    throw new DcacheError('bad-argument', `a request with ${name} takes no body`);
+  if (touch !== undefined) {
+    if (add !== undefined || ttl !== undefined)
+      throw new DcacheError(
+        'bad-argument',
+        `touch cannot be combined with add or ttl; it takes the new time to live, such as touch=10m`,
+      );
+    return { type: UpdateType.expire, expiry: toExpiry(parseTtl(touch, 'touch')), only: ExpireOnly.always };
+  }
+  const amount = /^[+-]?\d{1,19}$/.test(add!) ? BigInt(add!) : undefined;
+  if (amount === undefined || !isInteger64(amount))
+    throw new DcacheError(
+      'bad-argument',
+      `add is ${JSON.stringify(add!.slice(0, 40))}; it takes an integer of 64 bits`,
+    );
+  return { type: UpdateType.add, amount, expiry: toExpiry(parseTtl(ttl)) };
+}
+
+function toExpiry(ttlMs: number): Expiry {
+  if (ttlMs === 0) return keepExpiry;
+  return ttlMs === noTtl ? { type: ExpiryType.never, ms: 0 } : { type: ExpiryType.after, ms: ttlMs };
+}
+
+/** Refuses partial content, because it must not replace the whole value (RFC 9110 §14.5). */
+function checkWhole(headers: HttpHeaders): void {
+  const range = textOf(headers['content-range']);
+  if (range === undefined) return;
+  throw new DcacheError(
+    'bad-argument',
+    `Content-Range is ${JSON.stringify(range.slice(0, 80))}; a value is written whole, without that header`,
+  );
+}
+
+/** Whether a target in a request line is one of the server's own pages. */
+export function isInternalPath(target: string): boolean {
+  return target.startsWith('/-') && (target.length === 2 || target[2] === '/' || target[2] === '?');
+}
+
+function methodNotAllowed(method: string): DcacheError {
+  return new DcacheError('method-not-allowed', `${method} is not supported; use ${allowedMethods}`);
+}
+
+/** The `Allow` header for a key. */
+export const allowedMethods = 'GET, HEAD, POST, PUT, DELETE';
+
+/** Creates the command for a `write` request with its body. */
+export function httpWriteCommand(request: HttpRequest & { kind: 'write' }, value: Uint8Array): Command {
+  const { key, ttlMs, condition } = request;
+  const typed = typedValue(request.contentType, value);
+  return {
+    type: CommandType.set,
+    key,
+    value: typed.value,
+    ttlMs,
+    flags: typed.flags,
+    condition,
+    session: undefined,
+    idempotency: undefined,
+  };
+}
+
+function textOf(header: string | readonly string[] | undefined): string | undefined {
+  return header === undefined || typeof header === 'string' ? header : header.join();
+}
+
+/**
+ * Headers with the revision, the type and the remaining time to live in milliseconds of log time, if there is a limit.
+ * A value may be an HTML page that another client wrote. The browser must not treat it as a page of this server,
+ * because it could then read and write every key.
+ */
+export function httpFoundHeaders(found: Found, nowMs: number): Record<string, string | number> {
+  const headers = {
+    'content-type': found.contentType ?? contentTypeOf(found.flags),
+    'content-length': found.value.length,
+    etag: formatEtag(found.revision),
+    ...(found.expiresAtMs === 0 ? {} : { 'dcache-ttl': ttlLeft(found.expiresAtMs, nowMs) }),
+  };
+  if (found.contentType === undefined && (found.flags & 0xff) === 0) return headers;
+  return { ...headers, 'x-content-type-options': 'nosniff', 'content-security-policy': 'sandbox' };
+}
+
+interface Parameters {
+  readonly consistency?: string;
+  readonly ttl?: string;
+  readonly add?: string;
+  readonly touch?: string;
+}
+
+const noParameters: Parameters = {};
+
+/** The query parameters of each method. */
+const parameters: Readonly<Record<string, readonly (keyof Parameters)[]>> = {
+  GET: ['consistency'],
+  HEAD: ['consistency'],
+  POST: ['ttl', 'add', 'touch'],
+  PUT: ['ttl'],
+  DELETE: [],
+};
+
+/**
+ * The last parsed query, because the next request usually has the same one. Parsing it would cost as much as all other
+ * headers.
+ */
+let lastQuery: { readonly method: string; readonly query: string; readonly found: Parameters } | undefined;
+
+function parseQuery(method: string, query: string): Parameters {
+  if (lastQuery?.query === query && lastQuery.method === method) return lastQuery.found;
+  const found = readQuery(method, query);
+  lastQuery = { method, query, found };
+  return found;
+}
+
+/**
+ * `query` starts with its `?`. Unknown parameters are refused, because ignoring them could have the wrong effect: with
+ * `?tll=5s`, the value would never expire.
+ */
+function readQuery(method: string, query: string): Parameters {
+  const taken = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;
+  // Then the method is reported as the error.
+  if (taken === undefined) return noParameters;
+  const found: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
+  for (const [name, value] of new URLSearchParams(query)) {
+    const known = taken.find((one) => one === name);
+    if (known === undefined)
+      throw new DcacheError(
+        'bad-argument',
+        `${method} takes no parameter ${JSON.stringify(name.slice(0, 40))}; it takes ${taken.length === 0 ? 'none' : taken.join(', ')} (a ? of the key is written %3F)`,
+      );
+    if (found[known] !== undefined) throw new DcacheError('bad-argument', `the parameter ${known} is given twice`);
+    found[known] = value;
+  }
+  return found;
+}
+
+/** The server's own pages have no parameters. */
+function checkNoParameters(path: string, query: string): void {
+  for (const name of new URLSearchParams(query).keys())
+    throw new DcacheError(
+      'bad-argument',
+      `${path.slice(0, 40)} takes no parameter ${JSON.stringify(name.slice(0, 40))}; it takes none`,
+    );
+}
+
+function parseTtl(text: string | undefined, name = 'ttl'): number {
+  if (text === undefined) return 0;
+  if (text === 'none') return noTtl;
+  const ttlMs = parseDuration(text, name);
+  if (ttlMs === 0)
+    throw new DcacheError('bad-argument', `${name} is 0; ${name}=none sets no limit, DELETE removes the key`);
+  return ttlMs;
+}

@@ -1,0 +1,59 @@
+import { tryFromUtf8, utf8 } from '@dcache/base';
+import { DcacheError } from '../errors.js';
+
+/** Decodes a percent-encoded key from a path. Throws `bad-argument` for an invalid escape. */
+export function decodeKey(path: string): Uint8Array {
+  if (!path.includes('%')) return utf8(path);
+  const raw = utf8(path);
+  const key = new Uint8Array(raw.length);
+  let length = 0;
+  for (let i = 0; i < raw.length; i++) {
+    if (raw[i] !== 0x25) {
+      key[length++] = raw[i]!;
+      continue;
+    }
+    const high = hexDigit(raw[i + 1]);
+    const low = hexDigit(raw[i + 2]);
+    if (high === -1 || low === -1)
+      throw new DcacheError(
+        'bad-argument',
+        `the path has a broken escape ${JSON.stringify(tryFromUtf8(raw.subarray(i, i + 3)) ?? '%')}; a % is written %25`,
+      );
+    key[length++] = high * 16 + low;
+    i += 2;
+  }
+  return key.subarray(0, length);
+}
+
+function hexDigit(byte: number | undefined): number {
+  if (byte === undefined) return -1;
+  if (byte >= 0x30 && byte <= 0x39) return byte - 0x30;
+  const lower = byte | 0x20;
+  return lower >= 0x61 && lower <= 0x66 ? lower - 0x57 : -1;
+}
+
+/** A segment that clients remove from a path (RFC 3986 §5.2.4). */
+const dotSegment = /(^|\/)\.\.?(\/|$)/;
+
+/**
+ * Encodes a key for a path and for a query: as text without a slash at the start. With the result, no client asks for
+ * another key: `a/../b` becomes `a%2F..%2Fb`, and `..` becomes `?key=..`.
+ */
+export function encodeKey(key: Uint8Array): string {
+  const text = encodeBytes(key);
+  if (!dotSegment.test(text)) return text;
+  return text === '.' || text === '..' ? `?key=${text}` : text.replaceAll('/', '%2F');
+}
+
+function encodeBytes(key: Uint8Array): string {
+  // Paths that start with `/-/` belong to the server itself.
+  let text = key[0] === 0x2d ? '%2D' : '';
+  for (let at = text === '' ? 0 : 1; at < key.length; at++) text += encoded[key[at]!];
+  return text;
+}
+
+/** The encoding of each byte in a path. */
+const encoded: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
+  const char = String.fromCharCode(byte);
+  return /[\w\-.~:@/]/.test(char) ? char : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
+});

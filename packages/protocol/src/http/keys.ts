@@ -1,0 +1,100 @@
+import type { ReadLevel } from '../command.js';
+import { DcacheError } from '../errors.js';
+import { checkKey, type Limits, maxManyKeys } from '../limits.js';
+import { parseReadLevel } from '../read-level.js';
+import { type WatchFilter, watchFilter } from '../watch.js';
+import { decodeKey } from './key.js';
+
+/*
+ * HTTP requests for several keys. They use the server's own paths:
+ *
+ *   GET    /-/values?key=a&key=b          the values as of one moment
+ *   GET    /-/keys?prefix=p&cursor=c      a page of the keys with the prefix p
+ *   DELETE /-/keys?prefix=p&cursor=c      deletes the keys of a page
+ *   GET    /-/watch?prefix=p              the changes of these keys; `key=a&key=b` for single keys
+ */
+
+export type HttpKeysRequest =
+  | {
+      readonly kind: 'values';
+      readonly keys: readonly Uint8Array[];
+      readonly level: ReadLevel | undefined;
+      readonly isHead: boolean;
+    }
+  | {
+      readonly kind: 'keys' | 'delete-keys';
+      readonly prefix: Uint8Array;
+      readonly cursor: string;
+      readonly level: ReadLevel | undefined;
+      readonly isHead: boolean;
+    }
+  | {
+      readonly kind: 'watch';
+      readonly filter: WatchFilter;
+      /** The position at which to continue. Undefined for new changes only. */
+      readonly position: string | undefined;
+    };
+
+/**
+ * Undefined for other paths and methods. `query` does not contain the `?`. `lastEventId` is the position that a browser
+ * sends when it reconnects to a watch. Throws a `DcacheError`.
+ */
+export function parseKeysRequest(
+  method: string,
+  path: string,
+  query: string,
+  limits: Limits,
+  lastEventId?: string,
+): HttpKeysRequest | undefined {
+  const isRead = method === 'GET' || method === 'HEAD';
+  const isHead = method === 'HEAD';
+  if (path === '/-/values' && isRead) {
+    const { key: keys = [], consistency } = parametersOf(`${method} ${path}`, query, ['key', 'consistency']);
+    if (keys.length === 0 || keys.length > maxManyKeys)
+      throw new DcacheError('bad-argument', `${keys.length} keys; it takes 1 to ${maxManyKeys}, as key=a&key=b`);
+    for (const key of keys) checkKey(key, limits);
+    return { kind: 'values', keys, level: parseReadLevel(textOf(consistency), 'consistency'), isHead };
+  }
+  if (path === '/-/watch' && method === 'GET') {
+    const { prefix, key = [], position } = parametersOf(`${method} ${path}`, query, ['prefix', 'key', 'position']);
+    const filter = watchFilter(prefix?.[0] ?? new Uint8Array(), key, limits);
+    return { kind: 'watch', filter, position: (lastEventId || textOf(position)) ?? undefined };
+  }
+  if (path !== '/-/keys' || !(isRead || method === 'DELETE')) return undefined;
+  const names = isRead ? ['prefix', 'cursor', 'consistency'] : ['prefix', 'cursor'];
+  const { prefix, cursor, consistency } = parametersOf(`${method} ${path}`, query, names);
+  const [start = new Uint8Array()] = prefix ?? [];
+  if (!isRead && start.length === 0)
+    throw new DcacheError('bad-argument', 'DELETE /-/keys takes a prefix of 1 byte or more, such as prefix=user:');
+  const level = parseReadLevel(textOf(consistency), 'consistency');
+  const page = { prefix: start, cursor: textOf(cursor) ?? '', level, isHead };
+  return { kind: isRead ? 'keys' : 'delete-keys', ...page };
+}
+
+type Values = Partial<Record<string, Uint8Array[]>>;
+
+/** Parses the query to bytes, because keys are bytes. Only `key` can occur several times. */
+function parametersOf(what: string, query: string, names: readonly string[]): Values {
+  const found: Values = {};
+  for (const part of query.split('&')) {
+    if (part === '') continue;
+    const [name = '', ...rest] = part.split('=');
+    if (!names.includes(name))
+      throw new DcacheError(
+        'bad-argument',
+        `${what} takes no parameter ${JSON.stringify(name.slice(0, 40))}; it takes ${names.join(', ')}`,
+      );
+    found[name] ??= [];
+    const values = found[name];
+    if (values.length > 0 && name !== 'key')
+      throw new DcacheError('bad-argument', `the parameter ${name} is given twice`);
+    // A listed key can have this form: see `encodeKey`.
+    const text = rest.join('=').replace(/^\?key=/, '');
+    values.push(decodeKey(text.replaceAll('+', ' ')));
+  }
+  return found;
+}
+
+function textOf(values: readonly Uint8Array[] | undefined): string | undefined {
+  return values?.[0] && String.fromCharCode(...values[0].subarray(0, 100));
+}

@@ -1,0 +1,121 @@
+import { randomBytes } from 'node:crypto';
+import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { readsOnly, refusedName, rightOf } from '../command/rights.js';
+import { integer, textOf, word } from '../syntax/arguments.js';
+import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
+import { categories, commandsIn } from './command-info.js';
+
+type Table = ReadonlyMap<string, RespCommand>;
+
+/** The user of all clients, as in `CLIENT LIST`. What a client may do follows from its token. */
+const onlyUser = 'default';
+/** Maximum length of a generated password, in bits. */
+const mostBits = 4_096;
+
+const fixed = (): RespError =>
+  new RespError(
+    'ERR this server has tokens instead of users. Change the file of --auth-token-file on each node, which reads it again within two seconds',
+  );
+
+/** The commands that need the right to write, with `|` before a subcommand. */
+function refusedToReaders(table: Table): readonly string[] {
+  return [...table.values()].flatMap((command) => {
+    const names = typeof command.right === 'function' ? [...(command.subcommands?.keys() ?? [])] : [''];
+    return names
+      .map((name) => [command.name, name].map((one) => Buffer.from(one)))
+      .filter((args) => rightOf(command, args) === 'write')
+      .map((args) => refusedName(command, args));
+  });
+}
+
+/** The permissions of a client, in the form of a rule. */
+function rulesOf({ access }: RespClient, table: Table): string {
+  if (access === 'write') return '+@all';
+  return ['+@all', ...refusedToReaders(table).map((name) => `-${name}`)].join(' ');
+}
+
+function user(client: RespClient, table: Table): RespReply {
+  return new RespMap([
+    ['flags', new RespSet(['on', ...(client.server.authorize ? [] : ['nopass'])])],
+    // A client cannot read tokens, not even its own.
+    ['passwords', []],
+    ['commands', rulesOf(client, table)],
+    ['keys', '~*'],
+    ['channels', '&*'],
+    ['selectors', []],
+  ]);
+}
+
+/** Returns whether this client may run a command. */
+function dryRun([, , name, asked, ...rest]: Arguments, { access }: RespClient, table: Table): RespReply {
+  if (textOf(name!) !== onlyUser) throw new RespError(`ERR User '${textOf(name!)}' not found`);
+  const command = table.get(textOf(asked!).toLowerCase());
+  if (!command) throw new RespError(`ERR Command '${textOf(asked!)}' not found`);
+  const args = [asked!, ...rest];
+  if (!hasArity(command.arity, args))
+    throw new RespError(`ERR wrong number of arguments for '${command.name}' command`);
+  checkSubcommand(command, args);
+  if (access === 'write' || rightOf(command, args) !== 'write') return ok;
+  return `This user has no permissions to run the '${refusedName(command, args)}' command`;
+}
+
+function password(bits: Uint8Array | undefined): string {
+  const count = bits ? integer(bits) : 256n;
+  if (count <= 0n || count > mostBits)
+    throw new RespError(
+      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${mostBits}`,
+    );
+  const digits = Math.ceil(Number(count) / 4);
+  return randomBytes(Math.ceil(digits / 2))
+    .toString('hex')
+    .slice(0, digits);
+}
+
+/** ACL describes the permissions of the client that asks. The argument returns all commands. */
+export function aclCommand(table: () => Table): Definition {
+  return {
+    syntax: 'acl',
+    subcommands: {
+      ...{ cat: '[category]', deluser: 'username ...', dryrun: 'username command [arg ...]', genpass: '[bits]' },
+      ...{ getuser: 'username', list: '', load: '', log: '[count | RESET]', save: '' },
+      ...{ setuser: 'username [rule ...]', users: '', whoami: '' },
+    },
+    summary: 'Returns the permissions of the client.',
+    right: readsOnly('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
+    session: (args, client) => {
+      const [, subcommand, first] = args;
+      switch (word(subcommand)) {
+        case 'WHOAMI':
+          return onlyUser;
+        case 'USERS':
+          return [onlyUser];
+        case 'LIST':
+          return [
+            ['user', onlyUser, 'on', ...(client.server.authorize ? [] : ['nopass']), '~*', '&*']
+              .concat(rulesOf(client, table()))
+              .join(' '),
+          ];
+        case 'GETUSER':
+          return textOf(first!) === onlyUser ? user(client, table()) : undefined;
+        case 'DRYRUN':
+          return dryRun(args, client, table());
+        case 'GENPASS':
+          return password(first);
+        case 'CAT': {
+          if (!first) return categories.map((one) => one.slice(1));
+          const asked = textOf(first);
+          if (!categories.includes(`@${asked.toLowerCase()}`)) throw new RespError(`ERR Unknown category '${asked}'`);
+          return commandsIn(asked, table());
+        }
+        case 'LOG':
+          throw new RespError(
+            'ERR this server does not record each refused command; INFO errorstats counts them by their error',
+          );
+        default:
+          throw fixed();
+      }
+    },
+  };
+}

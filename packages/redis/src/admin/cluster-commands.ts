@@ -1,0 +1,111 @@
+import { ok, RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { type Place, places } from '../shared/topology.js';
+import { word } from '../syntax/arguments.js';
+import { slotCount, slotOf } from '../syntax/slot.js';
+
+const lastSlot = slotCount - 1;
+
+/** One shard has all slots. No node ever redirects a client. */
+function cluster(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
+  const [master, ...replicas] = places(server);
+  switch (word(args[1])) {
+    case 'SLOTS':
+      return [[0, lastSlot, ...[master, ...replicas].map(({ host, port, id }) => [host, port, id, []])]];
+    case 'SHARDS': {
+      const nodes = [master, ...replicas].map((place) => shardNode(place, place === master));
+      return [
+        new RespMap([
+          ['slots', [0, lastSlot]],
+          ['nodes', nodes],
+        ]),
+      ];
+    }
+    case 'NODES':
+      return new RespVerbatim([master, ...replicas].map((place) => nodeLine(place, master)).join(''));
+    case 'REPLICAS':
+    case 'SLAVES':
+      return replicas.map((place) => nodeLine(place, master).trimEnd());
+    case 'INFO':
+      return new RespVerbatim(infoText(1 + replicas.length));
+    case 'MYID':
+      return [master, ...replicas].find(({ isSelf }) => isSelf)!.id;
+    case 'KEYSLOT':
+      return slotOf(args[2]!);
+    case 'COUNT-FAILURE-REPORTS':
+      return 0;
+    default:
+      throw new RespError('ERR the nodes of this cluster manage their members themselves; see dcache-client --help');
+  }
+}
+
+function shardNode({ id, host, port }: Place, isMaster: boolean): RespMap {
+  return new RespMap([
+    ['id', id],
+    ['port', port],
+    ['ip', host],
+    ['endpoint', host],
+    ['role', isMaster ? 'master' : 'replica'],
+    ['replication-offset', 0],
+    ['health', 'online'],
+  ]);
+}
+
+/** `id host:port@port flags master ping-sent pong-received epoch link-state slots` */
+function nodeLine({ id, host, port, isSelf }: Place, master: Place): string {
+  const isMaster = id === master.id;
+  const flags = `${isSelf ? 'myself,' : ''}${isMaster ? 'master' : 'slave'}`;
+  return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master.id} 0 0 1 connected${isMaster ? ` 0-${lastSlot}` : ''}\n`;
+}
+
+function infoText(nodes: number): string {
+  const fields = {
+    cluster_enabled: 1,
+    cluster_state: 'ok',
+    cluster_slots_assigned: slotCount,
+    cluster_slots_ok: slotCount,
+    cluster_slots_pfail: 0,
+    cluster_slots_fail: 0,
+    cluster_known_nodes: nodes,
+    cluster_size: 1,
+    cluster_current_epoch: 1,
+    cluster_my_epoch: 1,
+  };
+  return Object.entries(fields)
+    .map(([name, value]) => `${name}:${value}\r\n`)
+    .join('');
+}
+
+/** Reads may go to every node anyway. */
+const accepted = {
+  flags: 'loading stale fast',
+  categories: ['@connection'],
+  right: 'read',
+  session: () => ok,
+  runInScript: () => ok,
+} as const;
+
+export const clusterCommands: readonly RespCommand[] = define('cluster', [
+  {
+    syntax: 'cluster',
+    subcommands: {
+      'count-failure-reports': 'node-id',
+      info: '',
+      keyslot: 'key',
+      myid: '',
+      nodes: '',
+      replicas: 'node-id',
+      shards: '',
+      slaves: 'node-id',
+      slots: '',
+    },
+    summary: 'Returns the nodes, as Redis Cluster does. One shard has all slots.',
+    right: 'read',
+    session: cluster,
+    runInScript: cluster,
+  },
+  { ...accepted, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because no node redirects clients.' },
+  { syntax: 'readonly', ...accepted, summary: 'Has no effect, because every node answers reads.' },
+  { syntax: 'readwrite', ...accepted, summary: 'Has no effect, because every node takes writes.' },
+]);

@@ -1,0 +1,214 @@
+import { RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
+import type { Arguments, RespCommand } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { Allowance } from '../node/allowance.js';
+import { bytesOf, overheadBytes } from '../node/reply-bytes.js';
+import { syntaxError, textOf, word } from '../syntax/arguments.js';
+import type { Group } from '../syntax/command-spec.js';
+import { argumentsOf } from '../syntax/command-syntax.js';
+import { matches } from '../syntax/glob.js';
+import { flagSet, hasKeys, keySpecsOf, keyUses } from '../syntax/key-specs.js';
+import { subcommandFlags } from '../syntax/subcommand-flags.js';
+import { hasArity } from '../syntax/subcommands.js';
+
+/** The categories of access control, in the order in which Redis returns them. */
+export const categories: readonly string[] = [
+  ...['@keyspace', '@read', '@write', '@set', '@sortedset', '@list', '@hash', '@string', '@bitmap', '@hyperloglog'],
+  ...['@geo', '@stream', '@pubsub', '@admin', '@fast', '@slow', '@blocking', '@dangerous', '@connection'],
+  ...['@transaction', '@scripting'],
+];
+/** Groups whose category has another name. */
+const categoryOf: Readonly<Partial<Record<Group, string>>> = {
+  generic: '@keyspace',
+  'sorted-set': '@sortedset',
+  transactions: '@transaction',
+};
+
+type Categorized = Pick<RespCommand, 'group' | 'flags' | 'categories'>;
+
+function categoriesOf({ group, flags, categories: others = [] }: Categorized): readonly string[] {
+  const has = new Set(flags.split(' '));
+  const found = new Set([...others, has.has('fast') ? '@fast' : '@slow']);
+  if (flags !== '' && (group !== 'pubsub' || has.has('pubsub'))) found.add(categoryOf[group] ?? `@${group}`);
+  if (has.has('admin')) found.add('@admin').add('@dangerous');
+  if (has.has('write')) found.add('@write');
+  if (has.has('blocking')) found.add('@blocking');
+  if (has.has('readonly') && group !== 'scripting') found.add('@read');
+  return categories.filter((one) => found.has(one));
+}
+
+type Table = ReadonlyMap<string, RespCommand>;
+
+/** A command or subcommand as COMMAND describes it. */
+interface Described extends Pick<RespCommand, 'name' | 'arity' | 'flags' | 'group' | 'keys' | 'syntax' | 'summary'> {
+  readonly categories: readonly string[];
+  readonly subcommands: readonly Described[];
+}
+
+function describe(command: RespCommand): Described {
+  const { name, group, summary, keys } = command;
+  const categories = categoriesOf(command);
+  if (!command.subcommands) return { ...command, categories, subcommands: [] };
+  const subcommands = [...command.subcommands].map(([own, { arity, syntax }]): Described => {
+    const id = `${name}|${own}`;
+    const about = { name: id, arity, syntax, summary, group, flags: subcommandFlags(name, own) };
+    // All subcommands of COMMAND have the categories of COMMAND.
+    const others = (name === 'command' && command.categories) || [];
+    const found = categoriesOf({ ...about, categories: others });
+    return { ...about, categories: found, keys: hasKeys(id) ? keys : undefined, subcommands: [] };
+  });
+  // Only the subcommands describe the arguments and keys.
+  return { ...command, categories, syntax: '', keys: undefined, subcommands };
+}
+
+function row({ name, arity, flags, keys = [0, 0, 0], categories: all, subcommands }: Described): readonly RespReply[] {
+  const rows = new RespSet(subcommands.map(row));
+  return [name, arity, flagSet(flags), ...keys, flagSet(all.join(' ')), new RespSet([]), keySpecsOf(name), rows];
+}
+
+function docs({ name, summary, group, syntax, subcommands }: Described): readonly [RespReply, RespReply] {
+  const about = new RespMap([
+    ['summary', summary],
+    ['since', '1.0.0'],
+    ['group', group],
+    ...(subcommands.length === 0 ? [] : [['subcommands', new RespMap(subcommands.map(docs))] as const]),
+    ...(syntax === '' ? [] : [['arguments', argumentsOf(syntax)] as const]),
+  ]);
+  return [name, about];
+}
+
+/** The commands of a category, which is named without its `@`. A command with subcommands is replaced by them. */
+export function commandsIn(category: string, table: Table): readonly string[] {
+  return [...table.values()]
+    .map(describe)
+    .flatMap((one) => (one.subcommands.length === 0 ? [one] : one.subcommands))
+    .filter((one) => one.categories.includes(`@${category.toLowerCase()}`))
+    .map(({ name }) => name);
+}
+
+/** `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]` */
+function list(args: Arguments, all: readonly Described[]): RespReply {
+  const names = (some: readonly Described[]): RespReply => some.map(({ name }) => name);
+  if (args.length === 0) return names(all);
+  const [by, kind, value] = args;
+  if (args.length !== 3 || word(by) !== 'FILTERBY') throw syntaxError();
+  switch (word(kind)) {
+    case 'MODULE':
+      return [];
+    case 'ACLCAT':
+      return names(all.filter((one) => one.categories.includes(`@${textOf(value!).toLowerCase()}`)));
+    case 'PATTERN': {
+      const pattern = Buffer.from(textOf(value!).toLowerCase());
+      return names(all.filter(({ name }) => matches(pattern, Buffer.from(name))));
+    }
+    default:
+      throw syntaxError();
+  }
+}
+
+/** The keys of a command with all of its arguments, and how it uses them. Throws the errors of Redis. */
+function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyUses>> {
+  const command = args[0] && all.get(textOf(args[0]).toLowerCase());
+  const subcommand = command?.subcommands?.get(textOf(args[1] ?? args[0]!).toLowerCase());
+  if (!command || (command.subcommands && !subcommand)) throw new RespError('ERR Invalid command specified');
+  const name = subcommand ? `${command.name}|${textOf(args[1]!).toLowerCase()}` : command.name;
+  if (!hasKeys(name)) throw new RespError('ERR The command has no key arguments');
+  if (!hasArity((subcommand ?? command).arity, args))
+    throw new RespError('ERR Invalid number of arguments specified for command');
+  const uses = keyUses(name, command, args);
+  if (uses?.length) return uses;
+  if (command.flags.includes('no_mandatory_keys')) return [];
+  throw new RespError('ERR Invalid arguments specified for command');
+}
+
+/** A reply that is created once for each command. */
+function cached<Reply extends RespReply>(toReply: (one: Described) => Reply): (one: Described) => Sized<Reply> {
+  const known = new WeakMap<Described, Sized<Reply>>();
+  return (one) => {
+    if (!known.has(one)) {
+      const reply = toReply(one);
+      known.set(one, { reply, bytes: bytesOf(reply) });
+    }
+    return known.get(one)!;
+  };
+}
+
+interface Sized<Reply> {
+  readonly reply: Reply;
+  readonly bytes: number;
+}
+
+const rowOf = cached(row);
+const docsOf = cached(docs);
+const unknown: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
+
+const plain = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
+
+/** A short name has a long reply, and a client can repeat it. So the size of these replies is known before they are encoded. */
+function joined<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part[]) => RespReply): Sized<RespReply> {
+  return { reply: join(parts.map(({ reply }) => reply)), bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0) };
+}
+
+/** COMMAND. The argument returns all commands. */
+export function commandCommand(table: () => Table): Definition {
+  let described: readonly Described[] | undefined;
+  const answer = (args: Arguments): Sized<RespReply> => {
+    const [, subcommand, ...rest] = args;
+    described ??= [...table().values()].map(describe);
+    const commands = described;
+    const all = commands.flatMap((one) => [one, ...one.subcommands]);
+    const named = (): readonly (Described | undefined)[] => {
+      if (rest.length === 0) return commands;
+      const byName = new Map(all.map((one) => [one.name, one]));
+      return rest.map((name) => byName.get(textOf(name).toLowerCase()));
+    };
+    switch (word(subcommand)) {
+      case 'COUNT':
+        return plain(commands.length);
+      case 'LIST':
+        return plain(list(rest, all));
+      case '':
+      case 'INFO':
+        return joined<RespReply>(
+          named().map((one) => (one ? rowOf(one) : unknown)),
+          (rows) => rows,
+        );
+      case 'DOCS': {
+        const known = named().filter((one) => one !== undefined);
+        return joined(known.map(docsOf), (pairs) => new RespMap(pairs));
+      }
+      case 'GETKEYS':
+        return plain(keysOf(rest, table()).map(([key]) => key));
+      case 'GETKEYSANDFLAGS':
+        return plain(keysOf(rest, table()).map(([key, flags]) => [key, flagSet(flags)]));
+      default:
+        throw new RespError(`ERR unknown subcommand '${textOf(subcommand!)}'. Try COMMAND HELP.`);
+    }
+  };
+  return {
+    syntax: 'command [subcommand [argument ...]]',
+    subcommands: {
+      ...{ count: '', docs: '[name ...]', getkeys: 'name argument ...', info: '[name ...]' },
+      getkeysandflags: 'name argument ...',
+      list: '[FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)]',
+    },
+    flags: 'loading stale',
+    categories: ['@connection'],
+    summary: 'Returns the commands of this server.',
+    group: 'server',
+    right: 'read',
+    session: (args, client) => {
+      const { reply, bytes } = answer(args);
+      if (bytes === 0) return reply;
+      return client.openRoom().read(async (admit) => {
+        new Allowance(admit).spend(bytes);
+        return reply;
+      });
+    },
+    runInScript: (args) => {
+      const { reply, bytes } = answer(args);
+      Allowance.current?.spend(bytes);
+      return reply;
+    },
+  };
+}

@@ -1,0 +1,158 @@
+import {
+  DcacheError,
+  ok,
+  RespError,
+  RespMap,
+  type RespReply,
+  RespSimple,
+  type RespVersion,
+} from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { redisVersion } from '../syntax/version.js';
+import { checkName, client, clientSubcommands } from './client-command.js';
+
+/** Authenticates with `password`, or `user password`. The password is a token, and any user name is accepted. */
+function login(client: RespClient, password: Uint8Array, user?: Uint8Array): void {
+  const { authorize } = client.server;
+  if (!authorize && user) {
+    // As in Redis, the default user without a password accepts any.
+    if (textOf(user) === 'default') return;
+    throw new RespError('WRONGPASS invalid username-password pair or user is disabled.');
+  }
+  if (!authorize)
+    throw new RespError(
+      'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
+    );
+  const shown = `Bearer ${textOf(password)}`;
+  try {
+    authorize(shown, 'read');
+  } catch {
+    // As in Redis, the client keeps the rights that it had.
+    throw new RespError('WRONGPASS invalid username-password pair or user is disabled.');
+  }
+  try {
+    authorize(shown, 'write');
+    client.grant('write', shown);
+  } catch (error) {
+    if (!(error instanceof DcacheError)) throw error;
+    client.grant('read', shown);
+  }
+}
+
+/** `HELLO [version [AUTH user password] [SETNAME name]]` */
+function hello(args: Arguments, client: RespClient): RespReply {
+  let version: RespVersion = client.writer.version;
+  if (args.length > 1) {
+    const asked = textOf(args[1]!);
+    integer(args[1], 'ERR Protocol version is not an integer or out of range');
+    if (asked !== '2' && asked !== '3') throw new RespError('NOPROTO unsupported protocol version');
+    version = asked === '3' ? 3 : 2;
+  }
+  let name: string | undefined;
+  for (let at = 2; at < args.length; ) {
+    const option = word(args[at]);
+    if (option === 'AUTH' && at + 2 < args.length) {
+      login(client, args[at + 2]!, args[at + 1]);
+      at += 3;
+    } else if (option === 'SETNAME' && at + 1 < args.length) {
+      name = checkName(args[at + 1]!);
+      at += 2;
+    } else throw new RespError(`ERR Syntax error in HELLO option '${textOf(args[at]!)}'`);
+  }
+  if (client.access === undefined)
+    throw new RespError(
+      'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
+    );
+  if (name !== undefined) client.name = name;
+  client.writer.version = version;
+  const { server } = client;
+  return new RespMap([
+    ['server', 'redis'],
+    ['version', redisVersion],
+    ['proto', version],
+    ['id', client.id],
+    ['mode', 'standalone'],
+    ['role', 'master'],
+    ['modules', []],
+    ...(server.version === '' ? [] : [['dcache', server.version] as const]),
+  ]);
+}
+
+export const connectionCommands: readonly RespCommand[] = define('connection', [
+  {
+    syntax: 'ping [message]',
+    flags: 'fast',
+    summary: 'Returns PONG or its argument.',
+    isForSubscribers: true,
+    right: 'read',
+    session: (args, self) => {
+      if (args.length > 2) throw new RespError("ERR wrong number of arguments for 'ping' command");
+      if (self.isSubscribed && self.writer.version === 2) return ['pong', args[1] ?? ''];
+      return args[1] ?? new RespSimple('PONG');
+    },
+    runInScript: ([, text]) => text ?? new RespSimple('PONG'),
+  },
+  {
+    syntax: 'echo message',
+    flags: 'loading stale fast',
+    summary: 'Returns its argument.',
+    right: 'read',
+    session: ([, text]) => text,
+    runInScript: ([, text]) => text,
+  },
+  {
+    syntax: 'quit',
+    // Arguments are ignored.
+    arity: -1,
+    flags: 'noscript loading stale fast no_auth allow_busy',
+    summary: 'Closes the connection.',
+    isForSubscribers: true,
+    right: 'none',
+    isImmediate: true,
+    session: (_, self) => {
+      self.end();
+      return ok;
+    },
+  },
+  {
+    syntax: 'reset',
+    flags: 'noscript loading stale fast no_auth allow_busy',
+    summary: 'Resets the state of the connection.',
+    isForSubscribers: true,
+    right: 'none',
+    isImmediate: true,
+    session: (_, self) => {
+      self.reset();
+      self.grant(self.server.authorize ? undefined : 'write');
+      return new RespSimple('RESET');
+    },
+  },
+  {
+    syntax: 'hello [(protover [AUTH (username password)] [SETNAME clientname])]',
+    flags: 'noscript loading stale fast no_auth allow_busy',
+    summary: 'Selects the version of the protocol.',
+    right: 'none',
+    session: hello,
+  },
+  {
+    syntax: 'auth [username] password',
+    flags: 'noscript loading stale fast no_auth allow_busy',
+    summary: 'Authenticates with a token.',
+    right: 'none',
+    session: (args, self) => {
+      if (args.length > 3) throw syntaxError();
+      login(self, args.at(-1)!, args.length === 3 ? args[1] : undefined);
+      return ok;
+    },
+  },
+  {
+    syntax: 'client',
+    subcommands: clientSubcommands,
+    summary: 'Returns and changes the state of connections.',
+    // These subcommands affect other clients.
+    right: (args) => (['KILL', 'PAUSE', 'UNBLOCK', 'UNPAUSE'].includes(word(args[1])) ? 'write' : 'read'),
+    session: client,
+  },
+]);

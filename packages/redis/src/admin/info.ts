@@ -1,0 +1,201 @@
+import { totalmem } from 'node:os';
+import { databaseCount, librariesKey, RespVerbatim } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespServer } from '../command/command.js';
+import { copiesOf } from '../rdb/sync/commands.js';
+import { places } from '../shared/topology.js';
+import { textOf } from '../syntax/arguments.js';
+import { redisVersion } from '../syntax/version.js';
+import { policyOf } from './hot-keys.js';
+import { absentFields } from './info-absent.js';
+import { percentiles } from './latency.js';
+
+type Fields = Readonly<Record<string, string | number>>;
+
+/** Sections that INFO returns only if they are named, or for `all` or `everything`. */
+const onRequest: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
+
+function keyspace({ data }: RespServer): Fields {
+  const databases = Array.from({ length: databaseCount }, (_, database) => ({
+    database,
+    ...data.usage.countOf(database),
+  }));
+  return Object.fromEntries(
+    databases
+      .filter(({ entries }) => entries > 0)
+      .map(({ database, entries, expiringEntries }) => [
+        `db${database}`,
+        `keys=${entries},expires=${expiringEntries},avg_ttl=0`,
+      ]),
+  );
+}
+
+function commandStats({ accounting }: RespServer): Fields {
+  return Object.fromEntries(
+    accounting.calls.map(({ verb, count, sumSeconds }) => {
+      const microseconds = Math.round(sumSeconds * 1_000_000);
+      const each = (microseconds / count).toFixed(2);
+      return [
+        `cmdstat_${verb}`,
+        `calls=${count},usec=${microseconds},usec_per_call=${each},rejected_calls=0,failed_calls=0`,
+      ];
+    }),
+  );
+}
+
+/** The largest of the numbers, or 0. */
+function most(numbers: readonly number[]): number {
+  return numbers.reduce((a, b) => Math.max(a, b), 0);
+}
+
+function human(bytes: number): string {
+  const units = ['B', 'K', 'M', 'G', 'T'];
+  const power = Math.min(units.length - 1, bytes < 1 ? 0 : Math.floor(Math.log2(bytes) / 10));
+  return `${power === 0 ? bytes : (bytes / 1_024 ** power).toFixed(2)}${units[power]}`;
+}
+
+/** 1 if there is nothing to compare with. */
+function ratio(bytes: number, of: number): string {
+  return (of === 0 ? 1 : bytes / of).toFixed(2);
+}
+
+function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> {
+  const { accounting, data, clock, metrics, scripts, subscriptions, tracking } = server;
+  const status = server.status();
+  const { liveBytes, allocatedBytes, maxBytes, evictions, expirations } = data.usage.stats();
+  const libraries = scripts.libraries(server.hasCache ? server.cache.store.get(librariesKey)?.value : undefined);
+  const uptime = Math.floor((clock.monotonicMs() - server.startedMs) / 1_000);
+  const cpu = process.cpuUsage();
+  const clients = [...server.clients.values()];
+  const buffered = clients.map((client) => client.buffered());
+  const rss = process.memoryUsage.rss();
+  const peakBytes = Math.max(data.usage.peakBytes, liveBytes);
+  return {
+    Server: () => ({
+      redis_version: redisVersion,
+      redis_mode: 'standalone',
+      dcache_version: server.version,
+      os: `${process.platform} ${process.arch}`,
+      arch_bits: 64,
+      process_id: process.pid,
+      run_id: places(server).find(({ isSelf }) => isSelf)!.id,
+      tcp_port: status.rpcAddr.split(':').at(-1) ?? '',
+      server_time_usec: clock.wallMs() * 1_000,
+      uptime_in_seconds: uptime,
+      uptime_in_days: Math.floor(uptime / 86_400),
+    }),
+    Clients: () => ({
+      connected_clients: server.clients.size,
+      ...(server.maxClients === undefined ? {} : { maxclients: server.maxClients }),
+      client_recent_max_input_buffer: most(buffered.map(({ requests }) => requests)),
+      client_recent_max_output_buffer: most(buffered.map(({ replies }) => replies)),
+      blocked_clients: clients.filter(({ waiting, isPaused }) => waiting || isPaused).length,
+      tracking_clients: tracking.clients,
+    }),
+    Memory: () => ({
+      used_memory: liveBytes,
+      used_memory_human: human(liveBytes),
+      used_memory_dataset: liveBytes,
+      mem_clients_normal: buffered.reduce((sum, { requests, replies }) => sum + requests + replies, 0),
+      used_memory_rss: rss,
+      used_memory_rss_human: human(rss),
+      used_memory_peak: peakBytes,
+      used_memory_peak_human: human(peakBytes),
+      used_memory_lua: scripts.bytes.interpreter,
+      used_memory_scripts: scripts.bytes.texts,
+      mem_fragmentation_ratio: ratio(rss, liveBytes),
+      mem_fragmentation_bytes: rss - liveBytes,
+      // The store is the allocator of the entries.
+      allocator_allocated: liveBytes,
+      allocator_active: allocatedBytes,
+      allocator_resident: rss,
+      allocator_frag_ratio: ratio(allocatedBytes, liveBytes),
+      allocator_frag_bytes: allocatedBytes - liveBytes,
+      allocator_rss_ratio: ratio(rss, allocatedBytes),
+      allocator_rss_bytes: rss - allocatedBytes,
+      total_system_memory: totalmem(),
+      total_system_memory_human: human(totalmem()),
+      maxmemory: maxBytes,
+      maxmemory_human: human(maxBytes),
+      maxmemory_policy: policyOf(server),
+      number_of_cached_scripts: scripts.cache.count,
+      number_of_functions: libraries.functionCount,
+      number_of_libraries: libraries.all.length,
+    }),
+    Persistence: () => ({
+      loading: Number(server.isLoading),
+      rdb_bgsave_in_progress: 0,
+      aof_enabled: 0,
+      // As in a Redis that never saves, this is its start.
+      rdb_last_save_time: Math.floor((clock.wallMs() - clock.monotonicMs() + server.startedMs) / 1_000),
+    }),
+    Stats: () => {
+      const { received, sent, perSecond } = server.traffic.read(
+        clients.map((client) => client.moved()),
+        server.commands,
+      );
+      return {
+        total_connections_received: server.accepted,
+        rejected_connections: server.refusedClients?.() ?? 0,
+        total_commands_processed: server.commands,
+        total_error_replies: [...accounting.errors.values()].reduce((sum, count) => sum + count, 0),
+        sync_full: copiesOf(server),
+        expired_keys: expirations,
+        evicted_keys: evictions,
+        keyspace_hits: metrics.hits,
+        keyspace_misses: metrics.misses,
+        pubsub_channels: subscriptions.names('channel').length,
+        pubsub_patterns: subscriptions.names('pattern').length,
+        pubsubshard_channels: subscriptions.names('shard').length,
+        tracking_total_keys: tracking.keys,
+        tracking_total_items: tracking.items,
+        tracking_total_prefixes: tracking.prefixes,
+        total_net_input_bytes: received,
+        total_net_output_bytes: sent,
+        instantaneous_ops_per_sec: Math.round(perSecond.commands),
+        instantaneous_input_kbps: (perSecond.received / 1_024).toFixed(2),
+        instantaneous_output_kbps: (perSecond.sent / 1_024).toFixed(2),
+      };
+    },
+    // Every node accepts reads and writes, as clients expect of a master.
+    Replication: () => {
+      const others = places(server).filter(({ isSelf }) => !isSelf);
+      return {
+        role: 'master',
+        connected_slaves: others.length,
+        ...Object.fromEntries(
+          others.map(({ host, port }, at) => [`slave${at}`, `ip=${host},port=${port},state=online,offset=0,lag=0`]),
+        ),
+        master_repl_offset: status.commitIndex,
+        dcache_role: status.role,
+      };
+    },
+    CPU: () => ({ used_cpu_sys: cpu.system / 1_000_000, used_cpu_user: cpu.user / 1_000_000 }),
+    Errorstats: () =>
+      Object.fromEntries([...accounting.errors].map(([name, count]) => [`errorstat_${name}`, `count=${count}`])),
+    Commandstats: () => commandStats(server),
+    Latencystats: () => percentiles(server),
+    // Clients for Redis Cluster check this before they ask for the slots. All others ignore it.
+    Cluster: () => ({ cluster_enabled: 1 }),
+    Keyspace: () => keyspace(server),
+  };
+}
+
+/** Returns the named sections, or those of `default`. */
+export function info(args: Arguments, { server }: Pick<RespClient, 'server'>): RespVerbatim {
+  const named = args.slice(1).map((one) => textOf(one).toLowerCase());
+  const wanted = new Set(named.length === 0 ? ['default'] : named);
+  const hasAll = wanted.has('all') || wanted.has('everything');
+  const isWanted = (name: string): boolean =>
+    hasAll || wanted.has(name) || (wanted.has('default') && !onRequest.has(name));
+  return new RespVerbatim(
+    Object.entries(sectionsOf(server))
+      .filter(([name]) => isWanted(name.toLowerCase()))
+      .map(([name, fields]) => {
+        const lines = Object.entries({ ...absentFields[name], ...fields() }).map(
+          ([field, value]) => `${field}:${value}\r\n`,
+        );
+        return `# ${name}\r\n${lines.join('')}`;
+      })
+      .join('\r\n'),
+  );
+}

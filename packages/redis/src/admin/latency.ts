@@ -1,0 +1,103 @@
+import { RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespServer } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { readsOnly } from '../command/rights.js';
+import { textOf, word } from '../syntax/arguments.js';
+
+/** The only event that is measured: a request of any protocol that took at least `--slow-request`. */
+const slowRequest = 'command';
+
+/** The slow requests of the last ten minutes by their second, the oldest first. */
+function history({ metrics: { slow } }: RespServer): readonly (readonly [second: number, ms: number])[] {
+  const slowest = new Map<number, number>();
+  for (const { atMs, ms } of slow.thresholdMs === 0 ? [] : slow.slowest()) {
+    const second = Math.floor(atMs / 1_000);
+    if (ms >= slow.thresholdMs) slowest.set(second, Math.max(slowest.get(second) ?? 0, Math.round(ms)));
+  }
+  return [...slowest].sort(([one], [other]) => one - other);
+}
+
+/** The durations of the commands with these names, or of all. As in Redis, each count includes the faster calls. */
+function histogram(names: Arguments, { accounting }: RespServer): RespReply {
+  const wanted = new Set(names.map((name) => textOf(name).toLowerCase()));
+  return new RespMap(
+    accounting.calls
+      .filter(({ verb }) => wanted.size === 0 || wanted.has(verb))
+      .map(({ verb, count, counts }) => {
+        let sum = 0;
+        const rows = accounting.boundsSeconds.map((seconds, at) => {
+          sum += counts[at]!;
+          return [Math.round(seconds * 1_000_000), sum] as const;
+        });
+        const used = rows.filter((_, at) => counts[at]! > 0);
+        return [
+          verb,
+          new RespMap([
+            ['calls', count],
+            ['histogram_usec', new RespMap(used)],
+          ]),
+        ];
+      }),
+  );
+}
+
+/** For each command, the times within which 50, 99 and 99.9 % of its calls ended. They are bounds of the metrics. */
+export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    accounting.calls.map(({ verb, count, counts }) => {
+      const within = (share: number): string => {
+        let sum = 0;
+        const at = counts.findIndex((one) => {
+          sum += one;
+          return sum >= share * count;
+        });
+        const seconds = accounting.boundsSeconds[at] ?? accounting.boundsSeconds.at(-1)!;
+        return (seconds * 1_000_000).toFixed(3);
+      };
+      return [`latency_percentiles_usec_${verb}`, `p50=${within(0.5)},p99=${within(0.99)},p99.9=${within(0.999)}`];
+    }),
+  );
+}
+
+function report({ metrics: { slow } }: RespServer, count: number): string {
+  if (slow.thresholdMs === 0) return 'Slow requests are not recorded: start the node with --slow-request=100ms.\n';
+  const what = `of the last ten minutes took at least ${slow.thresholdMs} ms`;
+  const [slowest] = slow.slowest();
+  if (!slowest || count === 0) return `No request ${what}.\n`;
+  const { verb, key, ms } = slowest;
+  return `Requests ${what}. The slowest one was ${`${verb.toUpperCase()} ${key}`.trim()} with ${Math.round(ms)} ms. SLOWLOG GET returns the others.\n`;
+}
+
+function latency(args: Arguments, { server }: RespClient): RespReply {
+  const known = history(server);
+  const event = args[2] && textOf(args[2]).toLowerCase();
+  switch (word(args[1])) {
+    case 'LATEST': {
+      const [second, ms] = known.at(-1) ?? [];
+      return ms === undefined ? [] : [[slowRequest, second, ms, Math.max(...known.map(([, one]) => one))]];
+    }
+    case 'HISTORY':
+      return event === slowRequest ? known : [];
+    case 'HISTOGRAM':
+      return histogram(args.slice(2), server);
+    case 'RESET': {
+      const isMeant = args.length === 2 || args.slice(2).some((one) => textOf(one).toLowerCase() === slowRequest);
+      if (isMeant) server.metrics.slow.clear();
+      return Number(isMeant && known.length > 0);
+    }
+    case 'DOCTOR':
+      return new RespVerbatim(report(server, known.length));
+    default:
+      throw new RespError('ERR this server draws no graphs; use LATENCY HISTORY');
+  }
+}
+
+export const latencyCommand: Definition = {
+  syntax: 'latency',
+  subcommands: {
+    ...{ doctor: '', graph: 'event', histogram: '[command ...]', history: 'event', latest: '', reset: '[event ...]' },
+  },
+  summary: 'Returns how long requests take.',
+  right: readsOnly('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),
+  session: latency,
+};

@@ -1,0 +1,171 @@
+import { ByteReader, ByteWriter } from '@dcache/base';
+import { RelayTopic, RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { checkChannel, type SubscriptionKind } from '../shared/subscriptions.js';
+import { textOf, word } from '../syntax/arguments.js';
+import { checkPattern, matches } from '../syntax/glob.js';
+import { misused } from '../syntax/subcommands.js';
+
+const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
+
+/** The number of subscriptions in a reply. Redis counts those of SSUBSCRIBE separately. */
+function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number {
+  return kind === 'shard' ? subscriptions.shard.size : subscriptions.channel.size + subscriptions.pattern.size;
+}
+
+const nameOfKind = { channel: 'channel', pattern: 'pattern', shard: 'shardchannel' } as const;
+
+function subscribing(name: string, kind: SubscriptionKind): Definition {
+  return {
+    syntax: `${name} ${nameOfKind[kind]} ...`,
+    flags: 'pubsub noscript loading stale',
+    summary: 'Subscribes to messages.',
+    isForSubscribers: true,
+    right: 'read',
+    session: ([, ...names], client) => {
+      const { subscriptions } = client.server;
+      for (const one of names) kind === 'pattern' ? checkPattern(one) : checkChannel(one);
+      const all = new Set(names.map(nameOf));
+      const added = [...all].filter((one) => !client.subscriptions[kind].has(one));
+      subscriptions.reserve(kind, all, client);
+      const waits: Promise<void>[] = [];
+      const replies = names.map((one) => {
+        const heard = subscriptions.add(kind, nameOf(one), client);
+        if (heard) waits.push(heard);
+        return new RespPush([name, one, countOf(client, kind)]);
+      });
+      const reply = new RespReplies(replies);
+      if (waits.length === 0) return reply;
+      return Promise.all(waits).then(
+        () => reply,
+        (error: Error) => {
+          // A client that receives an error must keep the subscriptions that it had before.
+          for (const one of added) subscriptions.delete(kind, one, client);
+          throw error;
+        },
+      );
+    },
+  };
+}
+
+function unsubscribing(name: string, kind: SubscriptionKind): Definition {
+  return {
+    syntax: `${name} [${nameOfKind[kind]} ...]`,
+    flags: 'pubsub noscript loading stale',
+    summary: 'Ends subscriptions.',
+    isForSubscribers: true,
+    right: 'read',
+    session: ([, ...given], client) => {
+      const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
+      if (names.length === 0) return new RespPush([name, undefined, countOf(client, kind)]);
+      return new RespReplies(
+        names.map((one) => {
+          client.server.subscriptions.delete(kind, one, client);
+          return new RespPush([name, bytesOf(one), countOf(client, kind)]);
+        }),
+      );
+    },
+  };
+}
+
+function publishing(name: string, kind: 'channel' | 'shard'): Definition {
+  const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
+  const publish = ([, channel, message]: Arguments, { subscriptions, relay }: RespServer): number => {
+    checkChannel(channel!);
+    // Copied, because small arguments share the memory of the received data.
+    const parts = [new Uint8Array(channel!), new Uint8Array(message!)] as const;
+    relay.send({ topic, parts });
+    return subscriptions.deliver(kind, ...parts);
+  };
+  return {
+    syntax: `${name} ${nameOfKind[kind]} message`,
+    flags: 'pubsub loading stale fast',
+    summary: 'Sends a message to the subscribers on all nodes.',
+    outlivesClient: true,
+    right: 'write',
+    session: (args, { server }) => publish(args, server),
+    // A script may run again, so its messages are sent only after the last run.
+    runInScript: (args, { server, later }) => {
+      later(() => publish(args, server));
+      return server.subscriptions.count(kind, nameOf(args[1]!));
+    },
+  };
+}
+
+const kinds: ReadonlySet<SubscriptionKind> = new Set(['channel', 'pattern', 'shard'] as const);
+
+/** Answers PUBSUB of another node. The question contains the subcommand and, for counts, the names. */
+export function answerPubsub({ subscriptions }: Pick<RespServer, 'subscriptions'>, parts: Arguments): Arguments {
+  const [kind, ...names] = parts;
+  const asked = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
+  // The question of a later version.
+  if (!kinds.has(asked)) return [];
+  if (names.length === 0) return subscriptions.names(asked).map(bytesOf);
+  return names.map((name) => new ByteWriter(8).varint(subscriptions.count(asked, nameOf(name))).copy());
+}
+
+/** The question of PUBSUB for each node, and the reply for their answers. */
+interface Inquiry {
+  readonly question: Arguments;
+  readonly toReply: (answers: readonly Arguments[]) => RespReply;
+}
+
+function inquiryOf(args: Arguments): Inquiry {
+  const what = word(args[1]);
+  const kind = bytesOf(what.startsWith('SHARD') ? 'shard' : 'channel');
+  const namesIn = (answers: readonly Arguments[]): ReadonlySet<string> => new Set(answers.flat().map(nameOf));
+  switch (what) {
+    case 'CHANNELS':
+    case 'SHARDCHANNELS': {
+      if (args.length > 3) throw misused(args);
+      if (args[2]) checkPattern(args[2]);
+      const isWanted = (name: Uint8Array): boolean => !args[2] || matches(args[2], name);
+      return { question: [kind], toReply: (answers) => [...namesIn(answers)].map(bytesOf).filter(isWanted) };
+    }
+    case 'NUMSUB':
+    case 'SHARDNUMSUB': {
+      const names = args.slice(2);
+      const countAt = (answers: readonly Arguments[], at: number): number =>
+        answers.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0);
+      return {
+        question: names.length === 0 ? [] : [kind, ...names],
+        toReply: (answers) => names.flatMap((name, at) => [name, countAt(answers, at)]),
+      };
+    }
+    default:
+      return { question: [bytesOf('pattern')], toReply: (answers) => namesIn(answers).size };
+  }
+}
+
+async function pubsub(args: Arguments, { server }: RespClient): Promise<RespReply> {
+  const { question, toReply } = inquiryOf(args);
+  return toReply([answerPubsub(server, question), ...(await server.relay.ask(question))]);
+}
+
+export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
+  subscribing('subscribe', 'channel'),
+  subscribing('psubscribe', 'pattern'),
+  subscribing('ssubscribe', 'shard'),
+  unsubscribing('unsubscribe', 'channel'),
+  unsubscribing('punsubscribe', 'pattern'),
+  unsubscribing('sunsubscribe', 'shard'),
+  publishing('publish', 'channel'),
+  publishing('spublish', 'shard'),
+  {
+    syntax: 'pubsub',
+    subcommands: {
+      ...{ channels: '[pattern]', numpat: '', numsub: '[channel ...]' },
+      ...{ shardchannels: '[pattern]', shardnumsub: '[channel ...]' },
+    },
+    summary: 'Returns the subscriptions on all nodes.',
+    right: 'read',
+    session: pubsub,
+    // A script cannot wait for other nodes.
+    runInScript: (args, { server }) => {
+      const { question, toReply } = inquiryOf(args);
+      return toReply([answerPubsub(server, question)]);
+    },
+  },
+]);

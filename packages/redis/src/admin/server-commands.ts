@@ -1,0 +1,155 @@
+import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { readsOnly } from '../command/rights.js';
+import { encodingOf } from '../shared/encodings.js';
+import { count, integer, syntaxError, word } from '../syntax/arguments.js';
+import { config } from './config.js';
+import { frequencyOf } from './hot-keys.js';
+import { info } from './info.js';
+import { latencyCommand } from './latency.js';
+
+/** Returns the slowest requests of the last ten minutes, of all protocols. */
+function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
+  const slowest = server.metrics.slow.slowest();
+  switch (word(args[1])) {
+    case 'GET': {
+      const wanted = args[2] ? count(args[2]) : 10;
+      if (wanted < -1) throw new RespError('ERR count should be greater than or equal to -1');
+      return slowest.slice(0, wanted === -1 ? undefined : wanted).map(({ atMs, ms, verb, key }, at) => {
+        const command = key === '' ? [verb] : [verb, key];
+        return [slowest.length - 1 - at, Math.floor(atMs / 1_000), Math.round(ms * 1_000), command, '', ''];
+      });
+    }
+    case 'RESET':
+      server.metrics.slow.clear();
+      return ok;
+    default:
+      return slowest.length;
+  }
+}
+
+/** WAIT: every acknowledged write is already on a majority, and there is no information about further nodes. */
+function wait([, wanted, timeout]: Arguments, client: RespClient): RespReply {
+  if (integer(timeout) < 0n) throw new RespError('ERR timeout is negative');
+  count(wanted);
+  if (client.server.engine) return client.server.engine.replicas;
+  return Math.floor(client.server.status().servers.filter((one) => one.voteStatus === 'Voter').length / 2);
+}
+
+function time(_: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
+  const nowUs = server.time.nextUs(server.data.nowMs());
+  return [String(Math.floor(nowUs / 1_000_000)), String(nowUs % 1_000_000)];
+}
+
+function lolwut(_: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
+  return new RespVerbatim(`dcache ver. ${server.version}\n`);
+}
+
+export const serverCommands: readonly RespCommand[] = define('server', [
+  {
+    syntax: 'config',
+    subcommands: { get: 'pattern ...', resetstat: '', set: '(name value) ...' },
+    summary: 'Returns and changes settings.',
+    right: readsOnly('GET', 'HELP'),
+    session: config,
+  },
+  {
+    syntax: 'info [section ...]',
+    flags: 'loading stale',
+    categories: ['@dangerous'],
+    summary: 'Returns statistics of this node.',
+    right: 'read',
+    session: info,
+    runInScript: info,
+  },
+  {
+    syntax: 'monitor',
+    flags: 'admin noscript loading stale',
+    categories: ['@admin', '@dangerous'],
+    summary: 'Shows the commands of all clients of this node.',
+    // It shows the values that others write.
+    right: 'write',
+    session: (_, client) => {
+      const { monitors } = client.server;
+      if (monitors.has(client)) return noReply;
+      monitors.add(client);
+      return ok;
+    },
+  },
+  {
+    syntax: 'slowlog',
+    subcommands: { get: '[count]', len: '', reset: '' },
+    summary: 'Returns the slowest requests.',
+    right: readsOnly('GET', 'LEN', 'HELP'),
+    session: slowLog,
+    runInScript: (args, entries) => {
+      if (word(args[1]) !== 'RESET') return slowLog(args, entries);
+      entries.later(() => slowLog(args, entries));
+      return ok;
+    },
+  },
+  latencyCommand,
+  {
+    syntax: 'module',
+    subcommands: { list: '', load: 'path [arg ...]', unload: 'name' },
+    summary: 'Returns the loaded modules, of which there are none.',
+    right: readsOnly('LIST', 'HELP'),
+    session: ([, subcommand]) => {
+      if (word(subcommand) === 'LIST') return [];
+      throw new RespError('ERR this server cannot load modules; FUNCTION LOAD adds functions in Lua');
+    },
+  },
+  {
+    syntax: 'time',
+    flags: 'loading stale fast',
+    summary: 'Returns the time.',
+    right: 'read',
+    session: time,
+    runInScript: time,
+  },
+  {
+    syntax: 'wait numreplicas timeout',
+    flags: 'noscript',
+    categories: ['@connection'],
+    summary: 'Returns how many replicas have the last write.',
+    right: 'read',
+    session: wait,
+  },
+  {
+    syntax: 'memory',
+    subcommands: { usage: 'key [SAMPLES count]' },
+    summary: 'Returns the memory of a key.',
+    right: readsOnly('USAGE', 'HELP'),
+    keys: [2, 2, 1],
+    read: (args, { find }) => {
+      for (let at = 3; at < args.length; at += 2)
+        if (word(args[at]) !== 'SAMPLES' || !args[at + 1] || integer(args[at + 1]) < 0n) throw syntaxError();
+      const found = find(args[2]!);
+      return found && args[2]!.length + (found.collection?.bytes ?? found.value.length) + 40;
+    },
+  },
+  {
+    syntax: 'object',
+    subcommands: { encoding: 'key', freq: 'key', idletime: 'key', refcount: 'key' },
+    summary: 'Returns how a value is stored.',
+    group: 'generic',
+    keys: [2, 2, 1],
+    read: (args, { find, server }) => {
+      const what = word(args[1]);
+      const found = find(args[2]!);
+      if (!found) return undefined;
+      if (what === 'ENCODING') return encodingOf(found, server.encodingLimits);
+      if (what === 'FREQ') return frequencyOf(args, server);
+      return what === 'REFCOUNT' ? 1 : 0;
+    },
+  },
+  {
+    syntax: 'lolwut [VERSION version]',
+    flags: 'readonly fast',
+    summary: 'Returns the version.',
+    right: 'read',
+    session: lolwut,
+    runInScript: lolwut,
+  },
+]);

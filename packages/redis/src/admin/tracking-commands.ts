@@ -1,0 +1,110 @@
+import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, RespClient } from '../command/command.js';
+import type { TrackingOptions } from '../shared/tracking.js';
+import { count, syntaxError, word } from '../syntax/arguments.js';
+
+/** Maximum number of prefixes of a client. Each is compared with all others, and with each changed key. */
+const mostPrefixes = 1_000;
+
+/** `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]` */
+export function track(args: Arguments, client: RespClient): RespReply {
+  const { tracking, server } = client;
+  const words = new Set<string>();
+  const prefixes: string[] = [];
+  let redirect = 0;
+  for (let at = 3; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'REDIRECT' && at + 1 < args.length) {
+      redirect = count(args[++at]);
+      if (!server.clients.has(redirect)) throw new RespError('ERR The client ID you want redirect to does not exist');
+    } else if (option === 'PREFIX' && at + 1 < args.length) prefixes.push(nameOf(args[++at]!));
+    else if (['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(option)) words.add(option);
+    else throw syntaxError();
+  }
+  if (word(args[2]) === 'OFF') {
+    server.tracking.stop(client);
+    return ok;
+  }
+  if (word(args[2]) !== 'ON') throw syntaxError();
+  if (server.engine) throw new RespError('ERR CLIENT TRACKING is not supported with --engine');
+  const isBroadcast = words.has('BCAST');
+  const reads = words.has('OPTIN') ? 'optin' : words.has('OPTOUT') ? 'optout' : 'all';
+  if (prefixes.length > 0 && !isBroadcast) throw new RespError('ERR PREFIX option requires BCAST mode to be enabled');
+  if (tracking && tracking.isBroadcast !== isBroadcast)
+    throw new RespError(
+      "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.",
+    );
+  if (isBroadcast && reads !== 'all') throw new RespError('ERR OPTIN and OPTOUT are not compatible with BCAST');
+  if (words.has('OPTIN') && words.has('OPTOUT'))
+    throw new RespError("ERR You can't specify both OPTIN mode and OPTOUT mode");
+  if (tracking && reads !== 'all' && tracking.reads !== 'all' && tracking.reads !== reads)
+    throw new RespError(
+      "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.",
+    );
+  const held = tracking?.prefixes ?? [];
+  if (isBroadcast && prefixes.length === 0) prefixes.push('');
+  checkPrefixes(prefixes, held);
+  const options: TrackingOptions = {
+    isBroadcast,
+    isNoLoop: words.has('NOLOOP'),
+    reads,
+    redirect,
+    prefixes: [...new Set([...held, ...prefixes])],
+  };
+  server.tracking.start(client, options);
+  return ok;
+}
+
+function checkPrefixes(prefixes: readonly string[], held: readonly string[]): void {
+  if (prefixes.length + held.length > mostPrefixes)
+    throw new RespError(`ERR a client can track at most ${mostPrefixes} prefixes`);
+  const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
+  const refuse = (one: string, what: string, other: string): never => {
+    throw new RespError(
+      `ERR Prefix '${one}' overlaps with ${what} prefix '${other}'. Prefixes for a single client must not overlap.`,
+    );
+  };
+  for (const [at, prefix] of prefixes.entries()) {
+    const old = held.find((one) => one !== prefix && overlap(one, prefix));
+    if (old !== undefined) refuse(prefix, 'an existing', old);
+    const other = prefixes.slice(at + 1).find((one) => overlap(one, prefix));
+    if (other !== undefined) refuse(prefix, 'another provided', other);
+  }
+}
+
+/** `CLIENT CACHING YES|NO` */
+export function setCaching(args: Arguments, { tracking }: RespClient): RespReply {
+  if (!tracking)
+    throw new RespError(
+      'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
+    );
+  const asked = word(args[2]);
+  if (asked !== 'YES' && asked !== 'NO') throw syntaxError();
+  const mode = asked === 'YES' ? 'optin' : 'optout';
+  if (tracking.reads !== mode)
+    throw new RespError(
+      `ERR CLIENT CACHING ${asked} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
+    );
+  tracking.caching = asked === 'YES' ? 'yes' : 'no';
+  return ok;
+}
+
+export function trackingInfo({ tracking, server }: RespClient): RespReply {
+  const isBroken = tracking && tracking.redirect !== 0 && !server.clients.has(tracking.redirect);
+  const flags = tracking
+    ? [
+        'on',
+        ...(tracking.isBroadcast ? ['bcast'] : []),
+        ...(tracking.reads === 'all' ? [] : [tracking.reads]),
+        ...(tracking.caching ? [`caching-${tracking.caching}`] : []),
+        ...(tracking.isNoLoop ? ['noloop'] : []),
+        ...(isBroken ? ['broken_redirect'] : []),
+      ]
+    : ['off'];
+  return new RespMap([
+    ['flags', new RespSet(flags)],
+    ['redirect', tracking?.redirect ?? -1],
+    ['prefixes', tracking?.prefixes.map((prefix) => Buffer.from(prefix, 'latin1')) ?? []],
+  ]);
+}

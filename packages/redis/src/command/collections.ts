@@ -1,0 +1,88 @@
+import { type Collection, type CollectionType, collectionNames, collectionTypeOf, type Item, item } from '@dcache/base';
+import {
+  CommandType,
+  type Condition,
+  type ItemRange,
+  type ItemsEvent,
+  type ItemsOperation,
+  ItemsOperationType,
+  type Reply,
+  type RespReply,
+  type UpdateCommand,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import { checkRefused, wrongType } from '../syntax/arguments.js';
+import type { Entries } from './command.js';
+
+type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
+
+/** The type of an entry with these flags, as TYPE returns it. */
+export function typeName(flags: number): string {
+  const type = collectionTypeOf(flags);
+  return type === undefined ? 'string' : collectionNames[type];
+}
+
+/** The collection of a key. Undefined if the key is missing. Throws a `RespError` for a key of another type. */
+export function collectionOf(
+  { find }: Pick<Entries, 'find'>,
+  key: Uint8Array,
+  type: CollectionType,
+): Collection | undefined {
+  const found = find(key);
+  if (found && found.collection?.type !== type) throw wrongType();
+  return found?.collection;
+}
+
+/** The same for one type. */
+export function collectionsOf(
+  type: CollectionType,
+): (entries: Pick<Entries, 'find'>, key: Uint8Array | undefined) => Collection | undefined {
+  return (entries, key) => collectionOf(entries, key!, type);
+}
+
+/** The command of the log that changes a collection. With `replaces`, any old value of the key is deleted first. */
+export function changeOf(
+  key: Uint8Array,
+  collection: CollectionType,
+  event: ItemsEvent,
+  operation: ItemsOperation,
+  { replaces = false, condition }: { readonly replaces?: boolean; readonly condition?: Condition } = {},
+): UpdateCommand {
+  const update = { type: UpdateType.items, collection, event, operation, replaces } as const;
+  return { type: CommandType.update, key, update, condition, session: undefined, idempotency: undefined };
+}
+
+/** `rules` are bits of `PutRule`. */
+export function put(items: readonly Item[], rules = 0): ItemsOperation {
+  return { type: ItemsOperationType.put, items, rules };
+}
+
+/** The operation that removes arguments from a collection. */
+export function remove(members: readonly Uint8Array[]): ItemsOperation {
+  return { type: ItemsOperationType.remove, members };
+}
+
+/** Removes the items of a range, and returns them with `isReturned`. */
+export function cut(range: ItemRange, options: Partial<Omit<Cut, 'type' | 'range'>> = {}): Cut {
+  const { most = Number.MAX_SAFE_INTEGER, isReverse = false, isOutside = false, isReturned = false } = options;
+  return { type: ItemsOperationType.cut, range, most, isReverse, isOutside, isReturned };
+}
+
+/** Different random items. The log contains the seed, so that all nodes select the same ones. */
+export function randomRange(count: number): ItemRange {
+  return { by: 'random', count, seed: Math.floor(Math.random() * 2 ** 32) };
+}
+
+export function membersAsItems(members: readonly Uint8Array[]): readonly Item[] {
+  return members.map((member) => item(member));
+}
+
+/** The number in the reply to a change. Throws a `RespError`. */
+export function countOf(reply: Reply | undefined): number {
+  checkRefused(reply!);
+  return reply!.count ?? 0;
+}
+
+export function bulks(items: readonly Item[], part: 'member' | 'value'): readonly RespReply[] {
+  return items.map((one) => one[part]);
+}

@@ -1,0 +1,466 @@
+import type { Clock, Collection, CollectionType, Item, Logger } from '@dcache/base';
+import type {
+  Check,
+  Command,
+  Found,
+  Limits,
+  NodeStatus,
+  Reply,
+  RespError,
+  RespReply,
+  RespReplyWriter,
+  RespShape,
+  RespVersion,
+  TransactionWrite,
+} from '@dcache/protocol';
+import type { RemoteCommand } from '@dcache/protocol/commands';
+import type { ScannedPage } from '@dcache/state';
+import type { RespCache, RespData } from '../node/cache.js';
+import type { Metrics } from '../node/metrics.js';
+import type { RespRelay } from '../node/peers.js';
+import type { ReplyRoom, Resources } from '../node/resources.js';
+import type { Access, Authorize, Guard, HoldToken } from '../node/security.js';
+import type { Accounting } from '../shared/accounting.js';
+import type { EncodingLimits } from '../shared/encodings.js';
+import type { GetFastPath } from '../shared/get-fast-path.js';
+import type { MasterWatch } from '../shared/master-watch.js';
+import type { Monitors } from '../shared/monitors.js';
+import type { Notifications } from '../shared/notifications.js';
+import type { Pause } from '../shared/pause.js';
+import type { Scripts } from '../shared/scripts.js';
+import type { ServerTime } from '../shared/server-time.js';
+import type { SubscriptionKind, Subscriptions } from '../shared/subscriptions.js';
+import type { ClientTracking, TrackedClient, Tracking } from '../shared/tracking.js';
+import type { Moved, Traffic } from '../shared/traffic.js';
+import type { UnknownCommands } from '../shared/unknown-commands.js';
+import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+import type { JobPlace } from './job-place.js';
+
+export type { Arguments };
+
+// These types are in one file because they refer to each other: a command runs for a client, a client belongs to a
+// server, and a server runs commands. The files that this one imports do not depend on them. These files build on it,
+// in this order: `overlay.ts`, `transact.ts`, `job-queue.ts`, `run.ts`, the commands (`table.ts`), `connection.ts` and
+// `resp.ts`.
+//
+// `admission.ts` checks the permission for a command before it runs, on the cache and on an engine. The commands do not
+// check it.
+
+// ---------------------------------------------------------------------------------------------------------- commands
+
+/**
+ * The entries that commands read and change: those of the cache, or those of a transaction that is not in the log yet.
+ */
+export interface Entries {
+  readonly find: (key: Uint8Array) => Found | undefined;
+  /** Returns the reply that the log would give. */
+  apply(command: Command): Reply;
+  /** A page of the keys of a database, as the store keeps them. */
+  scan(place: number, limit: number, database: number): ScannedPage;
+  /** The number of entries of a database. */
+  sizeOf(database: number): number;
+  /** Log time. */
+  readonly nowMs: number;
+  /** A script calls it when it reads. As in Redis, its client then tracks the keys that it has named for the script. */
+  readonly noteRead?: (() => void) | undefined;
+  /** A script with the flag `allow-oom` calls it. Then a full cache does not refuse its writes. */
+  readonly exceed?: (() => void) | undefined;
+  /** The number of keys that this transaction has used, and its limit, which scripts raise. Undefined outside of transactions. */
+  readonly usedKeys?: { readonly count: number; max: number } | undefined;
+  /** The approximate size of all commands that `apply` has received in this transaction. */
+  readonly written: { readonly bytes: number };
+  readonly maxValueBytes: number;
+  readonly server: RespServer;
+  /** Calls `run` once, after the writes are in the log. */
+  later(run: () => void): void;
+}
+
+/** What a token must allow. `none` is allowed before authentication. */
+export type Right = 'none' | Access;
+/** For commands whose permission depends on the arguments, mostly on the subcommand. */
+export type RightOf = (args: Arguments) => Right;
+
+// Among the arguments, keys have the form of the store (see `key-places.ts`). `database` is the one that the client has
+// selected.
+
+/** Reads entries, without waiting. */
+export interface ReadCommand extends CommandSpec {
+  readonly kind: 'read';
+  readonly right: 'read' | RightOf;
+  readonly run: (args: Arguments, entries: Omit<Entries, 'apply'>, database: number) => RespReply;
+  /** Called when a client has sent the command and may run it, before it runs or is queued. */
+  readonly onAdmit?: (args: Arguments, client: RespClient) => void;
+  /** The command can take milliseconds, so only some of them run in one turn of the event loop. */
+  readonly isLong?: boolean;
+  /** As for a `ChangeCommand`. Returns undefined if the command does not wait with these arguments. */
+  readonly toPlan?: (args: Arguments) => WaitPlan | undefined;
+  /**
+   * The same work in steps, for commands that can take long. Outside of transactions, other clients are served between
+   * the steps and may change the entries.
+   */
+  readonly runInSteps?: (args: Arguments, entries: Omit<Entries, 'apply'>, database: number) => Steps;
+  /**
+   * For commands that return items of one collection. The reply to a large one is created in steps, from one state.
+   * Returns undefined if the reply is something else. Then `run` creates it.
+   */
+  readonly list?: (args: Arguments, entries: Pick<Entries, 'find'>) => Listing | undefined;
+  /** The same for commands that read several collections, or need much work for their reply. */
+  readonly combine?: (args: Arguments, entries: Pick<Entries, 'find'>) => Combination | undefined;
+}
+
+/** How a command reads. */
+export interface Reading extends Pick<ReadCommand, 'list' | 'combine'> {
+  readonly read: ReadCommand['run'];
+}
+
+/** Items that a command returns. */
+export interface Listing {
+  /** Undefined if the key is missing. */
+  readonly collection: Collection | undefined;
+  readonly shape: RespShape;
+  /** The elements of the reply for an item: two for a map or pairs. */
+  readonly toElements: (item: Item) => readonly RespReply[];
+  /** The rank of the first item. */
+  readonly at: number;
+  readonly count: number;
+  readonly step: 1 | -1;
+  /** The rank of each item, for items that are no range. */
+  readonly rankOf?: (position: number) => number;
+}
+
+/** How items that a command removes are returned. */
+export interface Removal extends Pick<Listing, 'shape' | 'toElements'> {
+  readonly type: CollectionType;
+}
+
+/** Work on several collections, which has the same result for copies of them. */
+export interface Combination {
+  /** Undefined for a missing key. */
+  readonly collections: readonly (Collection | undefined)[];
+  /** The number of items to read. Default: all. */
+  readonly size?: number;
+  readonly toSteps: (collections: readonly (Collection | undefined)[], version: RespVersion) => Steps;
+}
+
+/** Yields when other clients may be served. */
+export type Steps = Generator<undefined, RespReply>;
+
+/** A write that is one command of the log. It needs no retry if several clients write the same key. */
+export interface WriteCommand extends CommandSpec {
+  readonly kind: 'write';
+  readonly right: 'write';
+  /** Throws a `RespError`. */
+  readonly toCommand: (
+    args: Arguments,
+    entries: Pick<Entries, 'nowMs' | 'maxValueBytes'>,
+    database: number,
+  ) => Command | undefined;
+  /** With many keys, the command can become several entries of the log. Then `toReply` receives a count for each. */
+  readonly isDivisible?: boolean;
+  /** `reply` is undefined if nothing had to be written. */
+  readonly toReply: (reply: Reply | undefined, args: Arguments) => RespReply;
+  /**
+   * For commands that return the items which they remove. The reply with many items is created in steps. Returns undefined if the
+   * reply is something else.
+   */
+  readonly removal?: (args: Arguments) => Removal | undefined;
+  /**
+   * For arguments that one command of the log cannot express. Returns a function that runs instead, like the `run` of a
+   * `ChangeCommand`.
+   */
+  readonly insteadFor?: (args: Arguments) => ChangeCommand['run'] | undefined;
+  /** Runs if the log has refused to write a value because the key has a collection, which the command replaces. */
+  readonly replaceCollection?: ChangeCommand['run'];
+}
+
+/**
+ * Reads entries and writes a result that depends on them, as a transaction. It is retried if another client writes the
+ * same keys first.
+ */
+export interface ChangeCommand extends CommandSpec {
+  readonly kind: 'change';
+  readonly right: 'write' | RightOf;
+  /** For commands that wait for items. In transactions, `run` returns at once. */
+  readonly toPlan?: (args: Arguments) => WaitPlan | undefined;
+  readonly run: (args: Arguments, entries: Entries, database: number) => RespReply;
+  /**
+   * A small part of a command that removes many items. Outside of transactions, it runs again until it is over, and the reply is
+   * the sum of the counts. So other clients can see some of the parts.
+   */
+  readonly runPart?: (args: Arguments, entries: Entries) => { readonly count: number; readonly isOver: boolean };
+  /** How the command runs with arguments with which it changes nothing. Undefined for all others. */
+  readonly asRead?: (args: Arguments) => Reading | undefined;
+  /** For scripts: whether this one has the flag `no-writes`, as far as this node knows. */
+  readonly declaresNoWrites?: (args: Arguments, server: RespServer) => boolean;
+  /** How the command runs with arguments that one command of the log can express. Undefined for all others. */
+  readonly asWrite?: (args: Arguments) => Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined;
+}
+
+/** What a client waits for, and how it gets it. */
+export interface WaitPlan {
+  readonly type: CollectionType;
+  /** In the form of the store. The first one that has items counts. */
+  readonly keys: readonly Uint8Array[];
+  /** 0 means no limit. */
+  readonly timeoutMs: number;
+  /** The number of items that one change takes at most. */
+  readonly most: number;
+  /** Called before the client begins to wait. Throws a `RespError`. */
+  readonly begin?: (entries: Pick<Entries, 'find'>) => void;
+  /**
+   * For commands that read several keys, or change nothing: runs the command again instead of `take`. Undefined if there is
+   * still nothing. Then `most` is 0.
+   */
+  readonly retry?: (client: RespClient) => Promise<RespReply>;
+  /** The error if one of the keys disappears or gets another type. Without it, the client continues to wait. */
+  readonly lost?: RespError;
+  /** The change that takes items from a key. */
+  readonly take: (key: Uint8Array) => Command;
+  /** Undefined if there was nothing to take. Throws a `RespError`. */
+  readonly toReply: (key: Uint8Array, reply: Reply) => RespReply;
+  /** The change that returns the items of a reply, for a client that has disconnected meanwhile. */
+  readonly giveBack?: (key: Uint8Array, reply: Reply) => TransactionWrite;
+}
+
+/** Acts on the connection or the server, not on entries. */
+export interface SessionCommand extends CommandSpec {
+  readonly kind: 'session';
+  /** `write` for everything that affects other clients. */
+  readonly right: Right | RightOf;
+  /** Runs immediately, even between MULTI and EXEC. */
+  readonly isImmediate?: boolean;
+  /** Runs although its client has disconnected, because it affects other clients or later writes. */
+  readonly outlivesClient?: boolean;
+  /** Allowed for a subscriber of RESP2, which could not tell other replies from messages. */
+  readonly isForSubscribers?: boolean;
+  readonly run: (args: Arguments, client: RespClient) => RespReply | Promise<RespReply>;
+  /** Needed unless the flags have `noscript`. */
+  readonly runInScript?: (args: Arguments, entries: Pick<Entries, 'server' | 'later'>) => RespReply;
+}
+
+export type RespCommand = ReadCommand | WriteCommand | ChangeCommand | SessionCommand;
+
+// ---------------------------------------------------------------------------------------------------------- clients
+
+/** A command that waits for EXEC. */
+export interface Queued {
+  readonly command: RespCommand;
+  readonly args: Arguments;
+  /** The arguments as the client sent them. */
+  readonly given: Arguments;
+  readonly database: number;
+}
+
+/** The commands between MULTI and EXEC. */
+export interface Transaction {
+  readonly queue: Queued[];
+  bytes: number;
+  /** The database of the next command. A queued SELECT changes it. */
+  database: number;
+  /** A command was refused, so EXEC will fail. */
+  isBroken: boolean;
+}
+
+/** A command that waits for data, such as BLPOP. */
+export interface Waiting {
+  /** Ends the wait as if its time were over, or with an error. */
+  unblock(isError: boolean): void;
+  /**
+   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or the node is
+   * `closing` the connection. In the last case, the client still gets items that were taken for it.
+   */
+  leave(reason: 'disconnected' | 'end-of-input' | 'closing'): void;
+}
+
+/** The state of one connection. */
+export class RespClient implements TrackedClient {
+  readonly id: number;
+  readonly address: string;
+  readonly server: RespServer;
+  readonly writer: RespReplyWriter;
+  readonly sinceMs: number;
+  /** Sends a message that is not a reply; false if the client has gone. */
+  readonly push: (reply: RespReply) => boolean;
+  /** Ends the connection after the pending replies. */
+  readonly end: () => void;
+  /** Returns the memory for the reply to the command that was started last. */
+  readonly openRoom: () => ReplyRoom;
+  /** The address that the client has connected to. */
+  readonly localAddress: string;
+  /** Bytes of incomplete requests and of replies that the client has not read. */
+  readonly buffered: () => { readonly requests: number; readonly replies: number };
+  /** Bytes that the client has sent and received. */
+  readonly moved: () => Moved;
+  /** The permission of its token. Undefined before authentication. Only `grant` changes it. */
+  access: Access | undefined;
+  /** The token that has given it. */
+  authorization: string | undefined;
+  /** Stops waiting for the revocation of the token. */
+  releaseToken: () => void = () => {};
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  /** The selected database. */
+  database = 0;
+  lastCommand = '';
+  lastMs: number;
+  transaction: Transaction | undefined;
+  readonly watched: Map<string, Check> = new Map();
+  /** CLIENT TRACKING; only `Tracking` sets it. */
+  tracking: ClientTracking | undefined;
+  /** Only `Subscriptions` changes it. */
+  readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>> = {
+    channel: new Set(),
+    pattern: new Set(),
+    shard: new Set(),
+  };
+  /** The command that waits for data. Nothing else runs meanwhile. */
+  waiting: Waiting | undefined;
+  /** CLIENT PAUSE holds its next command. */
+  isPaused = false;
+  /** Set by SCRIPT DEBUG. `replace` returns the command that runs instead of the one that the client has named. */
+  debugger: { replace(command: RespCommand | undefined): RespCommand | undefined; close(): void } | undefined;
+  /** Writes a command for this client. The connection may join it with others. */
+  write: (command: Command) => Promise<Reply>;
+  /** Runs a change together with others of the same pipeline. Undefined if there are none: then the caller runs it. */
+  join: (run: (entries: Entries) => unknown, command: RemoteCommand) => Promise<unknown> | undefined = () => undefined;
+  /** `CLIENT REPLY`. */
+  replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
+
+  constructor(
+    parts: Pick<RespClient, 'id' | 'address' | 'server' | 'writer' | 'sinceMs' | 'push' | 'end' | 'access'> &
+      Partial<Pick<RespClient, 'openRoom' | 'localAddress' | 'buffered' | 'moved'>>,
+  ) {
+    this.id = parts.id;
+    this.address = parts.address;
+    this.server = parts.server;
+    this.writer = parts.writer;
+    this.sinceMs = parts.sinceMs;
+    this.lastMs = parts.sinceMs;
+    this.push = parts.push;
+    this.end = parts.end;
+    const { resources } = parts.server;
+    this.openRoom = parts.openRoom ?? (() => resources.roomIn(resources.answers.open(parts.end)));
+    this.localAddress = parts.localAddress ?? '';
+    this.buffered = parts.buffered ?? (() => ({ requests: 0, replies: 0 }));
+    this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));
+    this.access = parts.access;
+    this.write = (command) => parts.server.tracking.write(this, command);
+  }
+
+  get isSubscribed(): boolean {
+    const { channel, pattern, shard } = this.subscriptions;
+    return channel.size + pattern.size + shard.size > 0;
+  }
+
+  /**
+   * Sets the permission. The connection ends when the token is revoked. With undefined, the client must authenticate
+   * again.
+   */
+  grant(access: Access | undefined, authorization?: string): void {
+    this.releaseToken();
+    this.access = access;
+    this.authorization = authorization;
+    const hold = access && authorization !== undefined ? this.server.hold : undefined;
+    this.releaseToken = hold?.(authorization, access!, () => this.end()) ?? (() => {});
+  }
+
+  /** Resets everything except the authentication. */
+  reset(): void {
+    this.transaction = undefined;
+    this.watched.clear();
+    this.server.subscriptions.deleteAll(this);
+    this.server.tracking.stop(this);
+    this.server.monitors.delete(this);
+    this.debugger = undefined;
+    this.name = '';
+    this.database = 0;
+    this.replies = 'on';
+    this.writer.version = 2;
+  }
+}
+
+// ---------------------------------------------------------------------------------------------------------- the server
+
+/** The state of a client on which the replies of an engine depend. */
+export type EngineUser = Pick<RespClient, 'database' | 'writer' | 'waiting'> & Partial<Pick<RespClient, 'debugger'>>;
+
+/** An engine that has the data and runs the commands. */
+export interface RespEngine {
+  /** Whether the engine runs this command. */
+  takes(command: RespCommand): boolean;
+  /** The number of replicas that have every acknowledged write. */
+  readonly replicas: number;
+  /** The number of databases. */
+  readonly databases: number;
+  run(command: RespCommand, args: Arguments, client: EngineUser): Promise<RespReply>;
+  /** Runs the commands between MULTI and EXEC atomically; returns `nullArray` if a check fails. */
+  transact(queue: readonly Queued[], checks: readonly Check[], version: RespVersion): Promise<RespReply>;
+  /** 0 for a missing key. */
+  revisionsOf(keys: Arguments): Promise<readonly number[]>;
+  /** Starts or stops passing the messages published under a name to `onMessage`. */
+  listen(kind: SubscriptionKind, name: string, isWanted: boolean): Promise<void>;
+  onMessage: (kind: SubscriptionKind, name: string, channel: Uint8Array, message: Uint8Array) => void;
+}
+
+/** Changes the execution of commands: see `CommandFaults`. */
+export interface RespFaults {
+  run(name: string, run: () => RespReply | Promise<RespReply>, end: () => void): RespReply | Promise<RespReply>;
+}
+
+/** The state that all connections of a node share. */
+export interface RespServer {
+  readonly limits: Limits;
+  readonly guard: Guard;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly data: RespData;
+  /** False if an engine holds the data. */
+  readonly hasCache: boolean;
+  /** Throws `unsupported` unless `hasCache`. */
+  readonly cache: RespCache;
+  readonly clients: ReadonlyMap<number, RespClient>;
+  readonly status: () => NodeStatus;
+  /** Whether the node has not been ready since its start. */
+  readonly isLoading: boolean;
+  /** See `Topology`. */
+  readonly isAlive: (name: string) => boolean;
+  readonly version: string;
+  /** Undefined if no token is required. */
+  readonly authorize: Authorize | undefined;
+  readonly hold?: HoldToken;
+  /** The command with this name, in any case. */
+  commandNamed(name: Uint8Array): RespCommand | undefined;
+  readonly accounting: Accounting;
+  readonly unknownCommands: UnknownCommands;
+  readonly gets: GetFastPath;
+  readonly scripts: Scripts;
+  readonly time: ServerTime;
+  /** Runs the changes of all clients one after the other: `job-queue.ts`. */
+  readonly jobQueue: { run<Result>(run: (entries: Entries) => Result, place?: JobPlace): Promise<Result> };
+  readonly subscriptions: Subscriptions;
+  readonly tracking: Tracking;
+  readonly notifications: Notifications;
+  /** Lets clients wait for items: `waits.ts`. */
+  readonly waits: { wait(plan: WaitPlan, client: RespClient): Promise<RespReply> };
+  readonly masters: MasterWatch;
+  readonly relay: Pick<RespRelay, 'send' | 'ask'>;
+  readonly resources: Resources;
+  readonly engine?: RespEngine | undefined;
+  /** Set if a test may order faults. */
+  readonly faults?: RespFaults | undefined;
+  readonly startedMs: number;
+  readonly pause: Pause;
+  readonly monitors: Monitors;
+  readonly traffic: Traffic;
+  /** How many clients can be connected. Undefined if this is not limited. */
+  readonly maxClients?: number | undefined;
+  /** How many connections of all protocols were refused because of a limit. */
+  readonly refusedClients?: (() => number) | undefined;
+  /** Settings for `OBJECT ENCODING`. */
+  readonly encodingLimits: EncodingLimits;
+  /** Connections and commands since the start. */
+  accepted: number;
+  commands: number;
+}

@@ -1,0 +1,128 @@
+import type { RespReply } from '@dcache/protocol/commands';
+import { word } from '../syntax/arguments.js';
+import type { Arguments, CommandSpec, Subcommand } from '../syntax/command-spec.js';
+import { arityOf, keyRangeOf, keysAtOf, parseSyntax } from '../syntax/command-syntax.js';
+import { help } from '../syntax/help.js';
+import { countOf } from './collections.js';
+import type {
+  ChangeCommand,
+  ReadCommand,
+  Reading,
+  RespCommand,
+  RightOf,
+  SessionCommand,
+  WriteCommand,
+} from './command.js';
+
+type Derived =
+  | 'name'
+  | 'kind'
+  | 'run'
+  | 'right'
+  | 'syntax'
+  | 'arity'
+  | 'keys'
+  | 'keysAt'
+  | 'group'
+  | 'flags'
+  | 'isForScripts'
+  | 'canWait'
+  | 'subcommands';
+type Written<Command extends CommandSpec> = Omit<Command, Derived> &
+  Partial<Pick<CommandSpec, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
+    /** The name of the command in lower case, and its arguments: see `CommandSpec.syntax`. */
+    readonly syntax: string;
+    /** The syntax of each subcommand, by its name in lower case. HELP is added. */
+    readonly subcommands?: Readonly<Record<string, string>>;
+  };
+
+/**
+ * A command as its file defines it. The function that runs it has the name of its kind; a write has `toCommand` instead.
+ * Everything that follows from the kind or the syntax is derived. By default, the flags are `readonly` for a read, and
+ * `write` for a write or a change, and the reply to a write is the number of its changes.
+ */
+export type Definition =
+  | (Written<ReadCommand> & Reading & { readonly right?: RightOf })
+  | (Omit<Written<WriteCommand>, 'toReply'> & Partial<Pick<WriteCommand, 'toReply'>>)
+  | (Written<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly right?: RightOf })
+  | (Written<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'right'>);
+
+/** Completes the definitions of a group. */
+export function define(group: CommandSpec['group'], definitions: readonly Definition[]): readonly RespCommand[] {
+  return definitions.map((definition) => inOneShape(complete(group, definition)));
+}
+
+type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyof SessionCommand;
+
+/** Every field of every kind. */
+const fields: Readonly<Record<Field, 0>> = {
+  ...{ name: 0, kind: 0, right: 0, syntax: 0, arity: 0, keys: 0, keysAt: 0, summary: 0, group: 0, flags: 0 },
+  ...{ isForScripts: 0, canWait: 0, categories: 0, subcommands: 0, run: 0, isLong: 0, toPlan: 0, runInSteps: 0 },
+  ...{ list: 0, combine: 0, toCommand: 0, isDivisible: 0, toReply: 0, removal: 0, insteadFor: 0 },
+  ...{ replaceCollection: 0, runPart: 0, asRead: 0, asWrite: 0, isImmediate: 0, outlivesClient: 0 },
+  ...{ declaresNoWrites: 0, isForSubscribers: 0, runInScript: 0, readsOtherKeys: 0, onAdmit: 0 },
+};
+
+/** Gives all commands the same fields in the same order. With many shapes, V8 searches for a field at each access. */
+function inOneShape(command: RespCommand): RespCommand {
+  const { group, flags } = command;
+  const derived = {
+    isForScripts: group !== 'scripting' && !flags.includes('noscript'),
+    canWait: flags.includes('blocking'),
+  };
+  const values: Partial<Record<string, unknown>> = { ...command, ...derived };
+  // The copy has fast properties, which an object from so many entries has not.
+  return {
+    ...Object.fromEntries(Object.keys(fields).map((field) => [field, values[field]])),
+  } as unknown as RespCommand;
+}
+
+/** The kind of a command with its function, and what follows from them. */
+function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'right' | 'flags'> & {
+  readonly run?: unknown;
+  readonly toReply?: WriteCommand['toReply'];
+} {
+  if ('read' in definition) return { kind: 'read', run: definition.read, right: 'read', flags: 'readonly' };
+  if ('session' in definition) return { kind: 'session', run: definition.session, right: 'write', flags: '' };
+  if ('change' in definition) return { kind: 'change', run: definition.change, right: 'write', flags: 'write' };
+  return { kind: 'write', toReply: countOf, right: 'write', flags: 'write' };
+}
+
+function complete(group: CommandSpec['group'], definition: Definition): RespCommand {
+  const { subcommands } = definition;
+  const [, name = '', given = ''] = /^(\S+)(?: (.*))?$/.exec(definition.syntax) ?? [];
+  const syntax = subcommands && given === '' ? 'subcommand [argument ...]' : given;
+  const parts = parseSyntax(syntax);
+  const command = {
+    group,
+    ...kindOf(definition),
+    // The subcommands have their own.
+    ...(subcommands && { flags: '' }),
+    arity: arityOf(parts),
+    keys: keyRangeOf(parts),
+    keysAt: keysAtOf(parts),
+    ...definition,
+    name,
+    syntax,
+    subcommands: undefined,
+  } as RespCommand;
+  return subcommands ? withHelp(command, subcommands) : command;
+}
+
+/** Adds the subcommands and HELP, which lists them. */
+function withHelp(command: RespCommand, texts: Readonly<Record<string, string>>): RespCommand {
+  const subcommands = new Map<string, Subcommand>();
+  for (const [name, syntax] of Object.entries({ ...texts, help: '' }).sort(([one], [other]) =>
+    one < other ? -1 : 1,
+  )) {
+    const arity = arityOf(parseSyntax(syntax));
+    subcommands.set(name, { syntax, arity: arity < 0 ? arity - 1 : arity + 1 });
+  }
+  const { run } = command as unknown as { readonly run: (args: Arguments, ...rest: unknown[]) => RespReply };
+  return {
+    ...command,
+    subcommands,
+    run: (args: Arguments, ...rest: unknown[]) =>
+      word(args[1]) === 'HELP' ? help(command.name, subcommands) : run(args, ...rest),
+  } as unknown as RespCommand;
+}

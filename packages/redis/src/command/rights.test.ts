@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { checked } from '../connection/admission.js';
+import { commands } from '../connection/table.js';
+import { Monitors } from '../shared/monitors.js';
+import type { RespClient } from './command.js';
+import { define } from './define.js';
+import { rightOf } from './rights.js';
+
+/** The error for a client with this access that runs the command. Undefined if it may. */
+function refusal(line: string, access: 'read' | 'write' | undefined): string | undefined {
+  const args = line.split(' ').map((one) => Buffer.from(one));
+  // An engine can have subcommands that are unknown here.
+  const server = { engine: { takes: () => true }, monitors: new Monitors() };
+  const client = { access, writer: { version: 2 }, isSubscribed: false, server } as unknown as RespClient;
+  try {
+    checked(commands.get(line.split(' ')[0]!.toLowerCase()), args, client);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+test('a read-only token cannot change values, other clients, or the state of nodes', () => {
+  for (const [line, name] of [
+    ...['SET k v', 'DEL k', 'GETDEL k', 'GETEX k', 'EXPIRE k 1', 'FLUSHALL', 'PUBLISH c m', 'SPUBLISH c m'].map(
+      (one) => [one, one.split(' ')[0]!.toLowerCase()] as const,
+    ),
+    ...['EVAL s 0', 'EVALSHA s 0'].map((one) => [one, one.split(' ')[0]!.toLowerCase()] as const),
+    ['CLIENT KILL TYPE normal', 'client|kill'],
+    ['client kill 127.0.0.1:1', 'client|kill'],
+    ['CLIENT PAUSE 1000', 'client|pause'],
+    ['CLIENT UNPAUSE', 'client|unpause'],
+    ['SETBIT k 1 1', 'setbit'],
+    ['BITFIELD k SET u8 0 1', 'bitfield'],
+    ['MOVE k 1', 'move'],
+    ['SWAPDB 0 1', 'swapdb'],
+    ['CONFIG SET maxmemory 0', 'config|set'],
+    ['CONFIG RESETSTAT', 'config|resetstat'],
+    ['SCRIPT FLUSH', 'script|flush'],
+    ['FUNCTION FLUSH', 'function|flush'],
+    ['FUNCTION DELETE f', 'function|delete'],
+    ['FUNCTION RESTORE x', 'function|restore'],
+    ['FUNCTION of-a-later-version', 'function|of-a-later-version'],
+    ['MEMORY PURGE', 'memory|purge'],
+    ['SLOWLOG RESET', 'slowlog|reset'],
+  ] as const) {
+    assert.equal(refusal(line, 'read'), `NOPERM this user has no permissions to run the '${name}' command`);
+    assert.equal(refusal(line, 'write'), undefined, line);
+  }
+});
+
+test('a read-only token can run all commands that only read or change its own connection', () => {
+  for (const line of [
+    ...['GET k', 'MGET a b', 'SCAN 0', 'TTL k', 'EVAL_RO s 0', 'SCRIPT LOAD s', 'SCRIPT EXISTS s', 'FUNCTION LIST'],
+    ...['SUBSCRIBE c', 'PUBSUB CHANNELS', 'CLIENT ID', 'CLIENT TRACKING ON', 'CLIENT SETNAME n', 'CONFIG GET *'],
+    ...['MULTI', 'EXEC', 'WATCH k', 'INFO', 'MEMORY USAGE k', 'OBJECT ENCODING k', 'SLOWLOG GET', 'PING', 'COMMAND'],
+    'SCRIPT DEBUG YES',
+  ])
+    assert.equal(refusal(line, 'read'), undefined, line);
+});
+
+test('before authentication, only commands that authenticate or end the connection are allowed', () => {
+  const open = [...commands.values()].filter((command) => rightOf(command, []) === 'none').map(({ name }) => name);
+  assert.deepEqual(open.sort(), ['auth', 'hello', 'quit', 'reset']);
+  for (const command of commands.values()) {
+    if (open.includes(command.name)) continue;
+    const line = [command.name, ...Array.from({ length: Math.abs(command.arity) - 1 }, () => 'x')].join(' ');
+    assert.equal(refusal(line, undefined), 'NOAUTH Authentication required.', command.name);
+  }
+});
+
+test('a command without a right does not compile', () => {
+  const described = { syntax: 'x', summary: '', session: () => 'ok' } as const;
+  // @ts-expect-error: `right` is missing.
+  define('server', [described]);
+  assert.equal(rightOf(define('server', [{ ...described, right: 'none' }])[0]!, []), 'none');
+});

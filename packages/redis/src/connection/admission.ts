@@ -1,0 +1,52 @@
+import { RespError } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { refusedName, rightOf } from '../command/rights.js';
+import { UnknownCommandError } from '../shared/unknown-commands.js';
+import { textOf } from '../syntax/arguments.js';
+import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
+
+/** Clients and health checks send PING to learn whether the server can be used. */
+function needsData({ kind, group, name }: RespCommand): boolean {
+  return kind !== 'session' || group === 'scripting' || name === 'ping';
+}
+
+/**
+ * Checks whether this client may run the command now, and returns the command. Every command is checked here before it
+ * runs or is queued, on this node and on an engine. Throws a `RespError`.
+ */
+export function checked(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
+  const { access } = client;
+  if (!command) {
+    const name = textOf(args[0]!).slice(0, 128);
+    // A web page can make a browser send an HTTP request to this port. Its headers and body must not run as commands.
+    if (/^(post|host:)$/i.test(name)) {
+      client.end();
+      throw new RespError('ERR this server does not accept HTTP; start it with --http');
+    }
+    client.server.unknownCommands.add(name);
+    // As in C, a text ends at its first zero byte. 128 characters contain at most 42 arguments.
+    const begin = args.slice(1, 43).map((one) => `'${textOf(one.subarray(0, 128)).split('\0', 1)[0]}' `);
+    throw new UnknownCommandError(
+      `ERR unknown command '${name}', with args beginning with: ${begin.join('').slice(0, 128)}`,
+    );
+  }
+  if (!hasArity(command.arity, args))
+    throw new RespError(`ERR wrong number of arguments for '${command.name}' command`);
+  const right = rightOf(command, args);
+  if (access === undefined && right !== 'none') throw new RespError('NOAUTH Authentication required.');
+  const isForSubscribers = command.kind === 'session' && command.isForSubscribers;
+  if (client.writer.version === 2 && client.isSubscribed && !isForSubscribers)
+    throw new RespError(
+      `ERR Can't execute '${command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+    );
+  if (access === 'read' && right === 'write')
+    throw new RespError(`NOPERM this user has no permissions to run the '${refusedName(command, args)}' command`);
+  if (command.kind !== 'session' && client.server.monitors.has(client))
+    throw new RespError("ERR Replica can't interact with the keyspace");
+  if (client.server.isLoading && needsData(command))
+    throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
+  // An engine can have more subcommands. In a transaction, their errors would come too late.
+  if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
+  if (command.kind === 'read' && !client.server.engine) command.onAdmit?.(args, client);
+  return command;
+}

@@ -1,0 +1,110 @@
+import {
+  noReply,
+  RespError,
+  RespPush,
+  RespReplies,
+  type RespReply,
+  type RespReplyWriter,
+} from '@dcache/protocol/commands';
+import { bytesOf } from '../node/reply-bytes.js';
+import type { ReplyRoom } from '../node/resources.js';
+
+/** The place of a reply in the order of commands. */
+export interface Slot {
+  reply: RespReply | undefined;
+  isDone: boolean;
+  /** CLIENT REPLY suppresses the reply, but not messages. */
+  isSilent: boolean;
+  /** The size of a message that waits for the replies before it. */
+  readonly pushedBytes?: number;
+  /** Set if the reply is large. */
+  room?: ReplyRoom;
+}
+
+/** The expected size of the first reply, in bytes. */
+const firstReplyBytes = 131_072;
+
+/** The replies of one connection that wait for a reply before them. They are written in the order of the commands. */
+export class ReplyQueue {
+  readonly #writer: RespReplyWriter;
+  readonly #onError: (error: RespError) => void;
+  readonly #slots: Slot[] = [];
+  /** The messages that wait for replies before them, in bytes. */
+  pushedBytes = 0;
+  /** The expected size of a reply, based on the largest recent ones, in bytes. */
+  replyBytes: number = firstReplyBytes;
+  /** The same without an assumption about the first reply. 0 before it. */
+  lastBytes = 0;
+
+  /** Calls `onError` for each error that is written. */
+  constructor(writer: RespReplyWriter, onError: (error: RespError) => void) {
+    this.#writer = writer;
+    this.#onError = onError;
+  }
+
+  get length(): number {
+    return this.#slots.length;
+  }
+
+  get first(): Slot | undefined {
+    return this.#slots[0];
+  }
+
+  get last(): Slot | undefined {
+    return this.#slots.at(-1);
+  }
+
+  /** The expected memory of all replies in the queue, in bytes. */
+  get expectedBytes(): number {
+    return this.#slots.length * this.replyBytes;
+  }
+
+  /** Adds a place for the reply of a command that starts. */
+  open(): Slot {
+    const slot: Slot = { reply: undefined, isDone: false, isSilent: false };
+    this.#slots.push(slot);
+    return slot;
+  }
+
+  add(reply: RespReply, isSilent = false): void {
+    this.#slots.push({ reply, isDone: true, isSilent });
+  }
+
+  /**
+   * Adds a message. It must not overtake a reply. Otherwise the client would cache a value that the message has
+   * invalidated.
+   */
+  push(message: RespReply): void {
+    if (this.#slots.length === 0) {
+      this.#writer.write(message);
+      return;
+    }
+    const pushedBytes = bytesOf(message);
+    this.pushedBytes += pushedBytes;
+    this.#slots.push({ reply: message, isDone: true, isSilent: false, pushedBytes });
+  }
+
+  /** Writes all replies up to the first unfinished one. */
+  write(): void {
+    let count = 0;
+    while (count < this.#slots.length && this.#slots[count]!.isDone) {
+      const { reply, isSilent, room, pushedBytes = 0 } = this.#slots[count++]!;
+      this.pushedBytes -= pushedBytes;
+      room?.release();
+      if ((isSilent && !isMessage(reply)) || reply === noReply) continue;
+      if (reply instanceof RespError) this.#onError(reply);
+      const before = this.#writer.length;
+      this.#writer.write(reply);
+      const bytes = this.#writer.length - before;
+      this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
+      this.lastBytes = bytes;
+    }
+    if (count === 1) this.#slots.shift();
+    else if (count > 0) this.#slots.splice(0, count);
+  }
+}
+
+/** Confirmations of subscriptions count as messages. */
+function isMessage(reply: RespReply): boolean {
+  return reply instanceof RespPush || (reply instanceof RespReplies && reply.all.every(isMessage));
+}

@@ -1,0 +1,221 @@
+import type { Socket } from 'node:net';
+import type { Clock } from '@dcache/base';
+import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
+import type { ChangeListener } from '@dcache/state';
+import { answerPubsub } from '../admin/pubsub.js';
+import type { RespClient, RespFaults, RespServer } from '../command/command.js';
+import { JobQueue } from '../execution/job-queue.js';
+import { receive } from '../execution/script-sharing.js';
+import { Waits } from '../execution/waits.js';
+import { withAllowances } from '../node/allowance.js';
+import type { RespCache, RespData } from '../node/cache.js';
+import type { RespRelay } from '../node/peers.js';
+import { isBehindWithCopy } from '../rdb/sync/commands.js';
+import { Accounting } from '../shared/accounting.js';
+import { defaultLimits } from '../shared/encodings.js';
+import { GetFastPath } from '../shared/get-fast-path.js';
+import { MasterWatch } from '../shared/master-watch.js';
+import { Monitors } from '../shared/monitors.js';
+import { Notifications } from '../shared/notifications.js';
+import { Pause } from '../shared/pause.js';
+import { Scripts } from '../shared/scripts.js';
+import { ServerTime } from '../shared/server-time.js';
+import { Subscriptions } from '../shared/subscriptions.js';
+import { Tracking } from '../shared/tracking.js';
+import { Traffic } from '../shared/traffic.js';
+import { UnknownCommands } from '../shared/unknown-commands.js';
+import { textOf } from '../syntax/arguments.js';
+import { RespConnection } from './connection.js';
+import { commands } from './table.js';
+
+export interface RespApiOptions
+  extends Pick<
+      RespServer,
+      | 'limits'
+      | 'logger'
+      | 'resources'
+      | 'guard'
+      | 'engine'
+      | 'status'
+      | 'version'
+      | 'clock'
+      | 'metrics'
+      | 'refusedClients'
+    >,
+    Partial<Pick<RespServer, 'authorize' | 'hold'>> {
+  /** The cache, or what is known about the data of an engine. */
+  readonly data: RespCache | RespData;
+  readonly relay: RespRelay;
+  /** How many clients can be connected. Default: no limit. */
+  readonly maxClients?: number;
+  /** See `Topology`. Default: all nodes answer. */
+  readonly isAlive?: (name: string) => boolean;
+  /** Default: none. */
+  readonly faults?: RespFaults;
+  /** For simulations: the leader runs all scripts and transactions of this node. */
+  readonly isBusy?: boolean;
+  /** See `ServerOptions`. */
+  readonly scriptTimeoutMs?: number;
+  /** The setting of the same name in Redis. */
+  readonly notifyKeyspaceEvents: string;
+}
+
+/** Creates the state that the connections of a node share, and listens to the other nodes. */
+export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<number, RespClient>): RespServer {
+  const { authorize, data, clock, engine, relay } = options;
+  const cache = 'look' in data ? withAllowances(data) : undefined;
+  // An engine does not report its changes.
+  const listen = (listener: ChangeListener): (() => void) => cache?.listen(listener) ?? (() => {});
+  const subscriptions = new Subscriptions();
+  let wasReady = false;
+  const server: RespServer = {
+    ...options,
+    hasCache: cache !== undefined,
+    get cache() {
+      if (!cache) throw new DcacheError('unsupported', 'the engine holds the data');
+      return cache;
+    },
+    get isLoading() {
+      wasReady ||= options.status().isReady;
+      return !wasReady;
+    },
+    jobQueue: new JobQueue(() => server, cache?.jobs, clock, options.isBusy),
+    commandNamed: (name) => commands.named(name),
+    accounting: new Accounting(options.metrics),
+    unknownCommands: new UnknownCommands(options.metrics, options.logger),
+    gets: new GetFastPath(options.metrics.frequencies),
+    tracking: new Tracking(clients, { write: (command) => data.write(command), listen }),
+    subscriptions,
+    notifications: new Notifications(subscriptions, listen),
+    scripts: new Scripts({
+      monotonicMs: () => clock.monotonicMs(),
+      cpuMs: processorMs,
+      timeoutMs: options.scriptTimeoutMs,
+      announceBusy: () => cache?.announceBusy?.(),
+    }),
+    time: new ServerTime(clock),
+    clients,
+    waits: new Waits(() => server),
+    authorize,
+    startedMs: clock.monotonicMs(),
+    pause: new Pause(clock),
+    monitors: new Monitors(),
+    traffic: new Traffic(clock),
+    isAlive: options.isAlive ?? (() => true),
+    masters: new MasterWatch(() => server, clock),
+    encodingLimits: { ...defaultLimits },
+    accepted: 0,
+    commands: 0,
+  };
+  server.notifications.flags = options.notifyKeyspaceEvents;
+  if (engine) {
+    engine.onMessage = (...message) => subscriptions.deliverTo(...message);
+    subscriptions.onInterest = (...interest) => engine.listen(...interest);
+  }
+  relay.onMessage = (message) => hear(server, message);
+  relay.onQuestion = (parts) => answerPubsub(server, parts);
+  return server;
+}
+
+/** Handles a message of another node. Topics of later versions are ignored. */
+function hear({ notifications, scripts, subscriptions }: RespServer, { topic, parts }: RelayMessage): void {
+  // Copied, because the memory of the frame is reused.
+  const [first, second] = parts.map((part) => new Uint8Array(part));
+  if (topic === RelayTopic.forgetScripts) scripts.cache.clear();
+  else if (topic === RelayTopic.notify && first) notifications.flags = textOf(first);
+  else if (topic === RelayTopic.script && first) receive(first, undefined, scripts);
+  else if (topic === RelayTopic.readerScript && first && second?.length) receive(first, second, scripts);
+  else if (topic === RelayTopic.publish && first && second) subscriptions.deliver('channel', first, second);
+  else if (topic === RelayTopic.publishShard && first && second) subscriptions.deliver('shard', first, second);
+}
+
+/** How often a starting node checks whether it is ready, in milliseconds. Without clients, nothing else would notice it. */
+const lookMs = 250;
+/** An incomplete command is refused after a pause between this time and twice as long, in milliseconds. */
+const halfMs = 30_000;
+
+/** Serves RESP2 and RESP3 on sockets that the caller has accepted. */
+export class RespApi {
+  readonly #server: RespServer;
+  readonly #clients = new Map<number, RespClient>();
+  readonly #connections = new Set<RespConnection>();
+  readonly #clock: Clock;
+  readonly #stopStarting: () => void;
+  #stopLooking: (() => void) | undefined;
+  #lastId = 0;
+
+  constructor(options: RespApiOptions) {
+    const server = respServerOf(options, this.#clients);
+    this.#server = server;
+    this.#clock = options.clock;
+    this.#stopStarting = this.#clock.every(lookMs, () => {
+      if (!server.isLoading) this.#stopStarting();
+    });
+  }
+
+  get connections(): number {
+    return this.#clients.size;
+  }
+
+  /** Called when this thread must see all commands from now on, for CLIENT PAUSE or MONITOR, and when it need not any more. */
+  set onAttention(listener: (isOn: boolean) => void) {
+    const { monitors, pause } = this.#server;
+    pause.onChange = () => listener(pause.isOn || monitors.isOn);
+    monitors.onChange = pause.onChange;
+  }
+
+  /** Adds the commands and errors of other threads to the statistics. */
+  add(commands: number, errors: Iterable<readonly [name: string, count: number]>): void {
+    this.#server.commands += commands;
+    const known = this.#server.accounting.errors;
+    for (const [name, count] of errors) known.set(name, (known.get(name) ?? 0) + count);
+  }
+
+  /** Serves a connection. A socket with the field `respConnection` gets it there. */
+  accept(socket: Socket & { respConnection?: unknown }): void {
+    const connection = new RespConnection(socket, ++this.#lastId, this.#server);
+    const { client } = connection;
+    if ('respConnection' in socket) socket.respConnection = connection;
+    this.#server.accepted++;
+    this.#clients.set(client.id, client);
+    this.#connections.add(connection);
+    this.#stopLooking ??= this.#clock.every(halfMs, () => {
+      for (const one of this.#connections) one.endHalf();
+    });
+    const leave = (): void => {
+      this.#clients.delete(client.id);
+      this.#server.subscriptions.deleteAll(client);
+      this.#server.tracking.stop(client);
+      this.#server.monitors.delete(client);
+      client.debugger?.close();
+    };
+    // After QUIT, the client may leave its side open.
+    socket.once('finish', leave);
+    socket.once('close', () => {
+      this.#server.traffic.ended(client.moved());
+      leave();
+      this.#connections.delete(connection);
+      client.releaseToken();
+      if (this.#connections.size === 0) {
+        this.#stopLooking?.();
+        this.#stopLooking = undefined;
+      }
+    });
+    socket.resume();
+  }
+
+  /** Closes each connection after its pending replies. An incomplete copy is useless, so the node does not wait for its client. */
+  close(): void {
+    this.#stopStarting();
+    this.#server.masters.close();
+    this.#server.metrics.frequencies.stop();
+    for (const connection of this.#connections) if (isBehindWithCopy(connection.client)) connection.destroy();
+    for (const client of this.#clients.values()) client.end();
+  }
+}
+
+/** The processor time of this process in milliseconds. */
+function processorMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
+}

@@ -1,0 +1,44 @@
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { rightOf } from '../command/rights.js';
+import { hasArity } from '../syntax/subcommands.js';
+
+/**
+ * Whether a command runs although its client has disconnected. Its reply is not needed, but other clients see its
+ * effect.
+ */
+export function outlives(command: RespCommand, { transaction }: RespClient): boolean {
+  if (command.kind === 'session') return command.outlivesClient ?? false;
+  // An item that is taken for a client that has gone would be lost.
+  return transaction !== undefined || (command.kind !== 'read' && !command.canWait);
+}
+
+/** Time for which the scripts of a client still start after it has disconnected, in milliseconds. */
+const lateScriptsMs = 1_000;
+
+/**
+ * Whether the remaining commands of a client that has disconnected at `goneMs` are dropped, from this one on. A pipeline of scripts
+ * could keep the node busy for minutes, and later commands may depend on them.
+ */
+export function isTooLate(command: RespCommand, goneMs: number, { server }: RespClient): boolean {
+  return command.group === 'scripting' && server.clock.monotonicMs() - goneMs > lateScriptsMs;
+}
+
+/** Whether CLIENT PAUSE delays a command. */
+export function isPaused(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
+  const { pause } = server;
+  // CLIENT must run, because it can end the pause.
+  if (!pause.isOn || command.name === 'client') return false;
+  // It only gets an error.
+  if (!hasArity(command.arity, args)) return false;
+  if (pause.holdsAll) return true;
+  const isWrite = (one: RespCommand, given: Arguments): boolean =>
+    one.kind === 'write' || (one.kind === 'change' && !one.declaresNoWrites?.(given, server));
+  if (command.name === 'exec' && transaction?.queue.some((one) => isWrite(one.command, one.args))) return true;
+  return isWrite(command, args) || (command.kind === 'session' && rightOf(command, args) === 'write');
+}
+
+/** CLIENT REPLY SKIP applies to the next command. */
+export function nextReplies(client: RespClient): void {
+  if (client.replies === 'skip') client.replies = 'on';
+  else if (client.replies === 'skip-next') client.replies = 'skip';
+}

@@ -1,0 +1,63 @@
+import { aclCommand } from '../admin/acl.js';
+import { clusterCommands } from '../admin/cluster-commands.js';
+import { commandCommand } from '../admin/command-info.js';
+import { connectionCommands } from '../admin/connection-commands.js';
+import { pubsubCommands } from '../admin/pubsub.js';
+import { sentinelCommands } from '../admin/sentinel-commands.js';
+import { serverCommands } from '../admin/server-commands.js';
+import type { RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { dumpCommands } from '../rdb/commands.js';
+import { syncCommands } from '../rdb/sync/commands.js';
+import { scriptCommands } from '../scripts/commands.js';
+import { functionCommands } from '../scripts/function-commands.js';
+import { CommandTable } from '../syntax/command-table.js';
+import { bitmapCommands } from '../types/bitmaps.js';
+import { databaseCommands } from '../types/databases.js';
+import { geoCommands } from '../types/geo.js';
+import { hashCommands } from '../types/hashes.js';
+import { hyperLogLogCommands } from '../types/hyperloglog-commands.js';
+import { keyCommands } from '../types/keys.js';
+import { listCommands } from '../types/lists.js';
+import { setCommands } from '../types/sets.js';
+import { sortedSetCommands } from '../types/sorted-sets.js';
+import { streamGroupCommands } from '../types/stream-groups.js';
+import { streamInfoCommands } from '../types/stream-info.js';
+import { streamReadCommands } from '../types/stream-reads.js';
+import { streamCommands } from '../types/streams.js';
+import { stringCommands } from '../types/strings.js';
+import { waitingCommands } from '../types/waiting-commands.js';
+import { transactionCommands } from './transactions.js';
+
+/** The definition of every command. No name may occur twice. */
+export const definitions: readonly RespCommand[] = [
+  ...stringCommands,
+  ...bitmapCommands,
+  ...hyperLogLogCommands,
+  ...hashCommands,
+  ...setCommands,
+  ...sortedSetCommands,
+  ...geoCommands,
+  ...listCommands,
+  ...waitingCommands,
+  ...streamCommands,
+  ...streamGroupCommands,
+  ...streamReadCommands,
+  ...streamInfoCommands,
+  ...keyCommands,
+  ...databaseCommands,
+  ...dumpCommands,
+  ...transactionCommands,
+  ...connectionCommands,
+  ...serverCommands,
+  ...syncCommands,
+  ...clusterCommands,
+  ...sentinelCommands,
+  ...pubsubCommands,
+  ...scriptCommands(() => commands),
+  ...functionCommands(() => commands),
+  ...define('server', [commandCommand(() => commands), aclCommand(() => commands)]),
+];
+
+/** Every command, by its name in lower case. An engine can have more subcommands. */
+export const commands: CommandTable<RespCommand> = new CommandTable(definitions);

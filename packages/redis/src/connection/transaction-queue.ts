@@ -1,0 +1,40 @@
+import { RespError } from '@dcache/protocol/commands';
+import type { Queued, RespClient, RespCommand, RespServer, Transaction } from '../command/command.js';
+import { toError } from '../syntax/errors.js';
+import { selectedBy } from '../types/databases.js';
+
+/** Limit for the commands between MULTI and EXEC, in bytes. */
+const mostQueuedBytes = 67_108_864;
+/** The approximate memory of an argument in addition to its bytes. */
+const argumentOverheadBytes = 160;
+
+/** Adds a command to a transaction. Throws a `RespError`, and then EXEC fails. */
+export function addToTransaction(transaction: Transaction, queued: Queued, server: Pick<RespServer, 'engine'>): void {
+  const { name, group } = queued.command;
+  if (group === 'pubsub' && name.endsWith('subscribe')) {
+    transaction.isBroken = true;
+    throw new RespError(`ERR ${name} is not allowed in a transaction`);
+  }
+  transaction.bytes += queued.given.reduce((sum, one) => sum + one.length + argumentOverheadBytes, 0);
+  if (transaction.bytes > mostQueuedBytes) {
+    transaction.isBroken = true;
+    throw new RespError('ERR the commands since MULTI take too much memory');
+  }
+  transaction.queue.push(queued);
+  if (name === 'select') transaction.database = selectedBy(queued.given, server) ?? queued.database;
+}
+
+/** A command was refused, so the transaction of the client fails. Returns the error for the client. */
+export function refusedIn(
+  client: Pick<RespClient, 'transaction' | 'watched'>,
+  command: RespCommand | undefined,
+  refusal: unknown,
+): unknown {
+  if (command?.name !== 'exec') {
+    if (client.transaction) client.transaction.isBroken = true;
+    return refusal;
+  }
+  client.transaction = undefined;
+  client.watched.clear();
+  return new RespError(`EXECABORT Transaction discarded because of: ${toError(refusal).message.replace(/^ERR /, '')}`);
+}

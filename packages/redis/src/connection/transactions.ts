@@ -1,0 +1,247 @@
+import {
+  type Check,
+  ConditionType,
+  nullArray,
+  ok,
+  RespError,
+  type RespReply,
+  smallBytes,
+  toDcacheError,
+} from '@dcache/protocol/commands';
+import { mostReadBytes, nameOf } from '@dcache/state';
+import type {
+  Arguments,
+  Entries,
+  Queued,
+  RespClient,
+  RespCommand,
+  RespEngine,
+  SessionCommand,
+} from '../command/command.js';
+import { define } from '../command/define.js';
+import { writeBlindly } from '../execution/blind-writes.js';
+import { entriesOf } from '../execution/entries.js';
+import { forScripts, keyNamesOf, runOn } from '../execution/run.js';
+import { change } from '../execution/transact.js';
+import { bytesOf } from '../node/reply-bytes.js';
+import { failureOf, toError } from '../syntax/errors.js';
+import { tellMonitors } from '../types/databases.js';
+import { fromEngine } from './engine-replies.js';
+
+/** Maximum number of keys that a client watches. EXEC checks all of them at once. */
+const mostWatched = 10_000;
+
+/** Runs a queued command. Returns its result, or a function to call when the writes are in the log. */
+function runQueued({ command, args, database }: Queued, entries: Entries): RespReply {
+  try {
+    return command.kind === 'session' ? undefined : runOn(command, args, entries, database);
+  } catch (error) {
+    // As in Redis, the other commands run even if one fails.
+    return failureOf(error);
+  }
+}
+
+/** Replies up to this size take no more memory than their commands. */
+const tinyBytes = 512;
+
+const dropped = new RespError(
+  'ERR the command has run, but there is no memory for its reply beside the others of the transaction; divide the transaction',
+);
+
+/** Runs the session commands of one transaction, after the others. They cannot be repeated, so a reply without memory is dropped. */
+function sessionsOf(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
+  const { slices } = client.server.resources;
+  const room = client.openRoom();
+  let heldBytes = 0;
+  return async (command, args) => {
+    let reply: RespReply;
+    try {
+      reply = await command.run(args, client);
+    } catch (error) {
+      // The other commands have run, so the transaction cannot fail any more.
+      return toDcacheError(error).code === 'too-large' ? toError(error) : failureOf(error);
+    }
+    const bytes = bytesOf(reply);
+    if (bytes <= tinyBytes) return reply;
+    if (heldBytes > smallBytes && !slices.hasTime) await slices.next();
+    if (heldBytes + bytes > mostReadBytes || (heldBytes > 0 && !room.fits(heldBytes + bytes))) return dropped;
+    heldBytes += bytes;
+    return reply;
+  };
+}
+
+async function exec(client: RespClient): Promise<RespReply> {
+  const { transaction, watched, server } = client;
+  if (!transaction) throw new RespError('ERR EXEC without MULTI');
+  const remember = server.tracking.reader(client);
+  client.transaction = undefined;
+  const checks = [...watched.values()];
+  watched.clear();
+  if (transaction.isBroken) throw new RespError('EXECABORT Transaction discarded because of previous errors.');
+  const { queue } = transaction;
+  const { engine } = server;
+  if (engine) return execOn(engine, queue, checks, client);
+  try {
+    return await apply(queue, checks, client, remember);
+  } catch (error) {
+    if (!(error instanceof RespError) || !error.message.startsWith('OOM')) throw error;
+    throw new RespError(`EXECABORT Transaction discarded because of: ${error.message}`);
+  }
+}
+
+/** Runs the commands, and writes their changes to the log as one transaction. */
+async function apply(
+  queue: readonly Queued[],
+  checks: readonly Check[],
+  client: RespClient,
+  remember: (names: readonly string[]) => void,
+): Promise<RespReply> {
+  const written = checks.length === 0 ? await writeBlindly(queue, client) : undefined;
+  if (written) return written;
+  const run = (entries: Entries): readonly RespReply[] =>
+    queue.map((one) => {
+      const { command, args } = one;
+      if (command.kind === 'read' && command.group !== 'scripting') remember(keyNamesOf(command, args) ?? []);
+      return runQueued(one, forScripts(entries, command, args, client, remember));
+    });
+  const changesNothing = queue.every(({ command }) => command.kind === 'read' || command.kind === 'session');
+  const results =
+    changesNothing && checks.length === 0
+      ? await readTogether(client, run)
+      : await change(client, checks, run, queue, 'transaction');
+  if (results === nullArray) return nullArray;
+  const runSession = sessionsOf(client);
+  const replies: RespReply[] = [];
+  for (const [at, { command, args }] of queue.entries())
+    replies.push(command.kind === 'session' ? await runSession(command, args) : results[at]);
+  return replies;
+}
+
+/** Runs commands that only read on one state of the entries, without an entry of the log. */
+function readTogether(
+  client: RespClient,
+  run: (entries: Entries) => readonly RespReply[],
+): Promise<readonly RespReply[]> {
+  const { server } = client;
+  return client.openRoom().read((admit) =>
+    server.cache.look({}, (find) => {
+      const entries = entriesOf(server, find);
+      const results = run({ ...entries, apply: unreachable });
+      admit(bytesOf(results));
+      return results;
+    }),
+  );
+}
+
+function unreachable(): never {
+  throw new Error('a command that only reads has written');
+}
+
+async function execOn(
+  engine: RespEngine,
+  queue: readonly Queued[],
+  checks: readonly Check[],
+  client: RespClient,
+): Promise<RespReply> {
+  const taken = queue.filter(({ command }) => engine.takes(command));
+  const isRead = taken.every(({ command }) => command.kind === 'read');
+  const results = await fromEngine(client, isRead, () => engine.transact(taken, checks, client.writer.version));
+  if (results === nullArray) return nullArray;
+  const told = (results as readonly RespReply[]).values();
+  const runSession = sessionsOf(client);
+  const replies: RespReply[] = [];
+  for (const { command, args } of queue)
+    replies.push(
+      command.kind === 'session' && !engine.takes(command) ? await runSession(command, args) : told.next().value,
+    );
+  return replies;
+}
+
+/** Monitors see the commands of a transaction if it has run, and `EXEC` in any case. */
+async function execute(args: Arguments, client: RespClient): Promise<RespReply> {
+  const { monitors } = client.server;
+  const queue = monitors.isOn ? client.transaction?.queue : undefined;
+  try {
+    const replies = await exec(client);
+    if (queue && replies !== nullArray)
+      for (const { command, given, database } of queue) tellMonitors(command, given, client, database);
+    return replies;
+  } finally {
+    monitors.tell({ name: 'exec' }, args, client);
+  }
+}
+
+export const transactionCommands: readonly RespCommand[] = define('transactions', [
+  {
+    syntax: 'multi',
+    flags: 'noscript loading stale fast allow_busy',
+    summary: 'Begins a transaction.',
+    outlivesClient: true,
+    right: 'read',
+    isImmediate: true,
+    session: (_, client) => {
+      if (client.transaction) throw new RespError('ERR MULTI calls can not be nested');
+      client.transaction = { queue: [], bytes: 0, isBroken: false, database: client.database };
+      return ok;
+    },
+  },
+  {
+    syntax: 'exec',
+    flags: 'noscript loading stale skip_slowlog',
+    summary: 'Runs the commands since MULTI.',
+    outlivesClient: true,
+    right: 'read',
+    isImmediate: true,
+    session: execute,
+  },
+  {
+    syntax: 'discard',
+    flags: 'noscript loading stale fast allow_busy',
+    summary: 'Discards the commands since MULTI.',
+    outlivesClient: true,
+    right: 'read',
+    isImmediate: true,
+    session: (_, client) => {
+      if (!client.transaction) throw new RespError('ERR DISCARD without MULTI');
+      client.transaction = undefined;
+      client.watched.clear();
+      return ok;
+    },
+  },
+  {
+    syntax: 'watch key ...',
+    flags: 'noscript loading stale fast allow_busy',
+    summary: 'Makes EXEC fail if a key changes.',
+    outlivesClient: true,
+    right: 'read',
+    isImmediate: true,
+    session: async ([, ...keys], client) => {
+      if (client.transaction) throw new RespError('ERR WATCH inside MULTI is not allowed');
+      if (client.watched.size + keys.length > mostWatched)
+        throw new RespError(`ERR a client can watch at most ${mostWatched} keys`);
+      const { engine, cache } = client.server;
+      const revisions = engine
+        ? await engine.revisionsOf(keys)
+        : await cache.look({}, (find) => keys.map((key) => find(key)?.revision ?? 0));
+      for (const [at, key] of keys.entries()) {
+        const revision = revisions[at]!;
+        const type = revision === 0 ? ConditionType.absent : ConditionType.revision;
+        // The first WATCH of a key counts.
+        if (!client.watched.has(nameOf(key)))
+          client.watched.set(nameOf(key), { key: new Uint8Array(key), condition: { type, revision } });
+      }
+      return ok;
+    },
+  },
+  {
+    syntax: 'unwatch',
+    flags: 'noscript loading stale fast allow_busy',
+    summary: 'Ends WATCH for all keys.',
+    outlivesClient: true,
+    right: 'read',
+    session: (_, client) => {
+      client.watched.clear();
+      return ok;
+    },
+  },
+]);

@@ -1,0 +1,188 @@
+import {
+  ByteReader,
+  type Collection,
+  flatten,
+  type Item,
+  type KeptCollection,
+  readItem,
+  spend,
+  times,
+} from '@dcache/base';
+import {
+  type Reply,
+  RespEncoded,
+  RespError,
+  RespMap,
+  RespPairs,
+  type RespReply,
+  RespReplyWriter,
+  RespSet,
+  type RespShape,
+  type RespVersion,
+} from '@dcache/protocol/commands';
+import { mostReadBytes, randomRanks } from '@dcache/state';
+import type { Listing, ReadCommand, Removal } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { type Allowance, briefly } from '../node/allowance.js';
+
+/** More items are returned in steps of this size. */
+const stepItems = 1_000;
+/** Maximum number of random items that are read at once. */
+const mostRandom = 100_000;
+/** The approximate size of the protocol's overhead for an item, in bytes. */
+const itemOverheadBytes = 16;
+
+/** Items of a collection from the rank `at` on, at most `count`. */
+export function listed(
+  collection: Collection | undefined,
+  shape: RespShape,
+  toElements: (item: Item) => readonly RespReply[],
+  { at = 0, count = collection?.size ?? 0, step = 1 }: Partial<Pick<Listing, 'at' | 'count' | 'step'>> = {},
+): Listing {
+  return { collection, shape, toElements, at, count: collection ? count : 0, step };
+}
+
+/** A command that returns items of one collection. */
+export function listing(
+  about: Pick<Definition, 'syntax' | 'flags' | 'summary'>,
+  list: (...input: Parameters<NonNullable<ReadCommand['list']>>) => Listing,
+): Definition {
+  return { ...about, list, read: (args, entries) => replyOf(list(args, entries)) };
+}
+
+/** Whether creating the reply at once would delay other clients. */
+export function isLarge({ count }: Listing): boolean {
+  return count > stepItems;
+}
+
+/** The approximate size of the reply in bytes. */
+export function listingBytes({ collection, count }: Listing): number {
+  return collection ? (collection.bytes / collection.size + itemOverheadBytes) * count : 0;
+}
+
+/** Some items of a listing, from a position on. */
+export function itemsOf({ collection, at, step, rankOf }: Listing, from: number, count: number): readonly Item[] {
+  if (!rankOf) return collection!.range(at + step * from, count, step);
+  return times(count, (i) => collection!.at(rankOf(from + i))!);
+}
+
+export function replyOf(listing: Listing): RespReply {
+  const { shape, toElements, count, rankOf } = listing;
+  if (rankOf && count > mostRandom)
+    throw new RespError(`ERR transactions and scripts get at most ${mostRandom} random items at once`);
+  const items = count > 0 ? itemsOf(listing, 0, count).map(toElements) : [];
+  if (shape === 'map') return new RespMap(items as [RespReply, RespReply][]);
+  if (shape === 'pairs') return new RespPairs(items as [RespReply, RespReply][]);
+  return shape === 'set' ? new RespSet(flatten(items)) : flatten(items);
+}
+
+/**
+ * Random items: `wanted` different ones, or, if it is negative, `-wanted` that can repeat. Throws a `RespError` if they would
+ * take too much memory.
+ */
+export function randomListing(
+  collection: Collection | undefined,
+  wanted: number,
+  shape: RespShape,
+  toElements: Listing['toElements'],
+): Listing {
+  const size = collection?.size ?? 0;
+  if (wanted >= size) return listed(collection, shape, toElements);
+  const ranks = wanted > 0 ? randomRanks(size, wanted, Math.floor(Math.random() * 2 ** 32)) : undefined;
+  const rankOf = (position: number): number => ranks?.[position] ?? Math.floor(Math.random() * size);
+  const listing = { ...listed(collection, shape, toElements, { count: Math.abs(wanted) }), rankOf };
+  if (listingBytes(listing) > mostReadBytes)
+    throw new RespError(`ERR value is out of range: the reply would take more than ${mostReadBytes} bytes`);
+  return listing;
+}
+
+/** The elements of `count` items of a large reply, from the position `done` on. */
+type NextItems = (done: number, count: number) => readonly (readonly RespReply[])[];
+
+/** Encodes a large reply in steps. `nextTurn` lets other clients be served, and rejects if the client has gone. */
+async function encode(
+  shape: RespShape,
+  total: number,
+  next: NextItems,
+  version: RespVersion,
+  nextTurn: () => Promise<void>,
+  allowance?: Allowance,
+): Promise<RespReply> {
+  const writer = new RespReplyWriter();
+  writer.version = version;
+  writer.open(shape, total);
+  const parts: Uint8Array[] = [];
+  for (let done = 0; done < total; done += stepItems) {
+    if (done > 0) await nextTurn();
+    const step = (): void => encodeStep(writer, shape, parts, () => next(done, Math.min(stepItems, total - done)));
+    if (allowance) allowance.run(step);
+    else step();
+  }
+  return new RespEncoded(parts);
+}
+
+/** Encodes some items, and adds them to `parts`. Afterwards, only these bytes count for the request. */
+export function encodeStep(
+  writer: RespReplyWriter,
+  shape: RespShape,
+  parts: Uint8Array[],
+  read: () => ReturnType<NextItems>,
+): void {
+  for (const elements of briefly(read)) writer.writeItem(shape, elements);
+  spend(writer.length);
+  for (const part of writer.take()) parts.push(part);
+}
+
+/** Encodes items of a collection in steps. `collection` was kept, and is released. */
+export async function encodeInSteps(
+  listing: Listing,
+  collection: KeptCollection,
+  version: RespVersion,
+  nextTurn: () => Promise<void>,
+  allowance?: Allowance,
+): Promise<RespReply> {
+  const { shape, toElements, count } = listing;
+  const kept = { ...listing, collection };
+  const next: NextItems = (done, most) => itemsOf(kept, done, most).map(toElements);
+  try {
+    return await encode(shape, count, next, version, nextTurn, allowance);
+  } finally {
+    collection.release();
+  }
+}
+
+/** Encodes the items that a command has removed in steps. Undefined for few of them. */
+export function encodedRemoval(
+  { type, shape, toElements }: Removal,
+  { count = 0, value }: Reply,
+  version: RespVersion,
+  nextTurn: () => Promise<void>,
+): Promise<RespReply> | undefined {
+  if (!value || count <= stepItems) return undefined;
+  const reader = new ByteReader(value);
+  const next: NextItems = (_, most) => times(most, () => toElements(readItem(reader, type)));
+  return encode(shape, count, next, version, nextTurn);
+}
+
+/** Encodes a reply in steps if it is a large set, or an array of pairs or values. Returns any other reply as it is. */
+export async function encodedIfLarge(
+  reply: RespReply,
+  version: RespVersion,
+  nextTurn: () => Promise<void>,
+): Promise<RespReply> {
+  const isPairs = reply instanceof RespPairs;
+  const items: readonly unknown[] = isPairs
+    ? reply.pairs
+    : reply instanceof RespSet
+      ? reply.items
+      : Array.isArray(reply)
+        ? reply
+        : [];
+  if (items.length <= stepItems) return reply;
+  const shape = isPairs ? 'pairs' : reply instanceof RespSet ? 'set' : 'array';
+  const next: NextItems = (done, count) => {
+    const part = items.slice(done, done + count);
+    return (isPairs ? part : part.map((one) => [one])) as readonly (readonly RespReply[])[];
+  };
+  return encode(shape, items.length, next, version, nextTurn);
+}

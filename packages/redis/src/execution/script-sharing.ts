@@ -1,0 +1,51 @@
+import { type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
+import type { RespClient, RespServer } from '../command/command.js';
+import { type Owner, writers } from '../shared/script-cache.js';
+import { type Script, type Scripts, sha1 } from '../shared/scripts.js';
+import { textOf } from '../syntax/arguments.js';
+
+/* Scripts are stored on all nodes, because a client may send a digest to another node next. */
+
+type Node = Pick<RespServer, 'scripts' | 'relay'>;
+
+/** The owners of the read-only tokens that clients have used, because a digest takes longer than a short script. */
+const readers = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
+
+/** The owner of the scripts that a client stores. It is the same on all nodes. */
+export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): Owner {
+  const { access, authorization = '' } = client;
+  if (access !== 'read') return writers;
+  let known = readers.get(client);
+  if (known?.authorization !== authorization) {
+    known = { authorization, owner: sha1(Buffer.from(authorization)).slice(0, 8) };
+    readers.set(client, known);
+  }
+  return known.owner;
+}
+
+/** Stores the script with this text on all nodes. Throws a `RespError` for an invalid first line. */
+export function learn(text: Uint8Array, owner: Owner, node: Node): Script {
+  return share(node.scripts.scriptOf(text), owner, node);
+}
+
+/** Keeps a script for an owner on all nodes, whoever has stored it. */
+export function share(script: Script, owner: Owner, { scripts, relay }: Node): Script {
+  if (scripts.cache.keep(script, owner)) relay.send(messageOf(script, owner));
+  return script;
+}
+
+/** Sends a script to the other nodes again, with the owners that it has here. */
+export function resend(script: Script, { scripts, relay }: Node): void {
+  for (const owner of scripts.cache.ownersOf(script)) relay.send(messageOf(script, owner));
+}
+
+/** Stores a script that another node has sent. */
+export function receive(text: Uint8Array, reader: Uint8Array | undefined, scripts: Scripts): void {
+  scripts.cache.keep(scripts.scriptOf(text), reader ? textOf(reader) : writers);
+}
+
+function messageOf({ text }: Script, owner: Owner): RelayMessage {
+  return owner === writers
+    ? { topic: RelayTopic.script, parts: [text] }
+    : { topic: RelayTopic.readerScript, parts: [text, Buffer.from(owner)] };
+}

@@ -1,0 +1,169 @@
+import {
+  type Collection,
+  CollectionType,
+  type Combining,
+  finish,
+  type Item,
+  item,
+  type KeptCollection,
+} from '@dcache/base';
+import { parseInteger, RespError, type RespReply, type RespVersion } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, Combination, ReadCommand } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { Allowance } from '../node/allowance.js';
+import { syntaxError, word } from '../syntax/arguments.js';
+
+/** Items between two checks of the time. */
+const stepItems = 1_000;
+
+/** In a difference, a set is small if the first one has at least this many times its items. */
+const smallShare = 8;
+
+/** A sorted set, or a set whose members have the score 1, and the factor for its scores. */
+export interface Operand {
+  readonly items: Collection | undefined;
+  readonly weight: number;
+}
+
+export type Aggregate = (one: number, other: number) => number;
+
+/** Combines sets and sorted sets, up to `most` members. Yields when other clients may be served. */
+export type Combine = (
+  operands: readonly Operand[],
+  most: number,
+  aggregate: Aggregate,
+) => Generator<undefined, Item[]>;
+
+/** As in Redis, the sum of both infinities is 0, and 0 times infinity, too. */
+export function orZero(score: number): number {
+  return Number.isNaN(score) ? 0 : score;
+}
+
+export const sum: Aggregate = (one, other) => orZero(one + other);
+
+function scoreIn({ items, weight }: Operand, { score }: Item): number {
+  return orZero((items!.type === CollectionType.set ? 1 : score) * weight);
+}
+
+/** Calls `visit` for each item until it returns false. */
+function* forEach({ items }: Operand, visit: (one: Item) => boolean): Generator<undefined, void> {
+  for (let at = 0; items && at < items.size; at += stepItems) {
+    for (const one of items.range(at, stepItems)) if (!visit(one)) return;
+    yield;
+  }
+}
+
+export const unite: Combine = function* (operands, _, aggregate) {
+  const found = new Map<string, Item>();
+  for (const operand of operands)
+    yield* forEach(operand, (one) => {
+      const name = nameOf(one.member);
+      const score = scoreIn(operand, one);
+      const old = found.get(name);
+      found.set(name, item(one.member, undefined, old ? aggregate(old.score, score) : score));
+      return true;
+    });
+  return [...found.values()];
+};
+
+export const intersect: Combine = function* (operands, most, aggregate) {
+  const found: Item[] = [];
+  if (operands.some(({ items }) => !items)) return found;
+  const [least, ...others] = [...operands].sort((one, other) => one.items!.size - other.items!.size);
+  yield* forEach(least!, (one) => {
+    let score = scoreIn(least!, one);
+    for (const other of others) {
+      const same = other.items!.find(one.member);
+      if (!same) return true;
+      score = aggregate(score, scoreIn(other, same));
+    }
+    return found.push(item(one.member, undefined, score)) < most;
+  });
+  return found;
+};
+
+export const subtract: Combine = function* ([first, ...others]) {
+  const found: Item[] = [];
+  // Small sets are read once, and large ones are asked for each member. So the work is at most the number of all items.
+  const size = first!.items?.size ?? 0;
+  const large = others.filter(({ items }) => items && items.size * smallShare > size);
+  const excluded = new Set<string>();
+  for (const other of others)
+    if (other.items && other.items.size * smallShare <= size)
+      yield* forEach(other, ({ member }) => excluded.add(nameOf(member)).size > 0);
+  yield* forEach(first!, (one) => {
+    const isExcluded = excluded.size > 0 && excluded.has(nameOf(one.member));
+    if (!isExcluded && large.every(({ items }) => !items!.has(one.member)))
+      found.push(item(one.member, undefined, scoreIn(first!, one)));
+    return true;
+  });
+  return found;
+};
+
+/** Each key once, in the order of the first occurrences. Otherwise, the work is the product of repetitions and items. */
+export function distinct(keys: Arguments): Arguments {
+  return [...new Map(keys.map((key) => [nameOf(key), key])).values()];
+}
+
+/** The keys of a combination, without repetitions that change nothing. A difference is empty if its first key occurs again. */
+export function neededKeys(how: Combining['how'], keys: Arguments): Arguments {
+  return how === 'difference' ? [keys[0]!, ...distinct(keys.slice(1))] : distinct(keys);
+}
+
+/** A command that reads several collections. */
+export function combining(
+  about: Pick<Definition, 'syntax' | 'flags' | 'summary'>,
+  combine: (...input: Parameters<NonNullable<ReadCommand['combine']>>) => Combination,
+): Definition {
+  const run: ReadCommand['run'] = (args, entries) => {
+    const { collections, toSteps } = combine(args, entries);
+    return finish(toSteps(collections, 2));
+  };
+  return { ...about, combine, read: run };
+}
+
+/** Counts the common members for SINTERCARD and ZINTERCARD. `[LIMIT limit]` begins at the argument `from`. */
+export function countingCommon(
+  args: Arguments,
+  from: number,
+  collections: () => Combination['collections'],
+): Combination {
+  let most = 0;
+  for (let at = from; at < args.length; at += 2) {
+    if (word(args[at]) !== 'LIMIT' || at + 1 >= args.length) throw syntaxError();
+    most = Number(parseInteger(args[at + 1]!) ?? -1n);
+    if (most < 0) throw new RespError("ERR LIMIT can't be negative");
+  }
+  return {
+    collections: collections(),
+    *toSteps(found) {
+      const operands = found.map((items) => ({ items, weight: 1 }));
+      return (yield* intersect(operands, most || Number.POSITIVE_INFINITY, sum)).length;
+    },
+  };
+}
+
+/** Whether combining collections at once would delay other clients. */
+export function isLargeCombination({ collections, size }: Combination): boolean {
+  return (size ?? collections.reduce((sum, one) => sum + (one?.size ?? 0), 0)) > stepItems;
+}
+
+/** Combines collections in steps. `collections` were kept, and are released. `nextTurn` rejects if the client has gone. */
+export async function combineInSteps(
+  { toSteps }: Combination,
+  collections: readonly (KeptCollection | undefined)[],
+  version: RespVersion,
+  nextTurn: () => Promise<void>,
+  allowance: Allowance = new Allowance(),
+): Promise<RespReply> {
+  try {
+    for (const steps = toSteps(collections, version); ; ) {
+      const { done, value } = allowance.run(() => steps.next());
+      if (done) return value;
+      await nextTurn();
+    }
+  } finally {
+    for (const one of collections) one?.release();
+  }
+}

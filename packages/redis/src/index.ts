@@ -1,0 +1,41 @@
+/**
+ * The Redis protocol and its commands, for a node that implements the interfaces in `node/`. `RespApi` serves the sockets that the node
+ * has accepted.
+ *
+ * Each folder imports only those before it: `node` (interfaces), `syntax` (arguments), `shared` (the state of all connections), `command`
+ * (what a command is), `execution` (how it runs), `types`, `rdb`, `scripts` and `admin` (the commands), `connection` (sockets and replies).
+ *
+ * Read next: `command/command.ts`, `types/hashes.ts`, `connection/connection.ts` and `execution/run.ts`.
+ */
+export { percentiles } from './admin/latency.js';
+export {
+  type Arguments,
+  type EngineUser,
+  type Entries,
+  type Queued,
+  RespClient,
+  type RespCommand,
+  type RespEngine,
+  type RespServer,
+  type SessionCommand,
+} from './command/command.js';
+export { RespConnection } from './connection/connection.js';
+export { RespApi, respServerOf } from './connection/resp-api.js';
+export { commands, definitions } from './connection/table.js';
+export { runCommand } from './execution/run.js';
+export type { RespCache, RespData } from './node/cache.js';
+export type { JobLink, RespRelay, SendResults } from './node/peers.js';
+export { crc64 } from './rdb/crc64.js';
+export { type Dumped, dumpCollection, dumpString, latest, libraryType, readDump } from './rdb/payload.js';
+export { sealed, stringParts } from './rdb/payload-writer.js';
+export { fill } from './rdb/streams.js';
+export { setDebugMode } from './scripts/debug/mode.js';
+export { isForScripts } from './scripts/evaluate.js';
+export { Accounting } from './shared/accounting.js';
+export { type FunctionFlag, FunctionLibraries } from './shared/function-libraries.js';
+export type { SubscriptionKind } from './shared/subscriptions.js';
+export { textOf, word } from './syntax/arguments.js';
+export { type Argument, parseSyntax } from './syntax/command-syntax.js';
+export { keysIn, withKeys } from './syntax/key-places.js';
+export { slotCount, slotOf } from './syntax/slot.js';
+export { Stream } from './types/stream-data.js';

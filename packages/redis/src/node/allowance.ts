@@ -1,0 +1,154 @@
+import { currentMeter, type Meter, objectBytes, withMeter } from '@dcache/base';
+import { DcacheError, type RespReply } from '@dcache/protocol/commands';
+import type { Find } from '@dcache/state';
+import { mostReadBytes, nameOf } from '@dcache/state';
+import type { RespCache } from './cache.js';
+import { bytesOf, overheadBytes } from './reply-bytes.js';
+
+/** A request may copy this many times as much as it may hold at once. This limits its time. */
+const maxTurnover = 16;
+/** Smaller collections do not raise the limit. */
+const largeCollectionBytes = 65_536;
+
+/**
+ * The memory of one command, transaction or script (ADR 107). The store, the readers of dumps and all other code that copies
+ * or expands data call `spend`, so a command is limited without code of its own.
+ *
+ * The limit is `mostReadBytes`. Each large collection that the request names raises it once, because a request may read all
+ * of its items. Repeating a key, a field or a pattern does not raise it.
+ */
+export class Allowance implements Meter {
+  readonly #reserve: ((bytes: number) => void) | undefined;
+  #maxBytes = mostReadBytes;
+  /** Copies that the request may still refer to. */
+  #heldBytes = 0;
+  /** All copies. */
+  #totalBytes = 0;
+  /** Large collections that have not raised the limit yet. Few requests need that, and comparing keys takes time. */
+  #found: [key: Uint8Array, bytes: number][] | undefined;
+  #counted: Set<string> | undefined;
+  /** The values and changes that a transaction keeps until it is in the log. They have the same limit, separately. */
+  keptBytes = 0;
+
+  /** `reserve` is called when the request holds more, and throws if the memory for all clients has no room for that. */
+  constructor(reserve?: (bytes: number) => void) {
+    this.#reserve = reserve;
+  }
+
+  /** That of the running request. Undefined outside of `run`. */
+  static get current(): Allowance | undefined {
+    const meter = currentMeter();
+    return meter instanceof Allowance ? meter : undefined;
+  }
+
+  /** Runs the request, or one of its steps. Throws a `DcacheError` at the limit. */
+  run<Result>(work: () => Result): Result {
+    return withMeter(this, work);
+  }
+
+  spend(bytes: number): void {
+    this.#heldBytes += bytes;
+    this.#check(this.#heldBytes);
+    this.copy(bytes);
+    // With the overhead of the reply. Otherwise, a read that has its memory would wait again for these few bytes.
+    this.#reserve?.(this.#heldBytes + 2 * overheadBytes);
+  }
+
+  /** Counts a copy that is dropped at once. */
+  copy(bytes: number): void {
+    this.#totalBytes += bytes;
+    this.#check(this.#totalBytes / maxTurnover);
+  }
+
+  /** `bytes` is negative if the transaction keeps less than before. */
+  keep(bytes: number): void {
+    this.keptBytes += bytes;
+    this.#check(this.keptBytes);
+  }
+
+  /** Runs work after which nothing refers to its copies. */
+  briefly<Result>(work: () => Result): Result {
+    const before = this.#heldBytes;
+    try {
+      return work();
+    } finally {
+      this.#heldBytes = before;
+    }
+  }
+
+  /** The request names a collection whose items take this much memory as copies. */
+  name(key: Uint8Array, bytes: number): void {
+    if (bytes < largeCollectionBytes) return;
+    this.#found ??= [];
+    this.#found.push([key, bytes]);
+  }
+
+  #check(bytes: number): void {
+    if (bytes <= this.#maxBytes) return;
+    this.#counted ??= new Set();
+    for (const [key, more] of this.#found?.splice(0) ?? []) {
+      const name = nameOf(key);
+      // Twice: for the items, and for the result that is made of them.
+      if (!this.#counted.has(name)) this.#maxBytes += 2 * more;
+      this.#counted.add(name);
+    }
+    if (bytes > this.#maxBytes)
+      throw new DcacheError(
+        'too-large',
+        `the values that this request reads or creates take more than ${this.#maxBytes} bytes; ask for fewer keys or items at once`,
+      );
+  }
+}
+
+/** As `Allowance.briefly`, for the running request. */
+export function briefly<Result>(work: () => Result): Result {
+  const allowance = Allowance.current;
+  return allowance ? allowance.briefly(work) : work();
+}
+
+/** Runs one of several commands. Afterwards, only its reply counts. */
+export function replying(run: () => RespReply): RespReply {
+  const allowance = Allowance.current;
+  if (!allowance) return run();
+  const reply = allowance.briefly(run);
+  allowance.spend(bytesOf(reply));
+  return reply;
+}
+
+/** Tells the running request what `find` finds. */
+export function metered(find: Find): Find {
+  return (key) => {
+    const found = find(key);
+    if (!found) return undefined;
+    const { collection } = found;
+    if (collection) Allowance.current?.name(key, collection.bytes + collection.size * objectBytes);
+    else Allowance.current?.copy(found.value.length);
+    return found;
+  };
+}
+
+/** The same cache, in which each `look` has an allowance. `admit` of its options reserves the memory. */
+export function withAllowances(cache: RespCache): RespCache {
+  return {
+    look: (options, read) => cache.look(options, (find) => new Allowance(options.admit).run(() => read(metered(find)))),
+    findNow: () => cache.findNow(),
+    views: () => cache.views(),
+    write: (command) => cache.write(command),
+    withDefaults: (command) => cache.withDefaults(command),
+    submit: (command, receiver) => cache.submit(command, receiver),
+    nowMs: () => cache.nowMs(),
+    listen: (listener) => cache.listen(listener),
+    ...(cache.locks && { locks: cache.locks }),
+    ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
+    ...(cache.jobs && { jobs: cache.jobs }),
+    get store() {
+      return cache.store;
+    },
+    get usage() {
+      return cache.usage;
+    },
+    get eviction() {
+      return cache.eviction;
+    },
+  };
+}

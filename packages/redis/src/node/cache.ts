@@ -1,0 +1,36 @@
+import type { Command, ReadOptions, Reply, WriteReceiver } from '@dcache/protocol/commands';
+import type { ChangeListener, Find, FindView } from '@dcache/state';
+import type { EvictionPolicy, Store } from '@dcache/store';
+import type { JobLink, KeyLocks } from './peers.js';
+
+/** What every node knows about its data, also if an engine holds it. */
+export interface RespData {
+  readonly usage: Pick<Store, 'stats' | 'countOf' | 'peakBytes'>;
+  readonly eviction: EvictionPolicy;
+  /** Log time. */
+  nowMs(): number;
+  write(command: Command): Promise<Reply>;
+}
+
+/** The data of a node that holds it itself. */
+export interface RespCache extends RespData {
+  /** Calls `look` on one state of the store, when this node may read at the level of `options`. It can be called twice. */
+  look<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result>;
+  /** Undefined if the read must wait. Then use `look`. */
+  findNow(): Find | undefined;
+  /** Finds values without a copy, now or after the read barrier. Undefined if the read needs `look`. */
+  views(): FindView | Promise<FindView> | undefined;
+  /** Adds the default TTL of the node to a write. `write` does this, too. */
+  withDefaults(command: Command): Command;
+  /** Like `write`, without a promise. */
+  submit(command: Command, receiver: WriteReceiver): void;
+  /** Undefined if there are no other nodes. */
+  readonly locks?: KeyLocks;
+  /** Undefined if there are no other nodes. */
+  readonly jobs?: JobLink;
+  /** Call it during work that blocks the node for long. Undefined if there are no other nodes. */
+  readonly announceBusy?: () => void;
+  readonly store: Pick<Store, 'scanFrom' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'freeze'>;
+  /** Calls `listener` for each change that this node applies. It must not call the cache. Returns a function that stops this. */
+  listen(listener: ChangeListener): () => void;
+}

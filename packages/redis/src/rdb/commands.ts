@@ -1,0 +1,131 @@
+import { CollectionType, finish } from '@dcache/base';
+import {
+  atTime,
+  CommandType,
+  ExpireOnly,
+  ItemsOperationType,
+  keepExpiry,
+  ok,
+  RespError,
+  type RespReply,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import { hasExpired } from '@dcache/store';
+import { changeOf, put } from '../command/collections.js';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
+import { Stream } from '../types/stream-data.js';
+import { updateCommand } from '../types/strings.js';
+import { type Dumped, dumpCollection, dumpString, readDump } from './payload.js';
+import { PayloadError } from './payload-reader.js';
+import { fill } from './streams.js';
+
+interface RestoreOptions {
+  readonly replaces: boolean;
+  /** In log time; 0 means never. */
+  readonly expiresAtMs: number;
+}
+
+function optionsOf(args: Arguments, nowMs: number): RestoreOptions {
+  const words = new Set<string>();
+  for (let at = 4; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'REPLACE' || option === 'ABSTTL') words.add(option);
+    // They say how the entry was last used, which is unknown here. Only one of them is possible.
+    else if (option === 'IDLETIME' && at + 1 < args.length && !words.has('FREQ')) {
+      words.add(option);
+      if (integer(args[++at]) < 0n) throw new RespError('ERR Invalid IDLETIME value, must be >= 0');
+    } else if (option === 'FREQ' && at + 1 < args.length && !words.has('IDLETIME')) {
+      words.add(option);
+      const frequency = integer(args[++at]);
+      if (frequency < 0n || frequency > 255n) throw new RespError('ERR Invalid FREQ value, must be >= 0 and <= 255');
+    } else throw syntaxError();
+  }
+  const ttl = integer(args[2]);
+  if (ttl < 0n) throw new RespError('ERR Invalid TTL value, must be >= 0');
+  const atMs = ttl === 0n || words.has('ABSTTL') ? Number(ttl) : Number(ttl) + nowMs;
+  return { replaces: words.has('REPLACE'), expiresAtMs: Math.min(atMs, Number.MAX_SAFE_INTEGER) };
+}
+
+function restore(args: Arguments, entries: Entries): RespReply {
+  const [, key, , payload] = args;
+  const { replaces, expiresAtMs } = optionsOf(args, entries.nowMs);
+  const exists = entries.find(key!) !== undefined;
+  if (exists && !replaces) throw new RespError('BUSYKEY Target key name already exists.');
+  const dumped = parsed(payload!);
+  if (exists) entries.apply({ type: CommandType.delete, key: key! });
+  if (hasExpired(expiresAtMs, entries.nowMs)) return ok;
+  write(entries, key!, dumped, expiresAtMs);
+  return ok;
+}
+
+function parsed(payload: Uint8Array): Dumped {
+  try {
+    const dumped = readDump(payload);
+    if (dumped) return dumped;
+  } catch (error) {
+    if (!(error instanceof PayloadError || error instanceof RespError)) throw error;
+    throw new RespError(`ERR Bad data format: ${error.message}`);
+  }
+  throw new RespError('ERR DUMP payload version or checksum are wrong');
+}
+
+function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: number): void {
+  if ('value' in dumped) {
+    const { value } = dumped;
+    const update = {
+      type: UpdateType.replace,
+      value,
+      flags: 0,
+      // The key is missing, so it then gets the default TTL.
+      expiry: expiresAtMs === 0 ? keepExpiry : atTime(expiresAtMs),
+      event: 'restore',
+    } as const;
+    checkRefused(entries.apply(updateCommand(key, update)));
+    return;
+  }
+  if ('stream' in dumped) {
+    const stream = new Stream(undefined);
+    fill(stream, dumped.stream);
+    stream.save(entries, key, 'restore');
+    if (expiresAtMs !== 0) expire(entries, key, expiresAtMs);
+    return;
+  }
+  const { collection, items } = dumped;
+  if (items.length === 0) throw new RespError('ERR Bad data format: an empty collection');
+  const operation =
+    collection === CollectionType.list
+      ? ({ type: ItemsOperationType.insert, at: -1, elements: items.map(({ value }) => value) } as const)
+      : put(items);
+  checkRefused(entries.apply(changeOf(key, collection, 'restore', operation)));
+  if (expiresAtMs !== 0) expire(entries, key, expiresAtMs);
+}
+
+function expire(entries: Entries, key: Uint8Array, expiresAtMs: number): void {
+  const update = { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always } as const;
+  entries.apply(updateCommand(key, update));
+}
+
+export const dumpCommands: readonly RespCommand[] = define('generic', [
+  {
+    syntax: 'dump key',
+    summary: 'Returns a value in the format of Redis.',
+    read: ([, key], { find }) => {
+      const found = find(key!);
+      return found?.collection ? finish(dumpCollection(found.collection)) : found && dumpString(found.value);
+    },
+    combine: ([, key], { find }) => {
+      const found = find(key!)?.collection;
+      if (!found) return undefined;
+      return { collections: [found], toSteps: ([collection]) => dumpCollection(collection!) };
+    },
+  },
+  {
+    syntax: 'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
+    flags: 'write denyoom',
+    categories: ['@dangerous'],
+    summary: 'Creates a key from a value that DUMP has returned.',
+    change: restore,
+  },
+]);

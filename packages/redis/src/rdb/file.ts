@@ -1,0 +1,82 @@
+import { concatBytes, utf8 } from '@dcache/base';
+import { databaseOf, hasTypePrefix, isLibrariesKey, keyWithoutDatabase, splitTyped } from '@dcache/protocol/commands';
+import { type FrozenEntry, hasExpired } from '@dcache/store';
+import { redisVersion } from '../syntax/version.js';
+import { crc64 } from './crc64.js';
+import { collectionParts, latest, libraryType, typeByte } from './payload.js';
+import { lengthBytes, stringParts } from './payload-writer.js';
+
+/*
+ * The RDB file of Redis 7.0. Types and values are those of DUMP, and numbers are little-endian.
+ *
+ *   file    "REDIS" | version:4 digits | (0xfa | name | text)* | (0xf5 | library)* | entry* | 0xff | crc64:u64
+ *   entry   [0xfe | database] | [0xfc | expiry in milliseconds:u64] | type:u8 | key | value
+ */
+const Mark = { about: 0xfa, expiry: 0xfc, database: 0xfe, end: 0xff } as const;
+
+/** A chunk ends after this number of bytes, or of parts. */
+const chunkBytes = 65_536;
+const chunkParts = 4_096;
+
+export interface FileContent {
+  /** The code of each library of functions. */
+  readonly libraries: readonly Uint8Array[];
+  readonly entries: Iterable<FrozenEntry>;
+  /** Log time. */
+  readonly nowMs: number;
+}
+
+/** A file in chunks, each of which takes little time. A chunk can be empty. */
+export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
+  let sum = 0n;
+  let parts: Uint8Array[] = [];
+  let [bytes, work] = [0, 0];
+  const take = (): Uint8Array => {
+    const chunk = concatBytes(parts);
+    sum = crc64(chunk, sum);
+    [parts, bytes, work] = [[], 0, 0];
+    return chunk;
+  };
+  for (const step of stepsOf(content)) {
+    // An empty step has taken time, too.
+    if (step.length === 0) work += chunkParts / 16;
+    for (const whole of step)
+      for (let at = 0; at < whole.length; at += chunkBytes) {
+        const part = whole.length <= chunkBytes ? whole : whole.subarray(at, at + chunkBytes);
+        parts.push(part);
+        bytes += part.length;
+        if (bytes >= chunkBytes || ++work >= chunkParts) yield take();
+      }
+    if (work >= chunkParts) yield take();
+  }
+  yield take();
+  yield littleEndian(sum);
+}
+
+function* stepsOf({ libraries, entries, nowMs }: FileContent): Generator<readonly Uint8Array[], void> {
+  yield [utf8(`REDIS${String(latest).padStart(4, '0')}`)];
+  yield [Uint8Array.of(Mark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
+  for (const code of libraries) yield [Uint8Array.of(libraryType), ...stringParts(code)];
+  let selected: number | undefined;
+  for (const { key, value, flags, expiresAtMs, collection } of entries) {
+    if (isLibrariesKey(key) || hasExpired(expiresAtMs, nowMs)) {
+      yield [];
+      continue;
+    }
+    const database = databaseOf(key);
+    const head = database === selected ? [] : [Uint8Array.of(Mark.database), lengthBytes(database)];
+    selected = database;
+    if (expiresAtMs !== 0) head.push(Uint8Array.of(Mark.expiry), littleEndian(BigInt(expiresAtMs)));
+    yield [...head, typeByte(collection), ...stringParts(keyWithoutDatabase(key))];
+    if (collection) yield* collectionParts(collection);
+    else yield stringParts(hasTypePrefix(flags) ? splitTyped(value).value : value);
+  }
+  yield [Uint8Array.of(Mark.end)];
+}
+
+const number = new DataView(new ArrayBuffer(8));
+
+function littleEndian(value: bigint): Uint8Array {
+  number.setBigUint64(0, value, true);
+  return new Uint8Array(number.buffer).slice();
+}

@@ -1,0 +1,40 @@
+import type { Change } from '@dcache/state';
+import { nameOf } from '@dcache/state';
+import { CopyEnded } from './copy-output.js';
+
+/** Limit for the memory of the keys that wait, and the memory of a key without its text. In bytes. */
+const mostBytes = 33_554_432;
+const overheadBytes = 64;
+
+/** The keys that have changed since a copy got them, oldest first. A key waits once, however often it changes. */
+export class ChangedKeys {
+  readonly #names = new Set<string>();
+  /** Continues where the last one was taken. A new iterator would pass all deleted names again. */
+  readonly #oldest = this.#names.values();
+  #bytes = 0;
+  #fault: string | undefined;
+  /** Called at each change. */
+  onChange: () => void = () => {};
+
+  add({ kind, key }: Change): void {
+    if (this.#fault) return;
+    if (kind === 'clear' || kind === 'replaced') this.#fault = 'a whole database has changed';
+    else {
+      const { size } = this.#names;
+      if (this.#names.add(nameOf(key)).size > size) this.#bytes += key.length + overheadBytes;
+      if (this.#bytes > mostBytes) this.#fault = 'the keys change faster than the client reads';
+    }
+    this.onChange();
+  }
+
+  /** Undefined if none waits. Throws a `CopyEnded` if only a new copy can be correct. */
+  take(): Uint8Array | undefined {
+    if (this.#fault) throw new CopyEnded(this.#fault);
+    // The iterator must not reach its end, because it would stay there.
+    if (this.#names.size === 0) return undefined;
+    const name = this.#oldest.next().value!;
+    this.#names.delete(name);
+    this.#bytes -= name.length + overheadBytes;
+    return Buffer.from(name, 'latin1');
+  }
+}

@@ -1,0 +1,97 @@
+import { noReply, ok, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../../command/command.js';
+import { define } from '../../command/define.js';
+import { integer, syntaxError, textOf, word } from '../../syntax/arguments.js';
+import { toError } from '../../syntax/errors.js';
+import { Copy, type CopyOptions } from './copy.js';
+import { CopyEnded } from './copy-output.js';
+
+/** Maximum number of copies that one node sends. Each can keep the old state of all entries in memory. */
+const mostCopies = 2;
+
+const asked = new WeakMap<RespClient, CopyOptions>();
+const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
+const begun = new WeakMap<RespServer, number>();
+
+/** The number of copies that a node has begun to send. */
+export function copiesOf(server: RespServer): number {
+  return begun.get(server) ?? 0;
+}
+
+/** Whether the client gets a copy, and has not read all that was sent. */
+export function isBehindWithCopy(client: RespClient): boolean {
+  return running.get(client.server)?.has(client) === true && client.buffered().replies > 0;
+}
+
+function configure(args: Arguments, client: RespClient): RespReply {
+  if (args.length % 2 === 0) throw syntaxError();
+  const options = asked.get(client) ?? {};
+  asked.set(client, options);
+  for (let at = 1; at < args.length; at += 2) {
+    const [name, value] = [word(args[at]), args[at + 1]!];
+    if (name === 'ACK') {
+      running.get(client.server)?.get(client)?.acknowledge();
+      return noReply;
+    }
+    if (name === 'RDB-ONLY') options.isFileOnly = integer(value) !== 0n;
+    else if (name === 'RDB-FILTER-ONLY') {
+      const filter = word(value);
+      if (filter !== '' && filter !== 'FUNCTIONS')
+        throw new RespError(`ERR Unsupported rdb-filter-only option: ${textOf(value).slice(0, 128)}`);
+      Object.assign(options, { omitsEntries: true, omitsFunctions: filter === '' });
+    } else if (name !== 'CAPA' && name !== 'LISTENING-PORT' && name !== 'IP-ADDRESS')
+      throw new RespError(`ERR Unrecognized REPLCONF option: ${textOf(args[at]!).slice(0, 128)}`);
+  }
+  return ok;
+}
+
+function sync(_: Arguments, client: RespClient): RespReply {
+  const { server } = client;
+  const options = asked.get(client);
+  const copies = running.get(server) ?? new Map<RespClient, Copy>();
+  running.set(server, copies);
+  if (copies.has(client)) return noReply;
+  if (server.engine) throw new RespError('ERR the engine has the data of this node; copy it from there');
+  if (server.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
+  if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
+  if (copies.size >= mostCopies)
+    throw new RespError(`ERR this node sends ${mostCopies} copies already; ask another node, or try again later`);
+  const copy = new Copy(client, { ...options });
+  copies.set(client, copy);
+  begun.set(server, copiesOf(server) + 1);
+  void copy
+    .send()
+    .catch((error: unknown) => {
+      // Only the wait for a leader fails otherwise, before anything is sent.
+      if (!(error instanceof CopyEnded)) client.push(toError(error));
+      const reason = (error as Error).message;
+      if (reason !== '')
+        server.logger.warn({ client: client.id, address: client.address, reason }, 'ended a copy of the data');
+    })
+    .finally(() => {
+      copies.delete(client);
+      client.end();
+    });
+  return noReply;
+}
+
+export const syncCommands: readonly RespCommand[] = define('server', [
+  {
+    syntax: 'sync',
+    flags: 'admin noscript no_async_loading no_multi',
+    categories: ['@admin', '@dangerous'],
+    summary: 'Sends all data as an RDB file, and then the keys that change.',
+    // It can double the memory of the node.
+    right: 'write',
+    isImmediate: true,
+    session: sync,
+  },
+  {
+    syntax: 'replconf [(option value) ...]',
+    flags: 'admin noscript loading stale allow_busy',
+    categories: ['@admin', '@dangerous'],
+    summary: 'Tells what SYNC shall send.',
+    right: 'write',
+    session: configure,
+  },
+]);

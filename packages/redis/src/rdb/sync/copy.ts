@@ -1,0 +1,126 @@
+import { randomBytes } from 'node:crypto';
+import { type Collection, noBytes, utf8 } from '@dcache/base';
+import { databaseOf, encodeRespReply, keyWithoutDatabase, librariesKey } from '@dcache/protocol/commands';
+import type { FrozenEntries } from '@dcache/store';
+import type { RespClient, RespServer } from '../../command/command.js';
+import { fileChunks } from '../file.js';
+import { dumpCollection } from '../payload.js';
+import { ChangedKeys } from './changed-keys.js';
+import { CopyOutput } from './copy-output.js';
+
+/** Interval of PING while nothing changes, in milliseconds. A replica takes silence for a failure. */
+const pingMs = 1_000;
+
+/** What a client has asked for with REPLCONF. */
+export interface CopyOptions {
+  /** No changes follow the file. */
+  isFileOnly?: boolean;
+  /** The file has no entries, or no functions. */
+  omitsEntries?: boolean;
+  omitsFunctions?: boolean;
+}
+
+/**
+ * The answer to SYNC: an RDB file with the data of one moment, and then commands for the keys that change. These set a key to its
+ * present content, so the copy becomes equal to this node, but can skip states.
+ */
+export class Copy {
+  readonly #server: RespServer;
+  readonly #options: CopyOptions;
+  readonly #output: CopyOutput;
+  readonly #changed = new ChangedKeys();
+  #database: number | undefined;
+  #isAcknowledged = false;
+
+  constructor(client: RespClient, options: CopyOptions) {
+    this.#server = client.server;
+    this.#options = options;
+    this.#output = new CopyOutput(client);
+  }
+
+  /** Resolves after the file if no changes follow. Otherwise it ends by rejecting. */
+  async send(): Promise<void> {
+    const { cache, scripts } = this.#server;
+    const { isFileOnly, omitsEntries, omitsFunctions } = this.#options;
+    await cache.look({}, () => undefined);
+    const libraries = scripts.libraries(omitsFunctions ? undefined : cache.store.get(librariesKey)?.value);
+    const frozen: FrozenEntries | undefined = omitsEntries ? undefined : cache.store.freeze();
+    const stop = isFileOnly ? undefined : cache.listen((change) => this.#changed.add(change));
+    try {
+      const content = { libraries: libraries.all.map(({ code }) => code), entries: frozen ?? [], nowMs: cache.nowMs() };
+      // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this, although it
+      // does not announce it with `REPLCONF capa eof`.
+      const mark = randomBytes(20).toString('hex');
+      await this.#output.send(utf8(`$EOF:${mark}\r\n`));
+      for (const chunk of fileChunks(content)) await this.#output.send(chunk);
+      await this.#output.send(utf8(mark));
+      frozen?.close();
+      if (!isFileOnly) await this.#follow();
+    } finally {
+      frozen?.close();
+      stop?.();
+    }
+  }
+
+  /** The client has read the file. It finds the mark only at the end of what it has received, so nothing may follow before. */
+  acknowledge(): void {
+    if (this.#isAcknowledged) return;
+    this.#isAcknowledged = true;
+    this.#changed.onChange();
+  }
+
+  async #follow(): Promise<never> {
+    // Sending nothing finds out whether the client is still there.
+    for (; !this.#isAcknowledged; await this.#waitForChange()) await this.#output.send(noBytes);
+    for (;;) {
+      const key = this.#changed.take();
+      if (key) await this.#sendKey(key);
+      else if (!(await this.#waitForChange())) await this.#command('PING');
+    }
+  }
+
+  /** Resolves with false after the interval of PING. */
+  #waitForChange(): Promise<boolean> {
+    return new Promise((resolve) => {
+      const cancel = this.#server.clock.after(pingMs, () => resolve(false));
+      this.#changed.onChange = () => {
+        this.#changed.onChange = () => {};
+        cancel();
+        resolve(true);
+      };
+    });
+  }
+
+  async #sendKey(stored: Uint8Array): Promise<void> {
+    const [database, key] = [databaseOf(stored), keyWithoutDatabase(stored)];
+    if (database !== this.#database) await this.#command('SELECT', String(database));
+    this.#database = database;
+    const words = await this.#server.cache.look({ level: 'local' }, (find) => {
+      const found = find(stored);
+      if (!found) return ['DEL', key];
+      const { collection, expiresAtMs } = found;
+      if (collection)
+        return this.#dump(collection).then((dump) => ['RESTORE', key, `${expiresAtMs}`, dump, 'REPLACE', 'ABSTTL']);
+      return ['SET', key, found.value, ...(expiresAtMs === 0 ? [] : ['PXAT', `${expiresAtMs}`])];
+    });
+    await this.#command(...words);
+  }
+
+  async #dump(collection: Collection): Promise<Uint8Array> {
+    const { slices } = this.#server.resources;
+    const kept = collection.keep();
+    try {
+      for (const steps = dumpCollection(kept); ; ) {
+        const { done, value } = steps.next();
+        if (done) return value;
+        if (!slices.hasTime) await slices.next();
+      }
+    } finally {
+      kept.release();
+    }
+  }
+
+  #command(...words: readonly (string | Uint8Array)[]): Promise<void> {
+    return this.#output.send(encodeRespReply(words, 2));
+  }
+}

@@ -1,0 +1,106 @@
+import { ok, RelayTopic, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { readsOnly } from '../command/rights.js';
+import { learn, ownerOf, share } from '../execution/script-sharing.js';
+import { writers } from '../shared/script-cache.js';
+import { type Script, withoutFlags } from '../shared/scripts.js';
+import { textOf, word } from '../syntax/arguments.js';
+import { setDebugMode } from './debug/mode.js';
+import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
+
+/** EVAL and EVALSHA. They differ in how they identify the script. */
+function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): Definition {
+  const find = (args: Arguments, { server }: Seen): Script => {
+    const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
+    if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
+    // Only writers can send the other commands.
+    return isReadOnly ? script : share(script, writers, server);
+  };
+  // The client is not known later, because the leader can run the transactions of other nodes.
+  const onAdmit = ([, given]: Arguments, client: RespClient): void => {
+    const { server } = client;
+    try {
+      const script = name === 'eval' ? server.scripts.scriptOf(given!) : server.scripts.get(textOf(given!));
+      if (script) share(script, ownerOf(client), server);
+    } catch (error) {
+      // The command reports an invalid first line when it runs.
+      if (!(error instanceof RespError)) throw error;
+    }
+  };
+  const described = {
+    syntax: `${name}${isReadOnly ? '_ro' : ''} ${name === 'eval' ? 'script' : 'sha1'} numkeys [key ...] [arg ...]`,
+    flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
+    summary: name === 'eval' ? 'Runs a script.' : 'Runs a script that the node knows by its digest.',
+  };
+  const run = (args: Arguments, entries: Seen, database: number): RespReply => {
+    // As in Redis, a digest of a wrong length is reported first.
+    const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + keyCount(args);
+    const source = find(args, entries);
+    const { flags } = source;
+    const allowed = flags ? permissions(flags, isReadOnly) : { isReadOnly, mayExceed: false };
+    return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, all);
+  };
+  const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
+    if (name === 'evalsha') return scripts.get(textOf(script!))?.flags?.includes('no-writes') ?? false;
+    try {
+      return withoutFlags(script!).flags?.includes('no-writes') ?? false;
+    } catch {
+      // The script only gets an error.
+      return true;
+    }
+  };
+  return isReadOnly ? { ...described, read: run, onAdmit } : { ...described, change: run, declaresNoWrites };
+}
+
+function script(args: Arguments, client: RespClient, all: Table): RespReply {
+  const { server } = client;
+  const { scripts } = server;
+  const what = word(args[1]);
+  switch (what) {
+    case 'LOAD': {
+      if (!scripts.cache.find(args[2]!)) scripts.check(scripts.scriptOf(args[2]!));
+      return learn(args[2]!, ownerOf(client), server).sha;
+    }
+    case 'EXISTS':
+      return args.slice(2).map((digest) => {
+        const found = scripts.get(textOf(digest));
+        // The client relies on the script from now on.
+        if (found) share(found, ownerOf(client), server);
+        return Number(found !== undefined);
+      });
+    case 'DEBUG':
+      return setDebugMode(args, client, all);
+    case 'FLUSH':
+      if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2]))))
+        throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
+      scripts.cache.clear();
+      server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
+      return ok;
+    default:
+      throw new RespError('NOTBUSY No scripts in execution right now.');
+  }
+}
+
+export function scriptCommands(all: Table): readonly RespCommand[] {
+  return define('scripting', [
+    evaluating('eval', false, all),
+    evaluating('evalsha', false, all),
+    evaluating('eval', true, all),
+    evaluating('evalsha', true, all),
+    {
+      syntax: 'script',
+      subcommands: {
+        debug: '(YES | SYNC | NO)',
+        exists: 'sha1 ...',
+        flush: '[ASYNC | SYNC]',
+        kill: '',
+        load: 'script',
+      },
+      summary: 'Stores scripts, which can then be run by their digest.',
+      // A client that may only read can also store and debug a script with EVAL_RO.
+      right: readsOnly('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
+      session: (args, client) => script(args, client, all),
+    },
+  ]);
+}

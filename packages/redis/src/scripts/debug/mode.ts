@@ -1,0 +1,77 @@
+import { ok, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, EngineUser, RespClient, RespCommand, SessionCommand } from '../../command/command.js';
+import { define } from '../../command/define.js';
+import { word } from '../../syntax/arguments.js';
+import type { Table } from '../evaluate.js';
+import { DebugSession } from './session.js';
+
+/** Implements SCRIPT DEBUG. Throws a `RespError`. Without `all`, the node has an engine. */
+export function setDebugMode(args: Arguments, client: EngineUser, all?: Table): RespReply {
+  const mode = word(args[2]);
+  if (!['YES', 'SYNC', 'NO'].includes(mode)) throw new RespError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
+  client.debugger = mode === 'NO' ? undefined : new DebugMode(mode === 'SYNC', all);
+  // `redis-cli --ldb` ignores this error, and its user expects that nothing is written. So the mode is on, and refuses scripts.
+  if (client.debugger && !all) throw notWithEngine();
+  return ok;
+}
+
+function notWithEngine(): RespError {
+  return new RespError('ERR SCRIPT DEBUG is not supported with --engine: connect to the engine itself');
+}
+
+/** The state of a client after SCRIPT DEBUG. Its next EVAL begins a session, which then gets all of its commands. */
+class DebugMode {
+  readonly #isSync: boolean;
+  readonly #all: Table | undefined;
+  session: DebugSession | undefined;
+  #mayWrite = false;
+
+  constructor(isSync: boolean, all: Table | undefined) {
+    this.#isSync = isSync;
+    this.#all = all;
+  }
+
+  replace(command: RespCommand | undefined): RespCommand | undefined {
+    if (this.session) return this.#mayWrite ? writingRequest : readingRequest;
+    if (!command || !/^eval(sha)?(_ro)?$/.test(command.name)) return command;
+    if (!beginnings.has(command)) beginnings.set(command, beginningOf(command));
+    return beginnings.get(command);
+  }
+
+  begin({ name, kind }: RespCommand, args: Arguments, client: RespClient): Promise<RespReply> {
+    if (!this.#all) throw notWithEngine();
+    if (name.startsWith('evalsha')) throw new RespError('ERR Please use EVAL instead of EVALSHA for debugging');
+    if (client.transaction) {
+      client.transaction.isBroken = true;
+      throw new RespError('ERR a script cannot be debugged in a transaction');
+    }
+    this.#mayWrite = this.#isSync && kind !== 'read';
+    this.session = new DebugSession(client, this.#isSync, this.#all);
+    return this.session.begin(args, kind === 'read');
+  }
+
+  close(): void {
+    this.session?.close();
+  }
+}
+
+const modeOf = (client: RespClient): DebugMode => client.debugger as DebugMode;
+
+/** The commands that run instead of EVAL and its variants. They need the same permission. */
+const beginnings = new Map<RespCommand, SessionCommand>();
+
+function beginningOf(command: RespCommand): SessionCommand {
+  const run: SessionCommand['run'] = (args, client) => modeOf(client).begin(command, args, client);
+  return { ...command, kind: 'session', isImmediate: true, run };
+}
+
+/** Commands of the debugger count as calls of SCRIPT. Those that can end with a write wait during CLIENT PAUSE WRITE. */
+const [readingRequest, writingRequest] = define(
+  'scripting',
+  (['read', 'write'] as const).map((right) => ({
+    syntax: 'script [argument ...]',
+    summary: 'Controls the script that is debugged.',
+    right,
+    session: (args, client) => modeOf(client).session!.execute(args),
+  })),
+);

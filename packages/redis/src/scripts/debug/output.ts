@@ -1,0 +1,142 @@
+import { RespError, type RespReply, RespReplyWriter, RespSimple, type RespVersion } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments } from '../../command/command.js';
+import { quoted } from '../../shared/monitors.js';
+
+/** Limit for the lines of one reply, in bytes. */
+export const mostOutputBytes = 1_048_576;
+/** The approximate memory of a line in addition to its text. */
+const lineBytes = 32;
+/** The number of arguments that are shown of a command. */
+const mostShown = 10;
+
+/** The source of a script, its breakpoints, and the settings of the debugging session. */
+export class View {
+  readonly lines: readonly string[];
+  readonly breakpoints: Set<number> = new Set();
+  /** Values are cut at this length. 0 means no limit. */
+  maxLength = 256;
+  /** Whether the person was told how to see whole values. */
+  knowsMaxLength = false;
+
+  constructor(text: Uint8Array) {
+    const lines = nameOf(text).split('\n');
+    while (lines.at(-1) === '' || lines.at(-1) === '\r') lines.pop();
+    this.lines = lines;
+  }
+}
+
+/** The lines that answer one command of the debugger. Texts have one character for each byte. */
+export class Output {
+  readonly #view: View;
+  readonly #lines: RespSimple[] = [];
+  #bytes = 0;
+
+  constructor(view: View) {
+    this.#view = view;
+  }
+
+  /** The lines, and then those that must not be left out. */
+  toReply(...last: readonly string[]): RespSimple[] {
+    const cut = this.#isFull ? [`<hint> The output was cut after ${mostOutputBytes} bytes.`] : [];
+    return [...this.#lines, ...[...cut, ...last].map(toLine)];
+  }
+
+  /** The number of bytes of a value that are needed to show it. */
+  get valueBytes(): number {
+    return Math.min(this.#view.maxLength || mostOutputBytes, mostOutputBytes);
+  }
+
+  get #isFull(): boolean {
+    return this.#bytes > mostOutputBytes;
+  }
+
+  add(text: string): void {
+    if (this.#isFull) return;
+    this.#lines.push(toLine(text.slice(0, mostOutputBytes - this.#bytes)));
+    this.#bytes += text.length + lineBytes;
+  }
+
+  /** Adds a line that `maxlen` limits. */
+  addValue(text: string): void {
+    const { maxLength } = this.#view;
+    const isCut = maxLength > 0 && text.length > maxLength;
+    this.add(isCut ? `${text.slice(0, maxLength)} ...` : text);
+    if (!isCut || this.#view.knowsMaxLength) return;
+    this.#view.knowsMaxLength = true;
+    this.add("<hint> This value was cut. 'maxlen 0' shows whole values.");
+  }
+
+  /** Adds the lines of the source up to `distance` before and after a line. `current` is the one that runs next. */
+  addSource(around: number, distance: number, current: number): void {
+    const last = Math.min(around + distance, this.#view.lines.length);
+    for (let line = Math.max(1, around - distance); line <= last && !this.#isFull; line++)
+      this.add(this.sourceLine(line, current));
+  }
+
+  sourceLine(line: number, current: number): string {
+    const { breakpoints, lines } = this.#view;
+    const marks = `${line === current ? '->' : '  '}${breakpoints.has(line) ? '#' : ' '}`;
+    return `${marks}${String(line).padEnd(3)} ${lines[line - 1] ?? '<out of range source code line>'}`;
+  }
+
+  /** Adds a command of the script with its reply. */
+  addCall(args: Arguments, reply: RespReply, version: RespVersion): void {
+    if (this.#isFull) return;
+    const more = args.length > mostShown ? ` ... (${args.length - mostShown} more)` : '';
+    this.add(`<redis> ${args.slice(0, mostShown).map(nameOf).join(' ')}${more}`);
+    if (reply instanceof RespError) {
+      // As in Redis, a command that was not started has no reply.
+      const isRefused = / from (read-only )?scripts?\.?$/.test(reply.message);
+      this.add(`<error> ${isRefused ? reply.message.replace(/^ERR /, '') : `-${reply.message}`}`);
+      if (isRefused) return;
+    }
+    this.addValue(`<reply> ${describe(reply, version, this.valueBytes)}`);
+  }
+}
+
+function toLine(text: string): RespSimple {
+  return new RespSimple(text.replaceAll(/[\r\n]/g, ' '));
+}
+
+const brackets: Readonly<Record<string, readonly [string, string]>> = {
+  '*': ['[', ']'],
+  '~': ['~(', ')'],
+  '%': ['{', '}'],
+};
+
+/** A reply as text, which ends soon after `mostBytes`. It is encoded first, because the protocol decides its shape. */
+function describe(reply: RespReply, version: RespVersion, mostBytes: number): string {
+  const writer = new RespReplyWriter();
+  writer.version = version;
+  writer.write(reply);
+  const bytes = Buffer.concat(writer.take());
+  let at = 0;
+  let text = '';
+  const addNext = (): void => {
+    const line = bytes.subarray(at, bytes.indexOf('\r\n', at));
+    at += line.length + 2;
+    const [kind, rest] = [String.fromCharCode(line[0]!), nameOf(line.subarray(1))];
+    const count = Number(rest);
+    const around = brackets[kind];
+    if (kind === ':' || kind === '(') text += rest;
+    else if (kind === ',') text += `(double) ${rest}`;
+    else if (kind === '#') text += rest === 't' ? '#true' : '#false';
+    else if (kind === '_') text += '(null)';
+    else if (kind === '+' || kind === '-') text += quoted(line);
+    else if (count < 0) text += 'NULL';
+    else if (around) {
+      text += around[0];
+      for (let item = 0; item < (kind === '%' ? 2 * count : count) && text.length <= mostBytes; item++) {
+        if (item > 0) text += kind === '%' && item % 2 === 1 ? ' => ' : ',';
+        addNext();
+      }
+      text += around[1];
+    } else {
+      text += quoted(bytes.subarray(at, at + Math.min(count, mostBytes)));
+      at += count + 2;
+    }
+  };
+  addNext();
+  return text;
+}

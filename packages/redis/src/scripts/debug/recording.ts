@@ -1,0 +1,78 @@
+import { randomInt } from 'node:crypto';
+import { ByteReader } from '@dcache/base';
+import { type Check, DcacheError, readCommand } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, Entries } from '../../command/command.js';
+
+/** Limit for the memory of one session, in bytes. */
+const mostBytes = 33_554_432;
+/** The approximate memory of a call, a key or an argument in addition to its bytes. */
+export const overheadBytes = 256;
+
+/** A command that the script has run. */
+export interface RecordedCall {
+  /** As `LuaWriter` has encoded it. */
+  readonly reply: Uint8Array;
+  readonly isError: boolean;
+  /**
+   * Its changes, as encoded commands of the log. The command itself cannot run again, because SPOP or XADD would have another
+   * effect.
+   */
+  readonly writes: readonly Uint8Array[];
+}
+
+/** Everything that is needed to run a script again up to the place where it has stopped. It refers to no memory of the store. */
+export class Recording {
+  readonly seed: number = randomInt(2 ** 31 - 1);
+  readonly calls: RecordedCall[] = [];
+  /** The requests that can have an effect on the script, by the position at which they ran. */
+  readonly requests: Map<number, Arguments[]> = new Map();
+  /** The number of lines that have begun to run. The script has stopped before the last one. */
+  position = 0;
+  /** The number of this line in the source. */
+  line = 0;
+  /** Another client has changed a key since the script has used it. */
+  isOutdated = false;
+  bytes = 0;
+  /** The state of each key when the script first used it. */
+  readonly #checks = new Map<string, Check>();
+
+  get checks(): readonly Check[] {
+    return this.isOutdated ? [] : [...this.#checks.values()];
+  }
+
+  /** Throws a `DcacheError` if there is no room for this number of additional bytes. */
+  checkRoom(bytes: number): void {
+    if (this.bytes + bytes > mostBytes)
+      throw new DcacheError(
+        'too-large',
+        `the debugger keeps at most ${mostBytes} bytes for a script; nothing was done`,
+      );
+  }
+
+  addChecks(checks: readonly Check[]): void {
+    for (const { key, condition } of checks) {
+      const name = nameOf(key);
+      if (this.#checks.has(name)) continue;
+      this.#checks.set(name, { key: new Uint8Array(key), condition });
+      this.bytes += 2 * (key.length + overheadBytes);
+    }
+  }
+
+  /** Adds a request that has run at the present position. */
+  addRequest(request: Arguments): void {
+    if (!this.requests.has(this.position)) this.requests.set(this.position, []);
+    this.requests.get(this.position)!.push(this.keep(request));
+  }
+
+  /** Counts arguments, and returns a copy. The originals can be small parts of a large buffer. */
+  keep(args: Arguments): Arguments {
+    for (const one of args) this.bytes += one.length + overheadBytes;
+    this.checkRoom(0);
+    return args.map((one) => new Uint8Array(one));
+  }
+}
+
+export function applyWrites({ writes }: RecordedCall, entries: Pick<Entries, 'apply'>): void {
+  for (const write of writes) entries.apply(readCommand(new ByteReader(write)));
+}

@@ -1,0 +1,184 @@
+import { ByteWriter } from '@dcache/base';
+import type { LuaDebugger, LuaHost, LuaWriter } from '@dcache/lua';
+import { keyWithoutDatabase, RespError, type RespReply, writeCommand } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, Entries } from '../../command/command.js';
+import { writeReply, writeTypedReply } from '../../shared/lua-values.js';
+import { quoted } from '../../shared/monitors.js';
+import { failureOf } from '../../syntax/errors.js';
+import { mayCall } from '../acl-check.js';
+import { answer, call, type Evaluated, type Table } from '../evaluate.js';
+import { inspector } from './inspector.js';
+import { Output, type View } from './output.js';
+import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
+
+/** A script that is debugged. */
+export interface Debugged {
+  readonly script: Evaluated;
+  readonly database: number;
+  readonly all: Table;
+  readonly recording: Recording;
+  readonly view: View;
+}
+
+/** What happens at the place where the script has stopped: it goes on, or `inspector` executes a request. */
+export type Goal = 'step' | 'continue' | Arguments;
+
+/** Thrown through the interpreter to end a run. */
+const stopped = Symbol('the script has stopped');
+
+/**
+ * One run of a debugged script. Up to the place of the last stop, the script gets the recorded replies. Then the run is live, up to the
+ * next stop. It changes nothing outside of `entries`: the caller adds its results to the recording.
+ */
+export class Replay implements LuaHost, LuaDebugger {
+  readonly debugger: LuaDebugger = this;
+  readonly source: Uint8Array = inspector;
+  readonly seed: number;
+  readonly output: Output;
+  /** The calls of the live part, and their memory. */
+  readonly calls: RecordedCall[] = [];
+  bytes = 0;
+  /** Effects of the live part that need not wait for the end: lines of the log, and of MONITOR. */
+  readonly reports: (() => void)[] = [];
+  /** Effects of the whole run that count as writes, such as PUBLISH. */
+  readonly messages: (() => void)[] = [];
+  /** As in `Recording`. */
+  position = 0;
+  line = 0;
+  /** Why the script has stopped at a new place. */
+  reason: string | undefined;
+  /** Set if the script has ended. */
+  end: { readonly reply: RespReply } | undefined;
+  readonly #debugged: Debugged;
+  readonly #goal: Goal;
+  readonly #entries: Entries;
+  readonly #selected: { database: number };
+  #isLive: boolean;
+  #isTyped = false;
+  #hasBreakpoint = false;
+  /** The number of recorded calls that were used, and that of the requests at this position. */
+  #usedCalls = 0;
+  #usedRequests = 0;
+
+  constructor(debugged: Debugged, goal: Goal, entries: Entries) {
+    this.#debugged = debugged;
+    this.#goal = goal;
+    this.#entries = entries;
+    this.#selected = { database: debugged.database };
+    this.#isLive = debugged.recording.position === 0;
+    this.seed = debugged.recording.seed;
+    this.output = new Output(debugged.view);
+  }
+
+  /** Throws as `Scripts.run` does. */
+  run(): void {
+    const { source, keys, args } = this.#debugged.script;
+    try {
+      this.end = { reply: this.#entries.server.scripts.run(source, keys.map(keyWithoutDatabase), args, this) };
+    } catch (error) {
+      if (error !== stopped) throw error;
+    }
+  }
+
+  beginLine(line: number): boolean {
+    const { recording, view } = this.#debugged;
+    this.line = line;
+    this.position++;
+    if (this.#isLive) {
+      if (this.#hasBreakpoint) this.reason = 'redis.breakpoint() called';
+      else if (view.breakpoints.has(line)) this.reason = 'break point';
+      else if (this.#goal === 'step') this.reason = 'step over';
+      if (this.reason) throw stopped;
+      return false;
+    }
+    this.#usedRequests = 0;
+    if (recording.requests.has(this.position)) return true;
+    if (this.position < recording.position) return false;
+    this.#isLive = typeof this.#goal === 'string';
+    return !this.#isLive;
+  }
+
+  call(args: Arguments, result: LuaWriter): boolean {
+    const { all, recording } = this.#debugged;
+    const recorded = recording.calls[this.#usedCalls];
+    // SELECT and PUBLISH change no entries. They run each time, so that the last run has their effects.
+    const isRepeated = all().named(args[0]!)?.kind === 'session';
+    if (recorded) {
+      this.#usedCalls++;
+      if (isRepeated) this.#run(args, this.messages, []);
+      applyWrites(recorded, this.#entries);
+      result.encoded(recorded.reply);
+      return recorded.isError;
+    }
+    const writes: Uint8Array[] = [];
+    const reply = this.#run(args, isRepeated ? this.messages : this.reports, writes);
+    if (this.#isTyped) writeTypedReply(result, reply);
+    else writeReply(result, reply);
+    this.bytes += writes.reduce((sum, one) => sum + one.length + overheadBytes, result.length + overheadBytes);
+    recording.checkRoom(this.bytes);
+    const isError = reply instanceof RespError;
+    this.calls.push({ reply: result.buffer.slice(0, result.length), isError, writes });
+    const goal = this.#goal;
+    if (typeof goal === 'string' ? goal === 'step' : nameOf(goal[0]!) === 'redis')
+      this.output.addCall(args, reply, this.#isTyped ? 3 : 2);
+    return isError;
+  }
+
+  ask(name: string, args: Arguments, result: LuaWriter): void {
+    const { all, script } = this.#debugged;
+    if (name === 'request') writeReply(result, this.#nextRequest());
+    else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, all()));
+    else if (name === 'quote') writeReply(result, quoted(args[0]!));
+    else if (this.#hear(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
+    else {
+      const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
+      answer(name, args, result, script.source, { ...this.#entries, later });
+    }
+  }
+
+  /** Handles a function without a result. Returns false if it is unknown. */
+  #hear(name: string, text: string): boolean {
+    const output = this.#isLive ? this.output : undefined;
+    if (name === 'setresp') this.#isTyped = text === '3';
+    else if (name === 'breakpoint') this.#hasBreakpoint = this.#isLive;
+    else if (name === 'say') output?.add(text);
+    else if (name === 'value') output?.addValue(text);
+    else if (name === 'debug') output?.add(`<debug> line ${this.line}: ${text}`);
+    else if (name === 'source') output?.add(output.sourceLine(Number(text), this.line));
+    else return false;
+    return true;
+  }
+
+  /** Undefined if the script goes on. */
+  #nextRequest(): Arguments | undefined {
+    // The request of this run is done.
+    if (this.#isLive) throw stopped;
+    const { position, requests } = this.#debugged.recording;
+    const recorded = requests.get(this.position)?.[this.#usedRequests++];
+    if (recorded || this.position < position) return recorded;
+    this.#isLive = true;
+    return typeof this.#goal === 'string' ? undefined : this.#goal;
+  }
+
+  /** Runs a command, and adds its effects and its changes to the lists. */
+  #run(args: Arguments, effects: (() => void)[], writes: Uint8Array[]): RespReply {
+    const { all, script } = this.#debugged;
+    const entries: Entries = {
+      ...this.#entries,
+      later: (effect) => void effects.push(effect),
+      apply: (command) => {
+        const reply = this.#entries.apply(command);
+        const writer = new ByteWriter();
+        writeCommand(writer, command);
+        writes.push(new Uint8Array(writer.finish()));
+        return reply;
+      },
+    };
+    try {
+      return call(args, entries, script.allowed.isReadOnly, all, this.#selected);
+    } catch (error) {
+      return failureOf(error);
+    }
+  }
+}

@@ -1,0 +1,96 @@
+import { nameOf } from '@dcache/state';
+import type { Arguments } from '../../command/command.js';
+import type { Output, View } from './output.js';
+import type { Goal } from './replay.js';
+
+/** The number of lines that `list` shows before and after a line. */
+const listDistance = 5;
+/** The smallest value of `maxlen`, as in Redis. */
+const leastLength = 60;
+
+const help = `Commands of the debugger. The first letter is enough.
+step, next            Runs one line.
+continue              Runs until a breakpoint or the end.
+list [LINE [COUNT]]   Shows COUNT lines before and after LINE. 0 is the current line.
+whole                 Shows the whole script.
+print [NAME]          Shows a local variable, KEYS or ARGV. Without NAME, all local variables.
+break [LINE ...]      Sets breakpoints. -LINE removes one, and 0 all. Without LINE, lists them.
+trace                 Shows the functions that are running.
+eval CODE             Runs Lua code. It does not see the local variables.
+redis COMMAND ...     Runs a command as a part of the script.
+maxlen [BYTES]        Sets the length at which values are cut. 0 means no limit.
+abort                 Ends the script. Nothing is written, also in the synchronous mode.
+help                  Shows this text.
+
+Functions for the script:
+redis.debug(...)      Shows its arguments here.
+redis.breakpoint()    Stops before the next line.`;
+
+const names = 'step next continue list whole print break trace eval redis maxlen abort help'.split(' ');
+
+/**
+ * Interprets a command of the debugger. If the script need not run for it, adds the answer to `output` and returns undefined.
+ * `current` is the line at which the script has stopped.
+ */
+export function interpret(args: Arguments, view: View, current: number, output: Output): Goal | 'abort' | undefined {
+  const [given = '', ...words] = args.map(nameOf);
+  const name = names.find((one) => [one, one[0]].includes(given.toLowerCase()));
+  const request = (...parts: readonly string[]): Arguments => parts.map((part) => Buffer.from(part, 'latin1'));
+  const [first, second] = words.slice(0, 2).map((one) => Number.parseInt(one, 10) || 0);
+  switch (name) {
+    case 'step':
+    case 'next':
+      return 'step';
+    case 'continue':
+    case 'abort':
+      return name;
+    case 'print':
+      return request(words.length === 1 ? 'variable' : 'locals', String(output.valueBytes), words[0] ?? '');
+    case 'trace':
+      return request(name);
+    case 'eval':
+      return request(name, words.join(' '));
+    case 'list':
+      output.addSource(first || current, second ?? listDistance, current);
+      break;
+    case 'whole':
+      output.addSource(1, view.lines.length, current);
+      break;
+    case 'break':
+      if (words.length === 0) listBreakpoints(view, current, output);
+      for (const word of words) changeBreakpoint(word, view, current, output);
+      break;
+    case 'maxlen':
+      if (first !== undefined) view.maxLength = first <= 0 ? 0 : Math.max(first, leastLength);
+      output.add(`<value> replies are ${view.maxLength ? `truncated at ${view.maxLength} bytes` : 'unlimited'}.`);
+      break;
+    case 'help':
+      for (const line of help.split('\n')) output.add(line);
+      break;
+    default:
+      if (name === 'redis' && words.length > 0) return [...request(name), ...args.slice(1)];
+      output.add('<error> Unknown Redis Lua debugger command or wrong number of arguments.');
+  }
+  return undefined;
+}
+
+function listBreakpoints({ breakpoints }: View, current: number, output: Output): void {
+  const { size } = breakpoints;
+  output.add(size === 0 ? "No breakpoints set. Use 'b <line>' to add one." : `${size} breakpoints set:`);
+  for (const line of breakpoints) output.addSource(line, 0, current);
+}
+
+function changeBreakpoint(word: string, { breakpoints, lines }: View, current: number, output: Output): void {
+  const line = Number(word);
+  if (!/^-?\d+$/.test(word)) output.add(`Invalid argument:'${word}'`);
+  else if (line < 0)
+    output.add(breakpoints.delete(-line) ? 'Breakpoint removed.' : 'No breakpoint in the specified line.');
+  else if (line > lines.length || breakpoints.has(line)) output.add('Wrong line number.');
+  else if (line === 0) {
+    breakpoints.clear();
+    output.add('All breakpoints removed.');
+  } else {
+    breakpoints.add(line);
+    output.addSource(line, 1, current);
+  }
+}

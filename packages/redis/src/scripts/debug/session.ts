@@ -1,0 +1,163 @@
+import type { Share } from '@dcache/base';
+import { nullArray, type Reply, ReplyType, RespError, RespReplies, type RespReply } from '@dcache/protocol/commands';
+import type { Overlay } from '@dcache/state';
+import { nameOf } from '@dcache/state';
+import type { Arguments, Entries, RespClient } from '../../command/command.js';
+import { change, transact } from '../../execution/transact.js';
+import { bytesOf } from '../../node/reply-bytes.js';
+import { toError } from '../../syntax/errors.js';
+import { keyCount, permissions, type Table } from '../evaluate.js';
+import { Output, View } from './output.js';
+import { applyWrites, Recording } from './recording.js';
+import { type Debugged, type Goal, Replay } from './replay.js';
+import { interpret } from './requests.js';
+
+/** The approximate memory of a line of the source, with a breakpoint. */
+const lineBytes = 64;
+/** Takes the place of the log: each run changes only its own overlay. */
+const discard = async (): Promise<Reply> => ({ type: ReplyType.ok, revision: 0 });
+
+const changed = 'another client has changed a key that the script has used';
+
+/**
+ * The debugging of one script, from EVAL to the end of the connection. Between two commands, it holds only a `Recording`: no
+ * interpreter, no lock and no view of the store. See docs/adr/0099-debugger-for-scripts.md.
+ */
+export class DebugSession {
+  readonly #client: RespClient;
+  readonly #isSync: boolean;
+  readonly #all: Table;
+  readonly #memory: Share;
+  #debugged: Debugged | undefined;
+
+  /** With `isSync`, the writes are applied when the script ends. */
+  constructor(client: RespClient, isSync: boolean, all: Table) {
+    this.#client = client;
+    this.#isSync = isSync;
+    this.#all = all;
+    this.#memory = client.server.resources.requests.open(() => {
+      client.push(
+        new RespError('BUSY the debugger was ended, because other clients need the memory (--client-memory)'),
+      );
+      client.end();
+    });
+  }
+
+  close(): void {
+    this.#memory.close();
+  }
+
+  /** Runs EVAL or EVAL_RO up to the first line. */
+  begin(given: Arguments, isReadOnly: boolean): Promise<RespReply> {
+    return this.#answer(() => {
+      const { server, database } = this.#client;
+      const end = 3 + keyCount(given);
+      const recording = new Recording();
+      const args = recording.keep(given);
+      const source = server.scripts.scriptOf(args[1]!);
+      const allowed = source.flags ? permissions(source.flags, isReadOnly) : { isReadOnly, mayExceed: false };
+      const view = new View(source.text);
+      recording.bytes += source.text.length + view.lines.length * lineBytes;
+      const script = { source, keys: args.slice(3, end), args: args.slice(end), allowed };
+      this.#debugged = { script, database, all: this.#all, recording, view };
+      return this.#advance('step');
+    });
+  }
+
+  /** Runs a command of the debugger. */
+  execute(args: Arguments): Promise<RespReply> {
+    return this.#answer(async () => {
+      const { script, recording, view } = this.#debugged!;
+      const output = new Output(view);
+      const goal = interpret(args, view, recording.line, output);
+      if (goal === undefined) return output.toReply();
+      if (goal !== 'abort') return typeof goal === 'string' ? this.#advance(goal) : this.#inspect(goal);
+      const place = `script: ${script.source.name}, on @user_script:${recording.line}.`;
+      throw new RespError(`ERR script aborted for user request ${place}`);
+    });
+  }
+
+  /** An exception ends the session. */
+  async #answer(run: () => Promise<RespReply>): Promise<RespReply> {
+    const room = this.#client.openRoom();
+    this.#memory.moved();
+    const reply = await room
+      .nextTurn()
+      .then(run)
+      .catch((error) => this.#end(new Output(new View(new Uint8Array())), toError(error)));
+    room.hold(bytesOf(reply));
+    return reply;
+  }
+
+  /** As in Redis, the reply of the script follows the last lines, and the connection ends. */
+  #end(output: Output, reply: RespReply): RespReply {
+    this.#client.end();
+    this.close();
+    return new RespReplies([output.toReply('<endsession>'), reply]);
+  }
+
+  async #advance(goal: Goal): Promise<RespReply> {
+    const { replay, error } = await this.#run(goal);
+    const { output, line, end } = replay;
+    if (error) {
+      if (line > 0) output.add(`<error> The script was ended at line ${line}.`);
+      return this.#end(output, error);
+    }
+    if (end) return this.#end(output, await this.#commit(replay).then(() => end.reply, toError));
+    return output.toReply(`* Stopped at ${line}, stop reason = ${replay.reason}`, output.sourceLine(line, line));
+  }
+
+  /** A request that exceeds a limit has no effect, and the session goes on. */
+  async #inspect(request: Arguments): Promise<RespReply> {
+    const { replay, error } = await this.#run(request);
+    return error ? replay.output.toReply(`<error> ${error.message}`) : replay.output.toReply();
+  }
+
+  /** Runs the script again, and records what is new unless the run has failed. */
+  async #run(goal: Goal): Promise<{ readonly replay: Replay; readonly error?: RespError }> {
+    const debugged = this.#debugged!;
+    const { recording } = debugged;
+    const run = (entries: Entries, overlay: Overlay): { replay: Replay; error?: RespError; overlay: Overlay } => {
+      const replay = new Replay(debugged, goal, entries);
+      try {
+        replay.run();
+        return { replay, overlay };
+      } catch (error) {
+        return { replay, overlay, error: toError(error) };
+      }
+    };
+    const { server } = this.#client;
+    const current = await transact(server, recording.checks, run, discard);
+    if (!current) recording.isOutdated = true;
+    const { result } = current ?? (await transact(server, [], run, discard))!;
+    const { replay, overlay } = result;
+    const effect = this.#isSync ? 'Its writes will not be applied.' : 'Its next commands see the change.';
+    if (!current) replay.output.add(`<hint> Meanwhile, ${changed}. ${effect}`);
+    if (result.error) return result;
+    recording.addChecks(overlay.checks);
+    for (const one of replay.calls) recording.calls.push(one);
+    recording.bytes += replay.bytes;
+    if (typeof goal !== 'string' && ['eval', 'redis'].includes(nameOf(goal[0]!))) recording.addRequest(goal);
+    recording.position = replay.position;
+    recording.line = replay.line;
+    recording.checkRoom(0);
+    if (recording.bytes > this.#memory.bytes && !this.#memory.take(recording.bytes - this.#memory.bytes))
+      throw new RespError('BUSY other clients need the memory of the debugger (--client-memory); nothing was done');
+    for (const report of replay.reports) report();
+    return result;
+  }
+
+  /** Applies the writes of a script that has ended, if its keys are still as it has seen them. */
+  async #commit({ messages }: Replay): Promise<void> {
+    const { script, recording } = this.#debugged!;
+    const { calls, checks, isOutdated } = recording;
+    if (!this.#isSync || (messages.length === 0 && calls.every(({ writes }) => writes.length === 0))) return;
+    const write = (entries: Entries): void => {
+      if (script.allowed.mayExceed) entries.exceed?.();
+      for (const one of calls) applyWrites(one, entries);
+      for (const message of messages) entries.later(message);
+    };
+    if (isOutdated || (await change(this.#client, checks, write)) === nullArray)
+      throw new RespError(`ERR ${changed}; nothing was done`);
+  }
+}

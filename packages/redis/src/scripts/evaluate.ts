@@ -1,0 +1,173 @@
+import type { LuaHost, LuaSource, LuaWriter } from '@dcache/lua';
+import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { rightOf } from '../command/rights.js';
+import { runOn } from '../execution/run.js';
+import { briefly } from '../node/allowance.js';
+import type { FunctionFlag } from '../shared/function-libraries.js';
+import { writeReply, writeTypedReply } from '../shared/lua-values.js';
+import { sha1 } from '../shared/scripts.js';
+import { integer, textOf, word } from '../syntax/arguments.js';
+import type { CommandTable } from '../syntax/command-table.js';
+import { failureOf } from '../syntax/errors.js';
+import { help } from '../syntax/help.js';
+import { withStoredKeys } from '../syntax/key-places.js';
+import { subcommandFlags } from '../syntax/subcommand-flags.js';
+import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
+import { selectedBy } from '../types/databases.js';
+import { mayCall } from './acl-check.js';
+
+export type Table = () => CommandTable<RespCommand>;
+export type Seen = Omit<Entries, 'apply'> & Partial<Pick<Entries, 'apply'>>;
+
+/** The database that the script has selected. The client keeps its own. */
+interface Selected {
+  database: number;
+}
+
+/** Maximum number of keys that a script which may write uses. BullMQ deletes six for each job. */
+const maxKeys = 1_000_000;
+
+const logLevels = ['debug', 'debug', 'info', 'warn'] as const;
+
+function canWrite(entries: Seen): entries is Entries {
+  return entries.apply !== undefined;
+}
+
+const noWrites = (): RespError => new RespError('ERR Write commands are not allowed from read-only scripts.');
+
+/** As in Redis, the flag `noscript` decides. A subcommand has its own flags. */
+export function isForScripts({ name, subcommands, isForScripts }: RespCommand, args: Arguments): boolean {
+  if (!subcommands || args.length < 2) return isForScripts;
+  return !subcommandFlags(name, textOf(args[1]!).toLowerCase()).includes('noscript');
+}
+
+/** Implements `redis.call`: runs a command on the entries that the script sees. Throws a `RespError`. */
+export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, selected: Selected): RespReply {
+  const command = all().named(args[0]!);
+  if (!command) {
+    entries.server.unknownCommands.add(textOf(args[0]!));
+    throw new RespError('ERR Unknown Redis command called from script');
+  }
+  const { kind } = command;
+  if (!hasArity(command.arity, args)) throw new RespError('ERR Wrong number of args calling Redis command from script');
+  if (command.subcommands) checkSubcommand(command, args);
+  const mayWrite = !isReadOnly && canWrite(entries);
+  const isSelect = command.name === 'select';
+  if (isSelect) {
+    const chosen = selectedBy(args, entries.server);
+    if (chosen === undefined) throw new RespError('ERR DB index is out of range');
+    selected.database = chosen;
+  }
+  const { database } = selected;
+  const { monitors, clock } = entries.server;
+  // Once, even if the script runs again.
+  if (monitors.isOn) entries.later(() => monitors.tellOfScript(args, database, clock.wallMs()));
+  if (isSelect) return ok;
+  const stored = withStoredKeys(command, args, database);
+  if (!isForScripts(command, args)) throw new RespError('ERR This Redis command is not allowed from script');
+  if (command.subcommands && word(args[1]) === 'HELP') return help(command.name, command.subcommands);
+  if (kind === 'session') {
+    if (!mayWrite && rightOf(command, args) === 'write') throw noWrites();
+    return command.runInScript!(args, entries);
+  }
+  if (kind === 'read') {
+    entries.noteRead?.();
+    return command.run(stored, entries, database);
+  }
+  if (!mayWrite) throw noWrites();
+  return runOn(command, stored, entries, database);
+}
+
+/** A script or function, and what it can use. */
+export interface Evaluated {
+  readonly source: LuaSource;
+  /** In the form of the store. */
+  readonly keys: Arguments;
+  readonly args: Arguments;
+  readonly allowed: Permissions;
+}
+
+interface Permissions {
+  readonly isReadOnly: boolean;
+  readonly mayExceed: boolean;
+}
+
+/** The number of keys among the arguments of EVAL or FCALL. Throws a `RespError`, with the message if it is no integer. */
+export function keyCount(args: Arguments, message?: string): number {
+  const count = Number(integer(args[2], message));
+  if (count > args.length - 3) throw new RespError("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new RespError("ERR Number of keys can't be negative");
+  return count;
+}
+
+/** What a script or function with these flags may do. The other flags need nothing: see docs/redis.md. Throws a `RespError`. */
+export function permissions(flags: readonly FunctionFlag[], mustRead: boolean): Permissions {
+  const isReadOnly = flags.includes('no-writes');
+  if (mustRead && !isReadOnly) throw new RespError('ERR Can not execute a script with write flag using *_ro command.');
+  return { isReadOnly, mayExceed: flags.includes('allow-oom') };
+}
+
+/** Runs a script or function on the entries. Errors of the script are returned. `all` returns the commands that it can call. */
+export function evaluate(
+  { source, keys, args, allowed: { isReadOnly, mayExceed } }: Evaluated,
+  entries: Seen,
+  database: number,
+  all: Table,
+): RespReply {
+  const { server } = entries;
+  const selected: Selected = { database };
+  if (mayExceed) entries.exceed?.();
+  let isTyped = false;
+  const host: LuaHost = {
+    call: (given, result) => {
+      let reply: RespReply;
+      try {
+        // The reply moves into the memory of the script, which has its own limit.
+        reply = briefly(() => call(given, entries, isReadOnly, all, selected));
+      } catch (error) {
+        reply = failureOf(error);
+      }
+      if (isTyped) writeTypedReply(result, reply);
+      else writeReply(result, reply);
+      return reply instanceof RespError;
+    },
+    ask: (name, given, result) => {
+      if (name === 'acl') return writeReply(result, mayCall(given, isReadOnly, all()));
+      if (name !== 'setresp') return answer(name, given, result, source, entries);
+      isTyped = textOf(given[0]!) === '3';
+      writeReply(result, undefined);
+    },
+  };
+  const { usedKeys = { count: 0, max: 0 } } = entries;
+  const { count, max } = usedKeys;
+  usedKeys.max = count + maxKeys;
+  try {
+    return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host, () => usedKeys.count - count);
+  } finally {
+    usedKeys.max = max + usedKeys.count - count;
+  }
+}
+
+/** Implements the functions of the prelude that need this process. */
+export function answer(
+  name: string,
+  args: Arguments,
+  result: LuaWriter,
+  { name: script }: LuaSource,
+  { server, later }: Seen,
+): void {
+  switch (name) {
+    case 'sha1':
+      writeReply(result, sha1(args[0]!));
+      return;
+    case 'log': {
+      const [level, text] = [logLevels[Number(textOf(args[0]!))]!, textOf(args[1]!)];
+      later(() => server.logger[level]({ script }, text));
+      writeReply(result, undefined);
+      return;
+    }
+    default:
+      throw new Error(`a script called the unknown function ${name}`);
+  }
+}

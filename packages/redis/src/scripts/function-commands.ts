@@ -1,0 +1,265 @@
+import type { LuaSource } from '@dcache/lua';
+import {
+  CommandType,
+  DcacheError,
+  librariesKey,
+  ok,
+  RespError,
+  RespMap,
+  type RespReply,
+  RespSet,
+  RespSimple,
+} from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { readsOnly } from '../command/rights.js';
+import { latest, libraryType, opened } from '../rdb/payload.js';
+import { PayloadError } from '../rdb/payload-reader.js';
+import { sealed, stringParts } from '../rdb/payload-writer.js';
+import {
+  type FunctionFlag,
+  FunctionLibraries,
+  type FunctionLibrary,
+  type LibraryFunction,
+  libraryName,
+  sourceOf,
+} from '../shared/function-libraries.js';
+import { sha1 } from '../shared/scripts.js';
+import { textOf, word } from '../syntax/arguments.js';
+import { matches } from '../syntax/glob.js';
+import { misused } from '../syntax/subcommands.js';
+import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
+
+type Read = Pick<Entries, 'find' | 'server'>;
+
+const librariesOf = ({ find, server }: Read): FunctionLibraries => server.scripts.libraries(find(librariesKey)?.value);
+
+/** The libraries for the interpreter. Their digests are computed once. */
+const sources = new WeakMap<FunctionLibrary, Omit<LuaSource, 'name'>>();
+
+function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
+  let source = sources.get(library);
+  if (!source) {
+    source = { source: sourceOf(library), sha: sha1(library.code), isLibrary: true };
+    sources.set(library, source);
+  }
+  return source;
+}
+
+function calling(isReadOnly: boolean, all: Table): Definition {
+  const described = {
+    syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
+    flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
+    summary: isReadOnly ? 'Runs a function that only reads.' : 'Runs a function.',
+  };
+  const run = (args: Arguments, entries: Seen, database: number): RespReply => {
+    const found = librariesOf(entries).find(textOf(args[1]!));
+    if (!found) throw new RespError('ERR Function not found');
+    const [library, { name, flags }] = found;
+    const end = 3 + keyCount(args, 'ERR Bad number of keys provided');
+    const allowed = permissions(flags, isReadOnly);
+    return evaluate(
+      {
+        source: { ...sourceFor(library), name },
+        keys: args.slice(3, end),
+        args: [...args.slice(end), Buffer.from(name.toLowerCase())],
+        allowed,
+      },
+      entries,
+      database,
+      all,
+    );
+  };
+  return isReadOnly ? { ...described, read: run } : { ...described, change: run, declaresNoWrites };
+}
+
+function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
+  if (!server.hasCache) return false;
+  const found = server.scripts.libraries(server.cache.store.get(librariesKey)?.value).find(textOf(name!));
+  return found?.[1].flags.includes('no-writes') ?? false;
+}
+
+/** Runs the code of a library to learn its functions. Throws a `RespError`. */
+function load(code: Uint8Array, name: string, entries: Seen, all: Table): FunctionLibrary {
+  const library = { name, code, functions: [] };
+  let found: RespReply;
+  try {
+    const source = { ...sourceFor(library), name };
+    found = evaluate(
+      { source, keys: [], args: [new Uint8Array()], allowed: { isReadOnly: true, mayExceed: false } },
+      entries,
+      0,
+      all,
+    );
+  } catch (error) {
+    if (!(error instanceof DcacheError) || error.code !== 'timeout') throw error;
+    throw new RespError(`ERR Error registering functions: FUNCTION LOAD timeout: ${error.message}`);
+  }
+  if (found instanceof RespError) throw found;
+  const functions = (found as readonly RespReply[]).map(registered);
+  if (functions.length === 0) throw new RespError('ERR No functions registered');
+  return { ...library, functions };
+}
+
+/** A function in the form of `functionPrelude`. */
+function registered(reply: RespReply): LibraryFunction {
+  const [name, description, flags] = reply as readonly [Uint8Array, Uint8Array | undefined, readonly Uint8Array[]];
+  return {
+    name: textOf(name),
+    description: description && textOf(description),
+    flags: flags.map((flag) => textOf(flag) as FunctionFlag),
+  };
+}
+
+function store(libraries: FunctionLibraries, { apply }: Entries): void {
+  if (libraries.all.length === 0) apply({ type: CommandType.delete, key: librariesKey });
+  else apply({ type: CommandType.set, key: librariesKey, value: libraries.encode(), ttlMs: 0, flags: 0 });
+}
+
+function loadLibrary(args: Arguments, entries: Entries, all: Table): RespReply {
+  const options = args.slice(2, -1);
+  const unknown = options.find((option) => word(option) !== 'REPLACE');
+  if (unknown) throw new RespError(`ERR Unknown option given: ${textOf(unknown)}`);
+  const code = new Uint8Array(args.at(-1)!);
+  const name = libraryName(code);
+  const libraries = librariesOf(entries);
+  const replaces = options.length > 0;
+  if (!replaces && libraries.all.some((one) => one.name === name))
+    throw new RespError(`ERR Library '${name}' already exists`);
+  store(libraries.with([load(code, name, entries, all)], replaces), entries);
+  return name;
+}
+
+function restore(args: Arguments, entries: Entries, all: Table): RespReply {
+  if (args.length > 4) throw misused(args);
+  const policy = args.length === 4 ? word(args[3]) : 'APPEND';
+  if (!['APPEND', 'REPLACE', 'FLUSH'].includes(policy))
+    throw new RespError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
+  const reader = opened(args[2]!);
+  if (!reader) throw new RespError('ERR DUMP payload version or checksum are wrong');
+  let restored = new FunctionLibraries([]);
+  try {
+    while (!reader.isAtEnd) {
+      if (reader.u8() !== libraryType) throw new RespError('ERR given type is not a function');
+      const code = new Uint8Array(reader.string());
+      restored = restored.with([load(code, libraryName(code), entries, all)], false);
+    }
+  } catch (error) {
+    if (!(error instanceof PayloadError)) throw error;
+    throw new RespError(`ERR failed loading the given functions payload: ${error.message}`);
+  }
+  const before = policy === 'FLUSH' ? new FunctionLibraries([]) : librariesOf(entries);
+  store(before.with(restored.all, policy === 'REPLACE'), entries);
+  return ok;
+}
+
+function flush(args: Arguments, entries: Entries): RespReply {
+  if (args.length > 3) throw misused(args);
+  if (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2])))
+    throw new RespError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
+  store(new FunctionLibraries([]), entries);
+  return ok;
+}
+
+function list(args: Arguments, libraries: FunctionLibraries): RespReply {
+  let pattern: Uint8Array | undefined;
+  let hasCode = false;
+  for (let at = 2; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'WITHCODE' && !hasCode) hasCode = true;
+    else if (option === 'LIBRARYNAME' && !pattern) {
+      pattern = args[++at];
+      if (!pattern) throw new RespError('ERR library name argument was not given');
+    } else throw new RespError(`ERR Unknown argument ${textOf(args[at]!)}`);
+  }
+  const wanted = pattern && Buffer.from(textOf(pattern).toLowerCase());
+  return libraries.all
+    .filter(({ name }) => !wanted || matches(wanted, Buffer.from(name.toLowerCase())))
+    .map(
+      ({ name, functions, code }) =>
+        new RespMap([
+          ['library_name', name],
+          ['engine', 'LUA'],
+          ['functions', functions.map(described)],
+          ...(hasCode ? [['library_code', code] as const] : []),
+        ]),
+    );
+}
+
+function described({ name, description, flags }: LibraryFunction): RespReply {
+  return new RespMap([
+    ['name', name],
+    ['description', description],
+    ['flags', new RespSet(flags.map((flag) => new RespSimple(flag)))],
+  ]);
+}
+
+function stats({ all, functionCount }: FunctionLibraries): RespReply {
+  const counts = new RespMap([
+    ['libraries_count', all.length],
+    ['functions_count', functionCount],
+  ]);
+  return new RespMap([
+    ['running_script', undefined],
+    ['engines', new RespMap([['LUA', counts]])],
+  ]);
+}
+
+/** The subcommands that change nothing. */
+const reading: ReadonlySet<string> = new Set(['LIST', 'STATS', 'DUMP', 'KILL']);
+
+function read(args: Arguments, entries: Read): RespReply {
+  switch (word(args[1])) {
+    case 'LIST':
+      return list(args, librariesOf(entries));
+    case 'STATS':
+      return stats(librariesOf(entries));
+    case 'DUMP':
+      return sealed(
+        librariesOf(entries).all.flatMap(({ code }) => [Uint8Array.of(libraryType), ...stringParts(code)]),
+        latest,
+      );
+    default:
+      // No function runs while another command does.
+      throw new RespError('NOTBUSY No scripts in execution right now.');
+  }
+}
+
+export function functionCommands(all: Table): readonly RespCommand[] {
+  return define('scripting', [
+    calling(false, all),
+    calling(true, all),
+    {
+      syntax: 'function',
+      subcommands: {
+        ...{ delete: 'library-name', dump: '', flush: '[ASYNC | SYNC]', kill: '', stats: '' },
+        list: '[LIBRARYNAME library-name-pattern] [WITHCODE]',
+        load: '[REPLACE] function-code',
+        restore: 'serialized-value [FLUSH | APPEND | REPLACE]',
+      },
+      summary: 'Stores libraries of functions, which FCALL runs.',
+      right: readsOnly('LIST', 'STATS', 'DUMP', 'HELP'),
+      asRead: (args) => (reading.has(word(args[1])) ? { read } : undefined),
+      change: (args, entries) => {
+        switch (word(args[1])) {
+          case 'LOAD':
+            return loadLibrary(args, entries, all);
+          case 'RESTORE':
+            return restore(args, entries, all);
+          case 'FLUSH':
+            return flush(args, entries);
+          case 'DELETE': {
+            const libraries = librariesOf(entries).without(textOf(args[2]!));
+            if (!libraries) throw new RespError('ERR Library not found');
+            // This frees memory, so a full cache must not refuse it.
+            entries.exceed?.();
+            store(libraries, entries);
+            return ok;
+          }
+          default:
+            return read(args, entries);
+        }
+      },
+    },
+  ]);
+}

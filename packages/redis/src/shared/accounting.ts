@@ -1,0 +1,116 @@
+import { DcacheError, type ErrorCode, RespError, toDcacheError } from '@dcache/protocol/commands';
+import type { Metrics, Series } from '../node/metrics.js';
+import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+import { firstKey, keysIn } from '../syntax/key-places.js';
+import type { GetFastPath } from './get-fast-path.js';
+import { UnknownCommandError } from './unknown-commands.js';
+
+/** Error codes of Redis that have an equivalent in dcache. All others mean an invalid request. */
+const codes: Readonly<Record<string, ErrorCode>> = { NOAUTH: 'unauthenticated', NOPERM: 'forbidden', OOM: 'full' };
+
+/** Maximum number of different first words of errors. */
+const mostErrors = 128;
+
+/** As in Redis, commands that only ask about a key do not use it. */
+const asking: ReadonlySet<string> = new Set(
+  'object memory type exists watch ttl pttl expiretime pexpiretime'.split(' '),
+);
+
+/** The calls of one command. */
+type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
+
+/** Counts commands in the metrics that all protocols share. */
+export class Accounting {
+  readonly #metrics: Metrics;
+  readonly #series = new Map<CommandSpec, Series>();
+  #get: Series | undefined;
+  #set: Series | undefined;
+  /** Error replies by their first word, for INFO. */
+  readonly errors: Map<string, number> = new Map();
+  /** The calls of each command before CONFIG RESETSTAT. The metrics go on counting. */
+  readonly #before = new Map<string, Calls>();
+
+  constructor(metrics: Metrics) {
+    this.#metrics = metrics;
+  }
+
+  /** The upper bounds of `Calls.counts`, in seconds. */
+  get boundsSeconds(): readonly number[] {
+    return this.#metrics.boundsSeconds;
+  }
+
+  /** The calls of each command since the start or CONFIG RESETSTAT. */
+  get calls(): readonly Calls[] {
+    return this.#metrics.series
+      .filter(({ protocol }) => protocol === 'resp')
+      .map((now) => {
+        const { verb, count, sumSeconds, counts } = now;
+        const before = this.#before.get(verb);
+        if (!before) return now;
+        return {
+          verb,
+          count: count - before.count,
+          sumSeconds: sumSeconds - before.sumSeconds,
+          counts: counts.map((one, at) => one - before.counts[at]!),
+        };
+      })
+      .filter(({ count }) => count > 0);
+  }
+
+  /** CONFIG RESETSTAT. */
+  reset(): void {
+    this.errors.clear();
+    for (const { protocol, verb, count, sumSeconds, counts } of this.#metrics.series)
+      if (protocol === 'resp') this.#before.set(verb, { verb, count, sumSeconds, counts: counts.slice() });
+  }
+
+  /** A command that began at `startMs` of `performance.now()` has ended; `thrown` is its error, if any. */
+  done(command: CommandSpec, args: Arguments, startMs: number, thrown?: unknown): void {
+    let series = this.#series.get(command);
+    if (!series) {
+      series = this.#metrics.of('resp', command.name);
+      this.#series.set(command, series);
+    }
+    const key = firstKey(command, args);
+    const error = thrown === undefined ? undefined : faultOf(thrown);
+    this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error });
+  }
+
+  /** Counts the keys of a command for OBJECT FREQ. They have the form of the store. */
+  usesKeys(command: CommandSpec, args: Arguments): void {
+    const { frequencies } = this.#metrics;
+    if (frequencies.isOn && !asking.has(command.name))
+      for (const key of keysIn(command, args) ?? []) frequencies.add(key);
+  }
+
+  /** Several GETs that began at `startMs` have ended. */
+  gets({ count, hits, key }: GetFastPath, startMs: number): void {
+    this.#metrics.hits += hits;
+    this.#metrics.misses += count - hits;
+    this.#get ??= this.#metrics.of('resp', 'get');
+    this.#metrics.doneTogether(this.#get, startMs, count, key);
+  }
+
+  /** A SET that began at `startMs` has ended. */
+  set(key: Uint8Array, startMs: number): void {
+    this.#set ??= this.#metrics.of('resp', 'set');
+    this.#metrics.doneTogether(this.#set, startMs, 1, key);
+  }
+
+  /** An error is sent to a client. Scripts can create any first word, so their number is limited. */
+  repliedError({ message }: RespError): void {
+    const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
+    if (this.errors.has(name) || this.errors.size < mostErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
+  }
+
+  /** A command was refused before it began. */
+  refused(thrown: unknown): void {
+    if (!(thrown instanceof UnknownCommandError)) this.#metrics.failed('resp', faultOf(thrown).code);
+  }
+}
+
+function faultOf(thrown: unknown): DcacheError {
+  if (!(thrown instanceof RespError)) return toDcacheError(thrown);
+  const code = thrown.message.slice(0, thrown.message.indexOf(' '));
+  return new DcacheError(codes[code] ?? 'bad-argument', thrown.message);
+}

@@ -1,0 +1,145 @@
+import { ByteReader, ByteWriter } from '@dcache/base';
+import { RespError, splitLine } from '@dcache/protocol/commands';
+import { textOf } from '../syntax/arguments.js';
+
+/*
+ * The libraries of functions, as the value of `librariesKey`:
+ *
+ *   format:u8 (1) | count:varint | count x library
+ *   library       name:text | code:bytes | count:varint | count x function
+ *   function      name:text | hasDescription:u8 | description:text | flags:u8, one bit for each of `functionFlags`
+ */
+
+const format = 1;
+/** Limit for the number of libraries. The limit for a value applies to their size together. */
+const mostLibraries = 1_000;
+
+/** In the order in which Redis returns them. Append only: their places are stored. */
+export const functionFlags = [
+  'no-writes',
+  'allow-oom',
+  'allow-stale',
+  'no-cluster',
+  'allow-cross-slot-keys',
+  'allow-key-locking',
+] as const;
+export type FunctionFlag = (typeof functionFlags)[number];
+
+export interface LibraryFunction {
+  readonly name: string;
+  readonly description: string | undefined;
+  readonly flags: readonly FunctionFlag[];
+}
+
+export interface FunctionLibrary {
+  readonly name: string;
+  /** With the first line, which names the engine and the library. */
+  readonly code: Uint8Array;
+  readonly functions: readonly LibraryFunction[];
+}
+
+const noSuchName =
+  'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
+
+/** Reads the first line of a library, such as `#!lua name=tools`, and returns the name. Throws the errors of Redis. */
+export function libraryName(code: Uint8Array): string {
+  if (code[0] !== 0x23 || code[1] !== 0x21) throw new RespError('ERR Missing library metadata');
+  const end = code.indexOf(0x0a);
+  const [engine, ...options] = (end === -1 ? undefined : splitLine(code.subarray(0, end)))?.map(textOf) ?? [];
+  if (engine === undefined) throw new RespError('ERR Invalid library metadata');
+  let name: string | undefined;
+  for (const option of options) {
+    if (!/^name=/i.test(option)) throw new RespError(`ERR Invalid metadata value given: ${option}`);
+    if (name !== undefined) throw new RespError('ERR Invalid metadata value, name argument was given multiple times');
+    name = option.slice(5);
+  }
+  if (name === undefined) throw new RespError('ERR Library name was not given');
+  if (!/^\w+$/.test(name)) throw new RespError(noSuchName);
+  if (!/^#!lua$/i.test(engine)) throw new RespError(`ERR Engine '${engine.slice(2)}' not found`);
+  return name;
+}
+
+/** The code without its first line. The line break stays, so that errors have the right line numbers. */
+export function sourceOf({ code }: Pick<FunctionLibrary, 'code'>): Uint8Array {
+  return code.subarray(code.indexOf(0x0a));
+}
+
+/** All libraries of a cluster at one moment. */
+export class FunctionLibraries {
+  readonly all: readonly FunctionLibrary[];
+  /** By the name in lower case, because Redis ignores the case in calls. */
+  readonly #functions = new Map<string, readonly [FunctionLibrary, LibraryFunction]>();
+
+  /** Throws a `RespError` if two functions have the same name. */
+  constructor(all: readonly FunctionLibrary[]) {
+    this.all = all;
+    for (const library of all)
+      for (const one of library.functions) {
+        const id = one.name.toLowerCase();
+        if (this.#functions.has(id)) throw new RespError(`ERR Function ${one.name} already exists`);
+        this.#functions.set(id, [library, one]);
+      }
+  }
+
+  get functionCount(): number {
+    return this.#functions.size;
+  }
+
+  find(name: string): readonly [FunctionLibrary, LibraryFunction] | undefined {
+    return this.#functions.get(name.toLowerCase());
+  }
+
+  /** Throws a `RespError` if a library or function exists. With `replaces`, libraries of the same name are replaced. */
+  with(added: readonly FunctionLibrary[], replaces: boolean): FunctionLibraries {
+    const names = new Set(added.map(({ name }) => name));
+    const existing = this.all.find(({ name }) => names.has(name));
+    if (existing && !replaces) throw new RespError(`ERR Library ${existing.name} already exists`);
+    const all = [...this.all.filter(({ name }) => !names.has(name)), ...added];
+    if (all.length > mostLibraries) throw new RespError(`ERR there can be at most ${mostLibraries} libraries`);
+    return new FunctionLibraries(all);
+  }
+
+  /** Undefined if there is no such library. */
+  without(name: string): FunctionLibraries | undefined {
+    const all = this.all.filter((one) => one.name !== name);
+    return all.length === this.all.length ? undefined : new FunctionLibraries(all);
+  }
+
+  encode(): Uint8Array {
+    const writer = new ByteWriter(1_024).u8(format).varint(this.all.length);
+    for (const { name, code, functions } of this.all) {
+      writer.text(name).bytes(code).varint(functions.length);
+      for (const { name: own, description, flags } of functions) {
+        const bits = flags.reduce((sum, flag) => sum | (1 << functionFlags.indexOf(flag)), 0);
+        writer
+          .text(own)
+          .u8(Number(description !== undefined))
+          .text(description ?? '')
+          .u8(bits);
+      }
+    }
+    return writer.copy();
+  }
+
+  /** Undefined means that there are none. Throws a `BytesError`. */
+  static decode(bytes: Uint8Array | undefined): FunctionLibraries {
+    if (!bytes) return new FunctionLibraries([]);
+    const reader = new ByteReader(bytes);
+    const found = reader.u8();
+    if (found !== format)
+      throw new Error(`functions of format ${found}; a newer version wrote them: start that version`);
+    const many = <Item>(read: () => Item): Item[] => Array.from({ length: reader.varint() }, read);
+    return new FunctionLibraries(
+      many(() => ({ name: reader.text(), code: reader.bytes(), functions: many(() => readFunction(reader)) })),
+    );
+  }
+}
+
+function readFunction(reader: ByteReader): LibraryFunction {
+  const [name, hasDescription, description, bits] = [reader.text(), reader.u8() === 1, reader.text(), reader.u8()];
+  return {
+    name,
+    description: hasDescription ? description : undefined,
+    flags: functionFlags.filter((_, at) => (bits & (1 << at)) !== 0),
+  };
+}

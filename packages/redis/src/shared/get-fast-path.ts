@@ -1,0 +1,109 @@
+import type { RespVersion } from '@dcache/protocol';
+import { hasTypePrefix } from '@dcache/protocol/commands';
+import type { FindView } from '@dcache/state';
+import type { Frequencies } from '../node/metrics.js';
+import { beginsWith, bulkEnd, bulkStart } from './bulk.js';
+
+/** `*2`, `$3`, `GET` and `$`, with their line ends. `GET` may be in lower case. */
+const begin = Buffer.from('*2\r\n$3\r\nGET\r\n$');
+const nameAt = 8;
+const nameEnd = 11;
+/** Maximum number of digits in the length of a key. Longer keys take the general path. */
+const maxKeyDigits = 3;
+const carriageReturn = 0x0d;
+const lineFeed = 0x0a;
+
+/** Size of the buffer for the replies of one turn, in bytes. */
+const outBytes = 65_536;
+/** Maximum size of a reply without its value, in bytes. */
+const frameBytes = 16;
+
+/**
+ * Answers GET directly from the received bytes, without an object for each command. GET is the most frequent command.
+ * The fast path stops at the first command that is incomplete or not a plain GET; the general path continues there. All
+ * connections share one instance, because each takes its replies before the next one runs.
+ */
+export class GetFastPath {
+  readonly #out = Buffer.allocUnsafeSlow(outBytes);
+  readonly #frequencies: Frequencies | undefined;
+  #length = 0;
+  /** Results of the last `run`: the number of answered commands, the number of values found, and the last key. */
+  count = 0;
+  hits = 0;
+  key: Uint8Array = begin;
+
+  constructor(frequencies?: Frequencies) {
+    this.#frequencies = frequencies;
+  }
+
+  /** Answers the GETs at the beginning of `bytes`. Returns the position of the first unprocessed byte. */
+  run(bytes: Uint8Array, find: FindView, version: RespVersion): number {
+    this.#length = 0;
+    this.count = 0;
+    this.hits = 0;
+    const frequencies = this.#frequencies?.isOn ? this.#frequencies : undefined;
+    let at = 0;
+    for (;;) {
+      const keyAt = keyStart(bytes, at);
+      if (keyAt === -1) return at;
+      const end = bulkEnd(bytes, at + begin.length, keyAt);
+      if (end === -1) return at;
+      const key = bytes.subarray(keyAt, end);
+      // The key may belong to another database.
+      if (key[0] === 0xff) return at;
+      const found = find(key);
+      if (found && (hasTypePrefix(found.flags) || found.length + frameBytes > outBytes - this.#length)) return at;
+      if (!found && frameBytes > outBytes - this.#length) return at;
+      if (found) this.#value(found.bytes, found.at, found.length);
+      else this.#null(version);
+      this.count++;
+      if (found) this.hits++;
+      frequencies?.add(key);
+      this.key = key;
+      at = end + 2;
+    }
+  }
+
+  /** Returns a copy of all replies. */
+  take(): Buffer {
+    const answers = Buffer.allocUnsafe(this.#length);
+    this.#out.copy(answers, 0, 0, this.#length);
+    return answers;
+  }
+
+  #value(bytes: Uint8Array, at: number, length: number): void {
+    const out = this.#out;
+    out[this.#length++] = 0x24;
+    this.#number(length);
+    this.#lineEnd();
+    out.set(bytes.subarray(at, at + length), this.#length);
+    this.#length += length;
+    this.#lineEnd();
+  }
+
+  #null(version: RespVersion): void {
+    this.#length += this.#out.write(version === 3 ? '_\r\n' : '$-1\r\n', this.#length, 'latin1');
+  }
+
+  #number(value: number): void {
+    let scale = 1;
+    while (scale * 10 <= value) scale *= 10;
+    for (; scale >= 1; scale /= 10) this.#out[this.#length++] = 0x30 + (Math.floor(value / scale) % 10);
+  }
+
+  #lineEnd(): void {
+    this.#out[this.#length++] = carriageReturn;
+    this.#out[this.#length++] = lineFeed;
+  }
+}
+
+/** Whether `bytes` begins with a GET that `run` may answer. */
+export function beginsWithGet(bytes: Uint8Array): boolean {
+  return keyStart(bytes, 0) !== -1;
+}
+
+/** The position of the key in the GET that begins at `from`, or -1 if there is none. */
+function keyStart(bytes: Uint8Array, from: number): number {
+  if (!beginsWith(bytes, from, begin, nameAt, nameEnd)) return -1;
+  return bulkStart(bytes, from + begin.length, maxKeyDigits);
+}

@@ -1,0 +1,100 @@
+import { databaseOf, itemsEvents, keyWithoutDatabase, RespError } from '@dcache/protocol/commands';
+import type { Change } from '@dcache/state';
+import type { Subscriptions } from './subscriptions.js';
+
+/** The classes of events that `A` includes, and all letters, in the order of Redis. */
+const classes = 'g$lshzxetd';
+const letters = `${classes}nKEm`;
+
+/** The class of each event that this cache has, other than `g`. */
+const classOf: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    $: ['set', 'incrby', 'incrbyfloat', 'append', 'setrange', 'setbit', 'pfadd'],
+    x: ['expired'],
+    e: ['evicted'],
+    h: itemsEvents.filter((event) => event.startsWith('h')),
+    s: itemsEvents.filter((event) => /^s(add|rem|pop|(inter|union|diff)store)$/.test(event)),
+    t: itemsEvents.filter((event) => event.startsWith('x')),
+    z: itemsEvents.filter((event) => event.startsWith('z')),
+    l: itemsEvents.filter((event) => /^([lr](push|pop)|l(insert|set|rem|trim)|sortstore)$/.test(event)),
+  }).flatMap(([letter, events]) => events.map((event) => [event, letter] as const)),
+);
+
+/** Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and `__keyevent@DATABASE__:EVENT`. */
+export class Notifications {
+  readonly #subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>;
+  readonly #listen: (listener: (change: Change) => void) => () => void;
+  #flags: ReadonlySet<string> = new Set();
+  #stop: () => void = () => {};
+
+  constructor(
+    subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>,
+    listen: (listener: (change: Change) => void) => () => void,
+  ) {
+    this.#subscriptions = subscriptions;
+    this.#listen = listen;
+  }
+
+  /** The value of `notify-keyspace-events`, in the order of Redis. */
+  get flags(): string {
+    const known = [...letters].filter((letter) => this.#flags.has(letter));
+    const isAll = [...classes].every((letter) => this.#flags.has(letter));
+    if (!isAll) return known.join('');
+    return `A${known.filter((letter) => 'KEm'.includes(letter)).join('')}`;
+  }
+
+  /** Throws a `RespError`. */
+  set flags(text: string) {
+    this.#flags = new Set(parseFlags(text));
+    this.#stop();
+    // Without subscribers for them, changes cost nothing.
+    this.#stop = this.isOn ? this.#listen((change) => this.#changed(change)) : () => {};
+  }
+
+  get isOn(): boolean {
+    return this.#flags.has('K') || this.#flags.has('E');
+  }
+
+  #changed(change: Change): void {
+    if (this.#subscriptions.isEmpty) return;
+    const database = databaseOf(change.key);
+    for (const event of eventsOf(change)) {
+      if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;
+      // Copied, because the message is sent after the memory of the change was reused.
+      const key = Buffer.from(keyWithoutDatabase(change.key));
+      const name = Buffer.from(event);
+      if (this.#flags.has('K'))
+        this.#subscriptions.deliver('channel', Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]), name);
+      if (this.#flags.has('E'))
+        this.#subscriptions.deliver('channel', Buffer.from(`__keyevent@${database}__:${event}`), key);
+    }
+  }
+}
+
+/** The letters that a value of the setting includes. Throws a `RespError`. */
+export function parseFlags(text: string): string {
+  const flags = text.replaceAll('A', classes);
+  if ([...flags].some((letter) => !letters.includes(letter)))
+    throw new RespError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+  return flags;
+}
+
+/** The names of the events in Redis. A write with a time to live is two events. */
+function eventsOf({ kind, by, isTimed }: Change): readonly string[] {
+  switch (kind) {
+    case 'set': {
+      if (by === 'quiet') return [];
+      const event = by ?? 'set';
+      return isTimed ? [event, 'expire'] : [event];
+    }
+    case 'delete':
+      return [by ?? 'del'];
+    case 'expire':
+      return [by ?? 'expire'];
+    case 'expired':
+    case 'evicted':
+      return [kind];
+    default:
+      return [];
+  }
+}

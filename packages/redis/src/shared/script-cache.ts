@@ -1,0 +1,119 @@
+import { nameOf } from '@dcache/state';
+
+/** Whose memory a script uses: `writers`, or the name of one token that may only read. */
+export type Owner = string;
+/** All clients that may write. They can delete each other's scripts anyway, with SCRIPT FLUSH. */
+export const writers: Owner = '';
+
+/** Memory for the scripts of `writers`, and for those of all other owners together, in bytes. */
+const maxWriterBytes = 16_777_216;
+const maxReaderBytes = 8_388_608;
+/** The approximate memory of a script without its text. */
+const overheadBytes = 512;
+
+interface Cached {
+  readonly sha: string;
+  readonly text: Uint8Array;
+}
+
+/** The scripts of one owner, the oldest first. */
+interface Share<Script> {
+  /** For each script, whether it was used since it got its place. */
+  readonly scripts: Map<Script, { isUsed: boolean }>;
+  bytes: number;
+}
+
+/** The text is also the key of a map. */
+const bytesOf = ({ text }: Cached): number => 2 * text.length + overheadBytes;
+
+/**
+ * The scripts that can be run by their digest. A script stays while one of its owners keeps it. Readers have their own memory, so
+ * they cannot evict the scripts of writers. Among readers, the token with the most memory loses a script. Among the scripts of one
+ * owner, those in use get a second chance.
+ */
+export class ScriptCache<Script extends Cached> {
+  readonly #digests = new Map<string, Script>();
+  /** The same scripts by their text, because the digest of a text takes longer than a short script. */
+  readonly #texts = new Map<string, Script>();
+  /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
+  readonly #lengths = new Map<number, Script>();
+  readonly #shares = new Map<Owner, Share<Script>>();
+
+  get count(): number {
+    return this.#digests.size;
+  }
+
+  /** A script counts for each of its owners. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const share of this.#shares.values()) bytes += share.bytes;
+    return bytes;
+  }
+
+  get(sha: string): Script | undefined {
+    return this.#digests.get(sha);
+  }
+
+  /** The script with this text. */
+  find(text: Uint8Array): Script | undefined {
+    const last = this.#lengths.get(text.length);
+    if (last && Buffer.compare(last.text, text) === 0) return last;
+    const found = this.#texts.get(nameOf(text));
+    if (found) this.#lengths.set(text.length, found);
+    return found;
+  }
+
+  ownersOf(script: Script): readonly Owner[] {
+    return [...this.#shares].filter(([, { scripts }]) => scripts.has(script)).map(([owner]) => owner);
+  }
+
+  /** Stores a script, or notes that its owner has used it. Returns whether it is new for this owner. */
+  keep(script: Script, owner: Owner): boolean {
+    let share = this.#shares.get(owner);
+    const place = share?.scripts.get(script);
+    if (place) {
+      place.isUsed = true;
+      return false;
+    }
+    share ??= { scripts: new Map(), bytes: 0 };
+    this.#shares.set(owner, share);
+    // Before the script is added, so that it stays even if it exceeds the limit alone.
+    share.bytes += bytesOf(script);
+    while (this.#evict(owner));
+    share.scripts.set(script, { isUsed: false });
+    this.#digests.set(script.sha, script);
+    this.#texts.set(nameOf(script.text), script);
+    return true;
+  }
+
+  clear(): void {
+    for (const map of [this.#digests, this.#texts, this.#lengths, this.#shares]) map.clear();
+  }
+
+  /** Evicts a script if the memory that this owner uses is full. Returns whether it has. */
+  #evict(newcomer: Owner): boolean {
+    const isWriter = newcomer === writers;
+    const rivals = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);
+    if (rivals.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
+      return false;
+    const [owner, share] = rivals.reduce((largest, one) => (one[1].bytes > largest[1].bytes ? one : largest));
+    for (const [script, { isUsed }] of share.scripts) {
+      share.scripts.delete(script);
+      if (isUsed) {
+        share.scripts.set(script, { isUsed: false });
+        continue;
+      }
+      share.bytes -= bytesOf(script);
+      if (share.bytes === 0) this.#shares.delete(owner);
+      if (this.ownersOf(script).length === 0) this.#delete(script);
+      return true;
+    }
+    return false;
+  }
+
+  #delete({ sha, text }: Script): void {
+    this.#digests.delete(sha);
+    this.#texts.delete(nameOf(text));
+    this.#lengths.delete(text.length);
+  }
+}

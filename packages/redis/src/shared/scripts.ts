@@ -1,0 +1,134 @@
+import { createHash } from 'node:crypto';
+import { LuaError, type LuaHost, LuaMachine, type LuaSource } from '@dcache/lua';
+import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
+import { redisVersion, redisVersionNumber } from '../syntax/version.js';
+import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-libraries.js';
+import { typedReplies } from './lua-values.js';
+import { ScriptCache, writers } from './script-cache.js';
+
+import { type TimeLimitOptions, timeLimit } from './script-time-limit.js';
+
+const noKeys = (): number => 0;
+
+export interface Script extends LuaSource {
+  /** The whole script. The source has no first line with flags. */
+  readonly text: Uint8Array;
+  /** Undefined if the script does not begin with a line for flags. */
+  readonly flags: readonly FunctionFlag[] | undefined;
+}
+
+/** The scripts that this node knows, and the interpreter, which is created for the first one. */
+export class Scripts {
+  readonly cache: ScriptCache<Script> = new ScriptCache();
+  readonly #limit: TimeLimitOptions;
+  #machine: LuaMachine<RespReply> | undefined;
+  /** The libraries that were decoded last, and their bytes. */
+  #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
+
+  constructor(limit: TimeLimitOptions) {
+    this.#limit = limit;
+  }
+
+  /** The memory of the texts of the scripts, and that of the interpreter with the compiled ones. */
+  get bytes(): { readonly texts: number; readonly interpreter: number } {
+    return { texts: this.cache.bytes, interpreter: this.#machine?.bytes ?? 0 };
+  }
+
+  /** The script with this digest, in any case. */
+  get(digest: string): Script | undefined {
+    return this.cache.get(digest) ?? this.cache.get(digest.toLowerCase());
+  }
+
+  /** The stored script with this text, or a new one that is not stored. Throws a `RespError` for unknown flags. */
+  scriptOf(given: Uint8Array): Script {
+    const known = this.cache.find(given);
+    if (known) return known;
+    const text = new Uint8Array(given);
+    const sha = sha1(text);
+    return { sha, name: sha, text, ...withoutFlags(text) };
+  }
+
+  /** Decodes the libraries of functions. Undefined means that there are none. */
+  libraries(bytes: Uint8Array | undefined): FunctionLibraries {
+    if (!bytes) return FunctionLibraries.decode(undefined);
+    if (!this.#libraries || Buffer.compare(this.#libraries.bytes, bytes) !== 0)
+      this.#libraries = { bytes, libraries: FunctionLibraries.decode(bytes) };
+    return this.#libraries.libraries;
+  }
+
+  /** Compiles a script. Throws a `RespError` that describes the syntax error. */
+  check(script: Script): void {
+    try {
+      this.#ready().check(script.source, timeLimit(this.#limit, noKeys));
+    } catch (error) {
+      throw translated(error);
+    }
+  }
+
+  /**
+   * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was interrupted;
+   * then none of its writes are applied. `usedKeys`: see `timeLimit`.
+   */
+  run(
+    script: LuaSource,
+    keys: readonly Uint8Array[],
+    args: readonly Uint8Array[],
+    host: LuaHost,
+    usedKeys: () => number = noKeys,
+  ): RespReply {
+    try {
+      return this.#ready().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys));
+    } catch (error) {
+      throw translated(error);
+    }
+  }
+
+  #ready(): LuaMachine<RespReply> {
+    this.#machine ??= new LuaMachine({
+      version: redisVersion,
+      versionNumber: redisVersionNumber,
+      typed: typedReplies,
+      // Readers must not make the scripts of writers compile again. Only writers can load a library.
+      isGuest: ({ sha, isLibrary }) => {
+        const script = this.cache.get(sha);
+        return !isLibrary && !(script && this.cache.ownersOf(script).includes(writers));
+      },
+    });
+    return this.#machine;
+  }
+}
+
+/** A lack of memory is no reply, so that the writes of the script are not applied. */
+function translated(error: unknown): unknown {
+  if (!(error instanceof LuaError)) return error;
+  if (error.code === 'invalid') return new RespError(error.message);
+  return new DcacheError('too-large', `${error.message}; nothing was done`);
+}
+
+export function sha1(text: Uint8Array): string {
+  return createHash('sha1').update(text).digest('hex');
+}
+
+/** Parses a first line such as `#!lua flags=no-writes`. Throws the errors of Redis if it is invalid. */
+export function withoutFlags(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
+  if (text[0] !== 0x23 || text[1] !== 0x21) return { source: text, flags: undefined };
+  const end = text.indexOf(0x0a);
+  const [engine, ...options] = Buffer.from(text.subarray(0, end === -1 ? text.length : end))
+    .toString()
+    .trim()
+    .split(/\s+/);
+  if (end === -1) throw new RespError('ERR Invalid script shebang');
+  if (engine !== '#!lua') throw new RespError(`ERR Unexpected engine in script shebang: ${engine}`);
+  const flags: FunctionFlag[] = [];
+  for (const option of options) {
+    if (!option.startsWith('flags=')) throw new RespError(`ERR Unknown lua shebang option: ${option}`);
+    if (option === 'flags=') continue;
+    for (const flag of option.slice(6).split(',')) {
+      const known = functionFlags.find((one) => one === flag);
+      if (!known) throw new RespError(`ERR Unexpected flag in script shebang: ${flag}`);
+      flags.push(known);
+    }
+  }
+  // The line break stays, so that errors have the right line numbers.
+  return { source: text.subarray(end), flags };
+}

@@ -1,0 +1,129 @@
+import { FairLimit } from '@dcache/base';
+import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import { matches } from '../syntax/glob.js';
+
+/** Channels, patterns of channels, and the separate channels of SPUBLISH. */
+export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
+
+/** A client that can subscribe. */
+export interface Subscriber {
+  /** Only `Subscriptions` changes it. */
+  readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>>;
+  /** Sends a message that is not a reply; false if the client has gone. */
+  readonly push: (message: RespReply) => boolean;
+}
+
+/** Memory for the names to which clients of this node have subscribed, in bytes. */
+const maxNameBytes = 67_108_864;
+const nameOverheadBytes = 200;
+/** Maximum length of a name, in bytes: enough for a notification about the longest key. */
+const mostChannelBytes = 131_072;
+
+/** Throws a `RespError` for a name that is too long. */
+export function checkChannel(name: Uint8Array): void {
+  if (name.length > mostChannelBytes)
+    throw new RespError(`ERR the channel has ${name.length} bytes; at most ${mostChannelBytes} are allowed`);
+}
+
+/** The subscriptions of this node's clients. Names have one character for each byte. */
+export class Subscriptions {
+  readonly #clients: Readonly<Record<SubscriptionKind, Map<string, Set<Subscriber>>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  };
+  /** A pending change of a name, for which later subscribers wait, too. */
+  readonly #pending = new Map<string, Promise<void>>();
+  readonly #limit = new FairLimit(maxNameBytes);
+  /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
+  onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
+
+  /**
+   * Reserves memory for a client that is about to subscribe to these names. Throws a `RespError` without any change if
+   * the client would exceed its share.
+   */
+  reserve(kind: SubscriptionKind, names: ReadonlySet<string>, client: Subscriber): void {
+    const held = client.subscriptions[kind];
+    let bytes = 0;
+    for (const name of names) if (!held.has(name)) bytes += name.length + nameOverheadBytes;
+    if (this.#limit.take(client, bytes)) return;
+    throw new RespError(
+      `ERR the client would need ${bytes} bytes for its new subscriptions, and all clients together have ${this.#limit.bytes} of ${maxNameBytes}; a client can use as much as is left for the others. Nothing was subscribed`,
+    );
+  }
+
+  /** Must be called after `reserve`, once for each name. The caller must await the result. */
+  add(kind: SubscriptionKind, name: string, client: Subscriber): Promise<void> | undefined {
+    const held = client.subscriptions[kind];
+    if (held.has(name)) return undefined;
+    held.add(name);
+    const clients = this.#clients[kind].get(name);
+    if (clients) {
+      clients.add(client);
+      return this.#pending.get(`${kind} ${name}`);
+    }
+    this.#clients[kind].set(name, new Set([client]));
+    const heard = this.onInterest?.(kind, name, true);
+    if (!heard) return undefined;
+    const what = `${kind} ${name}`;
+    const waiting = heard.finally(() => {
+      if (this.#pending.get(what) === waiting) this.#pending.delete(what);
+    });
+    this.#pending.set(what, waiting);
+    return waiting;
+  }
+
+  delete(kind: SubscriptionKind, name: string, client: Subscriber): void {
+    if (!client.subscriptions[kind].delete(name)) return;
+    this.#limit.give(client, name.length + nameOverheadBytes);
+    const clients = this.#clients[kind].get(name)!;
+    clients.delete(client);
+    if (clients.size > 0) return;
+    this.#clients[kind].delete(name);
+    // Nobody receives the messages that still arrive.
+    this.onInterest?.(kind, name, false).catch(() => {});
+  }
+
+  deleteAll(client: Subscriber): void {
+    for (const kind of ['channel', 'pattern', 'shard'] as const)
+      for (const name of client.subscriptions[kind]) this.delete(kind, name, client);
+  }
+
+  /** Delivers a message to the clients of this node. Returns their number. */
+  deliver(kind: 'channel' | 'shard', channel: Uint8Array, message: Uint8Array): number {
+    const name = nameOf(channel);
+    let count = this.deliverTo(kind, name, channel, message);
+    if (kind === 'shard') return count;
+    for (const pattern of this.#clients.pattern.keys())
+      if (matches(Buffer.from(pattern, 'latin1'), channel))
+        count += this.deliverTo('pattern', pattern, channel, message);
+    return count;
+  }
+
+  /** Delivers a message to the subscribers of exactly this name. */
+  deliverTo(kind: SubscriptionKind, name: string, channel: Uint8Array, message: Uint8Array): number {
+    const clients = this.#clients[kind].get(name);
+    if (!clients) return 0;
+    const push =
+      kind === 'pattern'
+        ? new RespPush(['pmessage', Buffer.from(name, 'latin1'), channel, message])
+        : new RespPush([kind === 'shard' ? 'smessage' : 'message', channel, message]);
+    let count = 0;
+    for (const client of clients) count += Number(client.push(push));
+    return count;
+  }
+
+  /** Whether there are no subscriptions. */
+  get isEmpty(): boolean {
+    return this.#clients.channel.size + this.#clients.pattern.size === 0;
+  }
+
+  count(kind: SubscriptionKind, name: string): number {
+    return this.#clients[kind].get(name)?.size ?? 0;
+  }
+
+  names(kind: SubscriptionKind): readonly string[] {
+    return [...this.#clients[kind].keys()];
+  }
+}

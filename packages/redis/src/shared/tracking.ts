@@ -1,0 +1,265 @@
+import {
+  type Command,
+  CommandType,
+  keyWithoutDatabase,
+  type Reply,
+  RespPush,
+  type RespReply,
+  type RespVersion,
+} from '@dcache/protocol/commands';
+import type { Change } from '@dcache/state';
+import { nameOf } from '@dcache/state';
+import type { RespCache } from '../node/cache.js';
+import type { Subscriber } from './subscriptions.js';
+
+/** Memory for the keys that clients have read, in bytes. Above it, the oldest keys are invalidated. */
+const maxTableBytes = 67_108_864;
+const keyOverheadBytes = 250;
+/** Maximum number of a client's own writes whose changes have not arrived here yet. */
+const maxOwn = 10_000;
+/** The channel on which clients of RESP2 receive invalidations. */
+const channel = '__redis__:invalidate';
+
+/** The options of CLIENT TRACKING. */
+export interface TrackingOptions {
+  readonly isBroadcast: boolean;
+  readonly isNoLoop: boolean;
+  /** Which reads are tracked: all, those after CACHING YES, or all but those after CACHING NO. */
+  readonly reads: 'all' | 'optin' | 'optout';
+  /** The id of the client that receives the messages instead, or 0. */
+  readonly redirect: number;
+  /** Prefixes of keys for `isBroadcast`, with one character for each byte. The empty one stands for all keys. */
+  readonly prefixes: readonly string[];
+}
+
+/** A change that this client may have made itself. */
+interface Held {
+  readonly name: string | undefined;
+  readonly revision: number;
+  /** For `isBroadcast`. */
+  readonly prefix?: string;
+}
+
+export interface ClientTracking extends TrackingOptions {
+  /** The argument of CLIENT CACHING for the next command. */
+  caching: 'yes' | 'no' | undefined;
+  /**
+   * For `isNoLoop`: the number of pending writes, the changes that have arrived meanwhile, and the revisions of the
+   * client's own writes.
+   */
+  writing: number;
+  held: Held[];
+  readonly own: Set<number>;
+  /** Changed keys by their prefix. Each prefix gets a message at the end of this turn, as in Redis. */
+  readonly batches: Map<string, Set<string>>;
+}
+
+/** A client that can use CLIENT TRACKING. */
+export interface TrackedClient extends Subscriber {
+  readonly id: number;
+  /** Only `Tracking` sets it. */
+  tracking: ClientTracking | undefined;
+  readonly writer: { readonly version: RespVersion };
+}
+
+const ignore = (): void => {};
+
+/** Notifies clients when keys that they may have cached change, on any node. */
+export class Tracking {
+  readonly #clients: ReadonlyMap<number, TrackedClient>;
+  readonly #cache: Pick<RespCache, 'write' | 'listen'>;
+  #stopListening: () => void = () => {};
+  readonly #trackers = new Set<TrackedClient>();
+  /** The ids of the clients that have read a key, by its name. */
+  readonly #readers = new Map<string, Set<number>>();
+  #bytes = 0;
+  #items = 0;
+  #maxKeys = 1_000_000;
+
+  constructor(clients: ReadonlyMap<number, TrackedClient>, cache: Pick<RespCache, 'write' | 'listen'>) {
+    this.#clients = clients;
+    this.#cache = cache;
+  }
+
+  /** The most keys in the table, as in Redis. 0 means that only their memory is limited. */
+  get maxKeys(): number {
+    return this.#maxKeys;
+  }
+
+  set maxKeys(count: number) {
+    this.#maxKeys = count;
+    this.#trim();
+  }
+
+  get clients(): number {
+    return this.#trackers.size;
+  }
+
+  get keys(): number {
+    return this.#readers.size;
+  }
+
+  /** The number of readers of all keys together. */
+  get items(): number {
+    return this.#items;
+  }
+
+  get prefixes(): number {
+    return new Set([...this.#trackers].flatMap(({ tracking }) => tracking!.prefixes)).size;
+  }
+
+  start(client: TrackedClient, options: TrackingOptions): void {
+    const fresh = { caching: undefined, writing: 0, held: [], own: new Set<number>(), batches: new Map() };
+    client.tracking = { ...fresh, ...client.tracking, ...options };
+    this.#trackers.add(client);
+    // Changes cost nothing if no client uses tracking.
+    if (this.#trackers.size > 1) return;
+    this.#stopListening();
+    this.#stopListening = this.#cache.listen((change) => this.#changed(change));
+  }
+
+  stop(client: TrackedClient): void {
+    client.tracking = undefined;
+    if (!this.#trackers.delete(client) || this.#trackers.size > 0) return;
+    this.#stopListening();
+    this.#forget();
+  }
+
+  #forget(): void {
+    this.#readers.clear();
+    this.#bytes = 0;
+    this.#items = 0;
+  }
+
+  /**
+   * Returns a function that records the keys that the client's next command reads. Call it at the moment of the read.
+   */
+  reader({ id, tracking }: TrackedClient): (names: readonly string[]) => void {
+    const counts =
+      tracking &&
+      !tracking.isBroadcast &&
+      (tracking.reads === 'all' || tracking.caching === 'yes' || (tracking.reads === 'optout' && !tracking.caching));
+    return counts ? (names) => this.#remember(id, names) : ignore;
+  }
+
+  /** Writes for a client that may use NOLOOP, which excludes its own changes. */
+  write(client: TrackedClient, command: Command): Promise<Reply> {
+    return client.tracking?.isNoLoop ? this.#writeOwn(client, command) : this.#cache.write(command);
+  }
+
+  async #writeOwn(client: TrackedClient, command: Command): Promise<Reply> {
+    const tracking = client.tracking!;
+    tracking.writing++;
+    try {
+      const reply = await this.#cache.write(command);
+      // The change may arrive here before or after the leader's reply.
+      for (const revision of revisionsOf(command, reply)) tracking.own.add(revision);
+      for (const oldest of tracking.own) if (tracking.own.size > maxOwn) tracking.own.delete(oldest);
+      return reply;
+    } finally {
+      if (--tracking.writing === 0) {
+        const { held } = tracking;
+        tracking.held = [];
+        for (const one of held) this.#tell(client, one);
+      }
+    }
+  }
+
+  #remember(id: number, names: readonly string[]): void {
+    for (const name of names) {
+      const readers = this.#readers.get(name);
+      if (readers) {
+        if (readers.has(id)) continue;
+        readers.add(id);
+        this.#bytes += 16;
+        this.#items++;
+        continue;
+      }
+      this.#readers.set(name, new Set([id]));
+      this.#bytes += name.length + keyOverheadBytes;
+      this.#items++;
+    }
+    this.#trim();
+  }
+
+  /** Invalidates the oldest keys above the limits. */
+  #trim(): void {
+    for (const oldest of this.#readers.keys()) {
+      if (this.#bytes <= maxTableBytes && (this.#maxKeys === 0 || this.#readers.size <= this.#maxKeys)) break;
+      this.#invalidate({ name: oldest, revision: 0 });
+    }
+  }
+
+  #changed({ kind, key, revision: number }: Change): void {
+    // Expiry and eviction are not writes of a client.
+    const revision = kind === 'expired' || kind === 'evicted' ? 0 : number;
+    if (kind === 'clear' || kind === 'replaced') {
+      this.#forget();
+      for (const client of this.#trackers) this.#tell(client, { name: undefined, revision });
+      return;
+    }
+    const name = nameOf(key);
+    const ofClient = nameOf(keyWithoutDatabase(key));
+    this.#invalidate({ name, revision });
+    for (const client of this.#trackers) {
+      const { isBroadcast, prefixes } = client.tracking!;
+      // Prefixes do not overlap, so a key has only one.
+      const prefix = prefixes.find((one) => ofClient.startsWith(one));
+      // As in Redis, a key of several databases is named once.
+      if (isBroadcast && prefix !== undefined) this.#tell(client, { name: ofClient, revision, prefix });
+    }
+  }
+
+  #invalidate(change: Held & { readonly name: string }): void {
+    const { name } = change;
+    const readers = this.#readers.get(name);
+    if (!readers) return;
+    this.#readers.delete(name);
+    this.#bytes -= name.length + keyOverheadBytes + 16 * (readers.size - 1);
+    this.#items -= readers.size;
+    for (const id of readers) {
+      const client = this.#clients.get(id);
+      if (client?.tracking && !client.tracking.isBroadcast) this.#tell(client, change);
+    }
+  }
+
+  #tell(client: TrackedClient, change: Held): void {
+    const { tracking } = client;
+    if (!tracking || (change.revision > 0 && tracking.own.delete(change.revision))) return;
+    if (tracking.writing > 0) tracking.held.push(change);
+    else if (change.name === undefined) this.#send(client, undefined);
+    else if (!tracking.isBroadcast) this.#send(client, [change.name]);
+    else {
+      const { batches } = tracking;
+      const { name, prefix = '' } = change;
+      if (batches.size === 0) process.nextTick(() => this.#sendBatches(client, batches));
+      const batch = batches.get(prefix);
+      if (batch) batch.add(name);
+      else batches.set(prefix, new Set([name]));
+    }
+  }
+
+  #sendBatches(client: TrackedClient, batches: Map<string, Set<string>>): void {
+    for (const prefix of [...batches.keys()].sort()) if (client.tracking) this.#send(client, [...batches.get(prefix)!]);
+    batches.clear();
+  }
+
+  /** Invalidates these keys, or all keys if `names` is undefined. */
+  #send(client: TrackedClient, names: readonly string[] | undefined): void {
+    const { redirect } = client.tracking!;
+    const target = redirect === 0 ? client : this.#clients.get(redirect);
+    // As in Redis, the message does not contain the database.
+    const keys: RespReply = names?.map((name) => keyWithoutDatabase(Buffer.from(name, 'latin1')));
+    if (!target) {
+      if (client.writer.version === 3) client.push(new RespPush(['tracking-redir-broken', redirect]));
+    } else if (target.writer.version === 3) target.push(new RespPush(['invalidate', keys]));
+    else if (redirect !== 0 && target.subscriptions.channel.has(channel))
+      target.push(new RespPush(['message', channel, keys]));
+  }
+}
+
+/** Each change has its own revision. Those of one command are consecutive. */
+function revisionsOf(command: Command, { revision, results }: Reply): readonly number[] {
+  if (command.type === CommandType.setMany) return command.sets.map((_, at) => revision - at);
+  return (results ?? [{ revision }]).map((one) => one.revision);
+}

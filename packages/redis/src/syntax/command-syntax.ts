@@ -1,0 +1,139 @@
+import { RespMap, type RespReply, RespSimple } from '@dcache/protocol/commands';
+import { textOf } from './arguments.js';
+import type { CommandSpec, KeyRange } from './command-spec.js';
+
+/** An argument in the form of COMMAND DOCS. */
+export interface Argument {
+  readonly name: string;
+  readonly type: string;
+  readonly token?: string | undefined;
+  readonly flags: readonly string[];
+  readonly parts?: readonly Argument[];
+}
+
+const keyNames = /^(key\d?|source|destination|destkey|sourcekey|newkey)$/;
+const integerNames =
+  /^(seconds|milliseconds|offset|start|end|index\d?|count|numkeys|timeout|db|destination-db|increment|decrement)$/;
+
+/** Reads a sequence up to its end, or to the bracket that closes it. Several alternatives become one argument. */
+function readSequence(words: string[]): readonly Argument[] {
+  const alternatives: Argument[][] = [[]];
+  for (let word = words.shift(); word !== undefined && word !== ']' && word !== ')'; word = words.shift()) {
+    const sequence = alternatives.at(-1)!;
+    if (word === '|') alternatives.push([]);
+    else if (word === '...') sequence.push(withFlag(sequence.pop()!, 'multiple'));
+    else if (word === '[') sequence.push(withFlag(together(readSequence(words)), 'optional'));
+    else if (word === '(') sequence.push(together(readSequence(words)));
+    else if (word !== word.toUpperCase()) sequence.push({ name: word, type: typeOf(word), flags: [] });
+    else if (!/^[a-z(]/.test(words[0] ?? ''))
+      sequence.push({ name: word.toLowerCase(), type: 'pure-token', token: word, flags: [] });
+    else {
+      const next = words.shift()!;
+      const value = next === '(' ? together(readSequence(words)) : { name: next, type: typeOf(next), flags: [] };
+      sequence.push({ ...value, token: word });
+    }
+  }
+  if (alternatives.length === 1) return alternatives[0]!;
+  const parts = alternatives.map(together);
+  return [{ name: parts[0]!.name, type: 'oneof', flags: [], parts }];
+}
+
+function typeOf(name: string): string {
+  return keyNames.test(name) ? 'key' : integerNames.test(name) ? 'integer' : 'string';
+}
+
+function withFlag(argument: Argument, flag: string): Argument {
+  return { ...argument, flags: [...argument.flags, flag] };
+}
+
+/** Combines a sequence of several arguments into one. */
+function together(parts: readonly Argument[]): Argument {
+  return parts.length === 1
+    ? parts[0]!
+    : { name: parts.map(({ name }) => name).join('-'), type: 'block', flags: [], parts };
+}
+
+function toReply({ name, type, token, flags, parts }: Argument): RespReply {
+  const pairs: [RespReply, RespReply][] = [
+    ['name', name],
+    ['type', type],
+  ];
+  if (!parts && type !== 'pure-token') pairs.push(['display_text', name]);
+  if (type === 'key') pairs.push(['key_spec_index', 0]);
+  if (token !== undefined) pairs.push(['token', token]);
+  if (flags.length > 0) pairs.push(['flags', flags.map((flag) => new RespSimple(flag))]);
+  if (parts) pairs.push(['arguments', parts.map(toReply)]);
+  return new RespMap(pairs);
+}
+
+/** Reads the syntax of a command. `CommandSpec.syntax` explains its form. */
+export function parseSyntax(text: string): readonly Argument[] {
+  return readSequence(text.match(/\.\.\.|[[\]()|]|[^\s[\]()|]+/g) ?? []);
+}
+
+/** The arguments of a command in the form of COMMAND DOCS. */
+export function argumentsOf(syntax: string): RespReply {
+  return parseSyntax(syntax).map(toReply);
+}
+
+const isOptional = ({ flags }: Argument): boolean => flags.includes('optional');
+const isRepeated = ({ flags }: Argument): boolean => flags.includes('multiple');
+
+/** The smallest number of words that an argument takes. */
+function sizeOf(argument: Argument): number {
+  const { type, token, parts } = argument;
+  if (isOptional(argument)) return 0;
+  if (type === 'pure-token') return 1;
+  const sizes = parts?.map(sizeOf) ?? [1];
+  const size = type === 'oneof' ? Math.min(...sizes) : sizes.reduce((sum, one) => sum + one, 0);
+  return size + Number(token !== undefined);
+}
+
+function isFixed(argument: Argument): boolean {
+  const { type, parts } = argument;
+  if (isOptional(argument) || isRepeated(argument) || !(parts?.every(isFixed) ?? true)) return false;
+  return type !== 'oneof' || new Set(parts!.map(sizeOf)).size === 1;
+}
+
+/** As `CommandSpec.arity`. */
+export function arityOf(parts: readonly Argument[]): number {
+  const least = parts.reduce((sum, part) => sum + sizeOf(part), 1);
+  return parts.every(isFixed) ? least : -least;
+}
+
+/** Whether the argument is a key, or a group that begins with one. */
+function isKey({ type, token, parts }: Argument): boolean {
+  return token === undefined && (type === 'key' || (type === 'block' && parts![0]!.type === 'key'));
+}
+
+/** As `CommandSpec.keys`: the first keys whose positions are always the same. */
+export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
+  const at = parts.findIndex(isKey);
+  const before = parts.slice(0, at);
+  if (at === -1 || !before.every(isFixed) || before.some(({ name }) => name === 'numkeys')) return undefined;
+  const first = before.reduce((sum, part) => sum + sizeOf(part), 1);
+  let count = 1;
+  while (!isRepeated(parts[at + count - 1]!) && parts[at + count] && isKey(parts[at + count]!)) count++;
+  const last = parts[at + count - 1]!;
+  if (!isRepeated(last)) return [first, first + count - 1, 1];
+  const behind = parts.slice(at + count).reduce((sum, part) => sum + sizeOf(part), 0);
+  return [first, -1 - behind, last.parts ? sizeOf(last) : 1];
+}
+
+/** As `CommandSpec.keysAt`, for commands with `numkeys`. Undefined for all others. */
+export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
+  const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
+  if (at === 0) return undefined;
+  const fixed = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
+  return (args) => {
+    const given = args[at];
+    // Most commands have up to nine keys.
+    const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
+    const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
+    if (!(count > 0 && count < args.length - at)) return undefined;
+    const places = new Array<number>(fixed.length + count);
+    for (let index = 0; index < places.length; index++)
+      places[index] = index < fixed.length ? fixed[index]! : at + 1 + index - fixed.length;
+    return places;
+  };
+}

@@ -1,0 +1,52 @@
+import { databaseOf, keyIn } from '@dcache/protocol/commands';
+import type { Arguments, CommandSpec } from './command-spec.js';
+
+/** Calls `visit` for the position of each key among the arguments. Returns false if there are none, or if they are unknown. */
+function forEachKey({ keys, keysAt }: CommandSpec, args: Arguments, visit: (at: number) => void): boolean {
+  const places = keysAt?.(args);
+  if (places) {
+    for (const at of places) visit(at);
+    return true;
+  }
+  if (keysAt || !keys) return false;
+  const [first, last, step] = keys;
+  const end = Math.min(last < 0 ? args.length + last : last, args.length - 1);
+  for (let at = first; at <= end; at += step) visit(at);
+  return true;
+}
+
+/** The keys among the arguments. Undefined if there are none, or if they are unknown. */
+export function keysIn(command: CommandSpec, args: Arguments): Arguments | undefined {
+  const keys: Uint8Array[] = [];
+  return forEachKey(command, args, (at) => keys.push(args[at]!)) ? keys : undefined;
+}
+
+/** Whether `keysIn` returns keys. */
+export function hasKnownKeys({ keys, keysAt }: CommandSpec, args: Arguments): boolean {
+  return keysAt ? keysAt(args) !== undefined : keys !== undefined;
+}
+
+/** The first of the keys, without a list of them. */
+export function firstKey({ keys, keysAt }: CommandSpec, args: Arguments): Uint8Array | undefined {
+  const at = keys ? keys[0] : keysAt?.(args)?.[0];
+  return at === undefined ? undefined : args[at];
+}
+
+/** Returns the arguments with each key replaced by the result of `change`. */
+export function withKeys(command: CommandSpec, args: Arguments, change: (key: Uint8Array) => Uint8Array): Arguments {
+  const changed = [...args];
+  return forEachKey(command, args, (at) => (changed[at] = change(args[at]!))) ? changed : args;
+}
+
+function hasDatabase(key: Uint8Array): boolean {
+  return databaseOf(key) !== 0;
+}
+
+/**
+ * Returns the arguments with the keys as the store keeps them. All commands run on such arguments. Throws as `keyIn` does.
+ */
+export function withStoredKeys(command: CommandSpec, args: Arguments, database: number): Arguments {
+  // Hardly any argument has the prefix, and finding the keys costs more than looking at all arguments.
+  if (database === 0 && !args.some(hasDatabase)) return args;
+  return withKeys(command, args, (key) => keyIn(database, key));
+}

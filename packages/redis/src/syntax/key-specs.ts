@@ -1,0 +1,217 @@
+import { RespMap, type RespReply, RespSet, RespSimple } from '@dcache/protocol/commands';
+import { textOf, word } from './arguments.js';
+import type { Arguments, CommandSpec } from './command-spec.js';
+
+/** Where the first key is: at a position, or behind a keyword, which is searched from the position `from` on. */
+type First = number | readonly [keyword: string, from: number] | 'unknown';
+
+interface Range {
+  /** From the first key if positive or 0, else from the end. */
+  readonly last: number;
+  readonly step: number;
+  /** With 2, half of the arguments behind the first key are keys. */
+  readonly limit: number;
+}
+
+/** The keys that a command uses in one way, as COMMAND describes them. */
+interface KeySpec {
+  /** `RO`, `RW`, `OW` (overwrites) or `RM` (removes), and what happens with the value. */
+  readonly flags: string;
+  readonly first: First;
+  /** `counted`: a number is before the keys. */
+  readonly find: Range | 'counted';
+}
+
+const one = (flags: string, first: First = 1): KeySpec => ({ flags, first, find: { last: 0, step: 1, limit: 0 } });
+const many = (flags: string, first: First = 1, { last = -1, step = 1, limit = 0 }: Partial<Range> = {}): KeySpec => ({
+  flags,
+  first,
+  find: { last, step, limit },
+});
+const counted = (flags: string, first = 1): KeySpec => ({ flags, first, find: 'counted' });
+
+const [reads, writes, changes] = ['RO access', 'OW update', 'RW access update'];
+const [takes, adds, removes] = ['RW access delete', 'RW insert', 'RW delete'];
+
+/** How commands use their keys. Commands with subcommands are last. */
+const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[] = [
+  [
+    'get getrange substr getbit bitcount bitpos bitfield_ro hget hmget hgetall hkeys hvals hrandfield hscan',
+    one(reads),
+  ],
+  ['smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange', one(reads)],
+  ['zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos', one(reads)],
+  ['georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl', one(reads)],
+  ['expiretime pexpiretime dump', one(reads)],
+  ['strlen hlen hexists hstrlen scard sismember zcard llen xlen type', one('RO')],
+  ['getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex', one(changes)],
+  ['set bitfield', one(`${changes} variable_flags`)],
+  ['setex psetex restore', one(writes)],
+  ['setnx', one('OW insert')],
+  ['getdel spop zpopmin zpopmax lpop rpop', one(takes)],
+  ['append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert', one(adds)],
+  ['setrange hset hmset zadd geoadd lset xsetid xack xclaim expire pexpire expireat pexpireat', one('RW update')],
+  ['persist xadd', one('RW update')],
+  ['hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim', one(removes)],
+  ['mget sinter sunion sdiff', many(reads)],
+  ['mset', many(writes, 1, { step: 2 })],
+  ['msetnx', many('OW insert', 1, { step: 2 })],
+  ['lcs', many(reads, 1, { last: 1 })],
+  ['pfcount', many('RW access')],
+  ['del unlink', many('RM delete')],
+  ['exists touch watch', many('RO')],
+  ['blpop brpop bzpopmin bzpopmax', many(takes, 1, { last: -2 })],
+  ['sintercard zunion zinter zdiff zintercard', counted(reads)],
+  ['zmpop lmpop', counted(takes)],
+  ['blmpop bzmpop', counted(takes, 2)],
+  ['eval evalsha fcall', counted(changes, 2)],
+  ['eval_ro evalsha_ro fcall_ro', counted(reads, 2)],
+  ['bitop', one(writes, 2), many(reads, 3)],
+  ['pfmerge', one('RW access insert'), many(reads, 2)],
+  ['smove lmove rpoplpush blmove brpoplpush', one(takes), one(adds, 2)],
+  ['sinterstore', one('RW update'), many(reads, 2)],
+  ['sunionstore sdiffstore', one(writes), many(reads, 2)],
+  ['zrangestore geosearchstore', one(writes), one(reads, 2)],
+  ['zunionstore zinterstore zdiffstore', one(writes), counted(reads, 2)],
+  ['georadius', one(reads), one(writes, ['STORE', 6]), one(writes, ['STOREDIST', 6])],
+  ['georadiusbymember', one(reads), one(writes, ['STORE', 5]), one(writes, ['STOREDIST', 5])],
+  ['sort', one(reads), one(reads, 'unknown'), one(writes, 'unknown')],
+  ['sort_ro', one(reads), one(reads, 'unknown')],
+  ['rename', one(takes), one(writes, 2)],
+  ['renamenx', one(takes), one('OW insert', 2)],
+  ['copy', one(reads), one(writes, 2)],
+  ['xread', many(reads, ['STREAMS', 1], { limit: 2 })],
+  ['xreadgroup', many(reads, ['STREAMS', 4], { limit: 2 })],
+  ['ssubscribe sunsubscribe', many('not_key')],
+  ['spublish', one('not_key')],
+  ['xgroup|delconsumer xgroup|destroy', one(removes, 2)],
+  ['xgroup|createconsumer xgroup|create', one(adds, 2)],
+  ['xgroup|setid', one('RW update', 2)],
+  ['xinfo|stream xinfo|consumers xinfo|groups', one(reads, 2)],
+  ['memory|usage object|freq object|idletime object|encoding object|refcount', one('RO', 2)],
+];
+
+const specs: ReadonlyMap<string, readonly KeySpec[]> = new Map(
+  table.flatMap(([names, ...all]) => names.split(' ').map((name) => [name, all] as const)),
+);
+
+const isKey = ({ flags }: KeySpec): boolean => flags !== 'not_key';
+
+/** Whether a command, or a subcommand such as `object|freq`, has keys. */
+export function hasKeys(name: string): boolean {
+  return specs.get(name)?.some(isKey) ?? false;
+}
+
+function firstAt(first: First, args: Arguments): number | undefined {
+  if (typeof first === 'number') return first;
+  if (first === 'unknown') return undefined;
+  const [keyword, from] = first;
+  const at = args.findIndex((arg, index) => index >= from && index < args.length - 1 && word(arg) === keyword);
+  return at === -1 ? undefined : at + 1;
+}
+
+/** The positions of the keys. Undefined if the arguments are wrong. */
+function placesOf({ first, find }: KeySpec, args: Arguments): readonly number[] | undefined {
+  const start = firstAt(first, args);
+  if (start === undefined) return [];
+  if (find === 'counted') {
+    const count = Number(args[start] && textOf(args[start]));
+    if (!(count > 0 && start + count < args.length)) return undefined;
+    return Array.from({ length: count }, (_, at) => start + 1 + at);
+  }
+  const { last, step, limit } = find;
+  const end =
+    last >= 0
+      ? start + last
+      : limit > 1
+        ? start + Math.floor((args.length - start) / limit) + last
+        : args.length + last;
+  if (end >= args.length || end < start) return undefined;
+  return Array.from({ length: Math.floor((end - start) / step) + 1 }, (_, at) => start + at * step);
+}
+
+/** Commands whose use of the key depends on the arguments. */
+const variable: Readonly<Record<string, (args: Arguments) => string>> = {
+  set: (args) => (args.slice(3).some((arg) => word(arg) === 'GET') ? changes : writes),
+  bitfield: (args) => {
+    for (let at = 2; at < args.length; ) {
+      const size = { GET: 3, OVERFLOW: 2 }[word(args[at])];
+      if (size === undefined || at + size > args.length) return changes;
+      at += size;
+    }
+    return reads;
+  },
+};
+
+/** The keys of a command with their flags, in the order of its specifications. Undefined if the arguments are wrong. */
+export function keyUses(
+  name: string,
+  { keysAt }: Pick<CommandSpec, 'keysAt'>,
+  args: Arguments,
+): readonly (readonly [key: Uint8Array, flags: string])[] | undefined {
+  // Its key for the result can be anywhere.
+  if (name === 'sort') return keysAt!(args)?.map((at) => [args[at]!, at === 1 ? reads : writes]);
+  const uses: (readonly [Uint8Array, string])[] = [];
+  for (const spec of specs.get(name)?.filter(isKey) ?? []) {
+    const places = placesOf(spec, args);
+    if (!places) return undefined;
+    for (const at of places) uses.push([args[at]!, variable[name]?.(args) ?? spec.flags]);
+  }
+  return uses;
+}
+
+export function flagSet(flags: string): RespReply {
+  return new RespSet(
+    flags
+      .split(' ')
+      .filter(Boolean)
+      .map((flag) => new RespSimple(flag)),
+  );
+}
+
+function described(type: string, spec: readonly (readonly [RespReply, RespReply])[]): RespReply {
+  return new RespMap([
+    ['type', type],
+    ['spec', new RespMap(spec)],
+  ]);
+}
+
+function beginning(first: First): RespReply {
+  if (first === 'unknown') return described(first, []);
+  if (typeof first === 'number') return described('index', [['index', first]]);
+  const [keyword, from] = first;
+  return described('keyword', [
+    ['keyword', keyword],
+    ['startfrom', from],
+  ]);
+}
+
+function finding({ first, find }: KeySpec): RespReply {
+  if (first === 'unknown') return described(first, []);
+  if (find === 'counted')
+    return described('keynum', [
+      ['keynumidx', 0],
+      ['firstkey', 1],
+      ['keystep', 1],
+    ]);
+  return described('range', [
+    ['lastkey', find.last],
+    ['keystep', find.step],
+    ['limit', find.limit],
+  ]);
+}
+
+/** The key specifications of a command in the form of COMMAND. */
+export function keySpecsOf(name: string): RespReply {
+  const all = specs.get(name) ?? [];
+  return new RespSet(
+    all.map(
+      (spec) =>
+        new RespMap([
+          ['flags', flagSet(spec.flags)],
+          ['begin_search', beginning(spec.first)],
+          ['find_keys', finding(spec)],
+        ]),
+    ),
+  );
+}

@@ -1,0 +1,43 @@
+import { parseInteger, RespError } from '@dcache/protocol/commands';
+import type { Arguments } from './command-spec.js';
+import { count, integer, syntaxError, word } from './arguments.js';
+
+/** The arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP. */
+export interface PopArguments {
+  readonly keys: Arguments;
+  /** Whether items are taken from the end. */
+  readonly isReverse: boolean;
+  readonly most: number;
+}
+
+/**
+ * Reads `numkeys key ... side [COUNT count]` from the argument `at` on. `sides` tells for each word whether it means the end.
+ * Throws a `RespError`.
+ */
+export function popArguments(args: Arguments, at: number, sides: Readonly<Record<string, boolean>>): PopArguments {
+  const keyCount = Number(parseInteger(args[at]!) ?? 0n);
+  if (keyCount <= 0) throw new RespError('ERR numkeys should be greater than 0');
+  const end = at + 1 + keyCount;
+  const side = word(args[end]);
+  if (!Object.hasOwn(sides, side)) throw syntaxError();
+  const rest = args.slice(end + 1);
+  if (rest.length !== 0 && (rest.length !== 2 || word(rest[0]) !== 'COUNT')) throw syntaxError();
+  const most = rest[1] ? Number(parseInteger(rest[1]) ?? 0n) : 1;
+  if (most <= 0) throw new RespError('ERR count should be greater than 0');
+  return { keys: args.slice(at + 1, end), isReverse: sides[side]!, most: Math.min(most, Number.MAX_SAFE_INTEGER) };
+}
+
+/** The count of LPOP, SPOP and ZPOPMIN. Throws a `RespError`. */
+export function popCount(argument: Uint8Array): number {
+  const wanted = Number(parseInteger(argument) ?? -1n);
+  if (wanted < 0) throw new RespError('ERR value is out of range, must be positive');
+  return Math.min(wanted, Number.MAX_SAFE_INTEGER);
+}
+
+/** The count of HRANDFIELD and its relatives, which can be negative. Throws a `RespError`. */
+export function randomCount(argument: Uint8Array): number {
+  const most = 2n ** 63n - 1n;
+  if (integer(argument) < -most)
+    throw new RespError(`ERR value is out of range, value must between -${most} and ${most}`);
+  return count(argument);
+}

@@ -1,0 +1,59 @@
+import type { Collection, Item } from '@dcache/base';
+import { RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments } from './command-spec.js';
+import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
+import { checkPattern, matches } from './glob.js';
+
+/** The most that a page of SCAN and its relatives reads. */
+const mostScanned = 10_000;
+
+export interface ScanOptions {
+  readonly pattern: Uint8Array | undefined;
+  readonly count: number;
+  /** In lower case. */
+  readonly type: string | undefined;
+}
+
+/** The position in a cursor. Throws a `RespError`. */
+export function cursorOf(argument: Uint8Array): number {
+  const text = stringOf(argument);
+  const [, sign, digits] = /^([+-]?)0*([1-9]\d{0,19}|0)$/.exec(text || '0') ?? [];
+  if (digits === undefined || BigInt(digits) >= 2n ** 64n) throw new RespError('ERR invalid cursor');
+  // As in C, a negative number counts from 2^64. Such a place is behind all items.
+  const place = Number(BigInt.asUintN(64, BigInt(sign + digits)));
+  return Math.min(place, Number.MAX_SAFE_INTEGER);
+}
+
+/** The options of SCAN and its relatives from the argument `from` on. */
+export function scanOptions(args: Arguments, from: number, hasTypes = false): ScanOptions {
+  let [pattern, count, type] = [undefined as Uint8Array | undefined, 10, undefined as string | undefined];
+  for (let at = from; at < args.length; at += 2) {
+    const [option, value] = [word(args[at]), args[at + 1]];
+    if (!value) throw syntaxError();
+    if (option === 'MATCH') {
+      checkPattern(value);
+      pattern = value;
+    } else if (option === 'TYPE' && hasTypes) type = textOf(value).toLowerCase();
+    else if (option !== 'COUNT') throw syntaxError();
+    else {
+      count = Number(integer(value));
+      if (count < 1) throw syntaxError();
+    }
+  }
+  return { pattern, count: Math.min(count, mostScanned), type };
+}
+
+/** HSCAN, SSCAN and ZSCAN. `toReplies` returns the elements of the reply for an item. */
+export function scanItems(
+  args: Arguments,
+  find: (key: Uint8Array) => Collection | undefined,
+  toReplies: (item: Item) => readonly RespReply[],
+): RespReply {
+  const place = cursorOf(args[2]!);
+  const collection = find(args[1]!);
+  if (!collection) return ['0', []];
+  const { pattern, count } = scanOptions(args, 3);
+  const { items, next } = collection.scan(place, count);
+  const found = pattern ? items.filter(({ member }) => matches(pattern, member)) : items;
+  return [String(next), found.flatMap(toReplies)];
+}

@@ -1,0 +1,35 @@
+import { RespError } from '@dcache/protocol/commands';
+import { textOf } from './arguments.js';
+import type { Arguments, CommandSpec } from './command-spec.js';
+
+export function hasArity(arity: number, { length }: Arguments): boolean {
+  return arity > 0 ? length === arity : length >= -arity;
+}
+
+/** Checks the name of the subcommand and the number of its arguments. Throws a `RespError`. */
+export function checkSubcommand({ name, subcommands }: CommandSpec, args: Arguments): void {
+  if (!subcommands || args.length < 2) return;
+  const asked = textOf(args[1]!);
+  const known = subcommands.get(asked.toLowerCase());
+  if (!known) throw new RespError(`ERR unknown subcommand '${asked.slice(0, 128)}'. Try ${name.toUpperCase()} HELP.`);
+  if (!hasArity(known.arity, args))
+    throw new RespError(`ERR wrong number of arguments for '${name}|${asked.toLowerCase()}' command`);
+}
+
+/** Longer arguments are no subcommand. */
+const mostNameBytes = 32;
+
+/** The name of a command with its subcommand, such as `client|list`. */
+export function fullName({ name, subcommands }: CommandSpec, args: Arguments): string {
+  const first = args[1];
+  if (!subcommands || !first || first.length > mostNameBytes) return name;
+  const asked = textOf(first).toLowerCase();
+  return subcommands.has(asked) ? `${name}|${asked}` : name;
+}
+
+/** The error for a subcommand with too many arguments, where Redis has no exact one. */
+export function misused([command, subcommand]: Arguments): RespError {
+  const name = textOf(subcommand!).slice(0, 128);
+  const container = textOf(command!).toUpperCase();
+  return new RespError(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`);
+}

@@ -1,0 +1,17 @@
+/** The parts that an I/O thread uses. They do not load the other commands. */
+export type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from './command/command.js';
+export { type Claim, claimOf } from './connection/key-claims.js';
+export { type EndCommand, mostAheadBytes, Pipeline } from './connection/pipeline.js';
+export type { Slot } from './connection/reply-queue.js';
+export { UnreadReplies } from './connection/unread-replies.js';
+export { mostNow } from './execution/run.js';
+export { singleWrite } from './execution/single-write.js';
+export { Accounting } from './shared/accounting.js';
+export { beginsWithGet, GetFastPath } from './shared/get-fast-path.js';
+export { textOf } from './syntax/arguments.js';
+export { toError } from './syntax/errors.js';
+export { keysIn } from './syntax/key-places.js';
+export { checkWrite, requestReader } from './syntax/sizes.js';
+export { hasArity } from './syntax/subcommands.js';
+export { keyCommands } from './types/keys.js';
+export { stringCommands } from './types/strings.js';

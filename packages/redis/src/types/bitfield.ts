@@ -1,0 +1,127 @@
+import { RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries } from '../command/command.js';
+import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { bitOffset, longestValueBytes, writePart } from './bits.js';
+
+type Overflow = 'WRAP' | 'SAT' | 'FAIL';
+
+/** One GET, SET or INCRBY. */
+interface Operation {
+  readonly name: 'GET' | 'SET' | 'INCRBY';
+  readonly isSigned: boolean;
+  readonly bits: number;
+  /** The offset of the first bit. */
+  readonly offset: number;
+  readonly amount: bigint;
+  readonly overflow: Overflow;
+}
+
+function typeOf(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
+  const [, sign, digits] = /^([iu])(\d{1,2})$/.exec(textOf(argument)) ?? [];
+  const bits = Number(digits);
+  if (!(bits >= 1 && bits <= (sign === 'i' ? 64 : 63)))
+    throw new RespError(
+      'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
+    );
+  return { isSigned: sign === 'i', bits };
+}
+
+/** `#3` means the offset 3 * `bits`. */
+function offsetOf(argument: Uint8Array, bits: number, maxValueBytes: number): number {
+  if (argument[0] !== 0x23) return bitOffset(argument, maxValueBytes);
+  const offset = bitOffset(argument.subarray(1), maxValueBytes) * bits;
+  return bitOffset(Buffer.from(String(offset)), maxValueBytes);
+}
+
+function operationsOf(args: Arguments, maxValueBytes: number): readonly Operation[] {
+  const operations: Operation[] = [];
+  let overflow: Overflow = 'WRAP';
+  for (let at = 2; at < args.length; ) {
+    const name = word(args[at]);
+    if (name === 'OVERFLOW' && at + 1 < args.length) {
+      const asked = word(args[at + 1]);
+      if (asked !== 'WRAP' && asked !== 'SAT' && asked !== 'FAIL')
+        throw new RespError('ERR Invalid OVERFLOW type specified');
+      overflow = asked;
+      at += 2;
+      continue;
+    }
+    const length = name === 'GET' ? 3 : 4;
+    if ((name !== 'GET' && name !== 'SET' && name !== 'INCRBY') || at + length > args.length) throw syntaxError();
+    const type = typeOf(args[at + 1]!);
+    const offset = offsetOf(args[at + 2]!, type.bits, name === 'GET' ? longestValueBytes : maxValueBytes);
+    const amount = name === 'GET' ? 0n : integer(args[at + 3]);
+    operations.push({ name, ...type, offset, amount, overflow });
+    at += length;
+  }
+  return operations;
+}
+
+/** The bytes that contain the bits of an operation, and the number of bits after them in the last byte. */
+function partOf({ offset, bits }: Operation): { readonly from: number; readonly to: number; readonly behind: bigint } {
+  const to = Math.floor((offset + bits + 7) / 8);
+  return { from: Math.floor(offset / 8), to, behind: BigInt(8 * to - offset - bits) };
+}
+
+function numberIn(value: Uint8Array, from: number, to: number): bigint {
+  let number = 0n;
+  for (let at = from; at < to; at++) number = (number << 8n) | BigInt(value[at] ?? 0);
+  return number;
+}
+
+function read(value: Uint8Array, operation: Operation): bigint {
+  const { from, to, behind } = partOf(operation);
+  const number = numberIn(value, from, to) >> behind;
+  return operation.isSigned ? BigInt.asIntN(operation.bits, number) : BigInt.asUintN(operation.bits, number);
+}
+
+/** The number to write. Undefined if it does not fit and the overflow mode is FAIL. */
+function fitted(number: bigint, { isSigned, bits, overflow }: Operation): bigint | undefined {
+  const width = BigInt(bits);
+  const [least, most] = isSigned ? [-(1n << (width - 1n)), (1n << (width - 1n)) - 1n] : [0n, (1n << width) - 1n];
+  if (number >= least && number <= most) return number;
+  if (overflow === 'FAIL') return undefined;
+  if (overflow === 'SAT') return number > most ? most : least;
+  return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
+}
+
+function write(value: Uint8Array, operation: Operation, number: bigint): void {
+  const { from, to, behind } = partOf(operation);
+  const mask = ((1n << BigInt(operation.bits)) - 1n) << behind;
+  let all = (numberIn(value, from, to) & ~mask) | ((number << behind) & mask);
+  for (let at = to - 1; at >= from; at--, all >>= 8n) value[at] = Number(all & 0xffn);
+}
+
+export function bitfield(args: Arguments, entries: Entries): RespReply {
+  const operations = operationsOf(args, entries.maxValueBytes);
+  const key = args[1]!;
+  const old = entries.find(key)?.value ?? new Uint8Array();
+  const writes = operations.filter(({ name }) => name !== 'GET');
+  if (writes.length === 0) return operations.map((one) => read(old, one));
+  const length = Math.max(old.length, ...writes.map((one) => partOf(one).to));
+  const value = new Uint8Array(length);
+  value.set(old);
+  if (length > old.length) writePart(entries, key, length - 1, Uint8Array.of(0));
+  return operations.map((operation) => {
+    const before = read(value, operation);
+    if (operation.name === 'GET') return before;
+    const { amount, isSigned, name } = operation;
+    const wanted = name === 'INCRBY' ? before + amount : isSigned ? amount : BigInt.asUintN(64, amount);
+    const after = fitted(wanted, operation);
+    if (after === undefined) return undefined;
+    if (after !== before) {
+      write(value, operation, after);
+      const { from, to } = partOf(operation);
+      writePart(entries, key, from, value.slice(from, to));
+    }
+    return name === 'SET' ? before : after;
+  });
+}
+
+export function bitfieldReadOnly(args: Arguments, { find, maxValueBytes }: Omit<Entries, 'apply'>): RespReply {
+  const operations = operationsOf(args, maxValueBytes);
+  if (operations.some(({ name }) => name !== 'GET'))
+    throw new RespError('ERR BITFIELD_RO only supports the GET subcommand');
+  const value = find(args[1]!)?.value ?? new Uint8Array();
+  return operations.map((one) => read(value, one));
+}

@@ -1,0 +1,157 @@
+import { CommandType, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
+import { bitfield, bitfieldReadOnly } from './bitfield.js';
+import { bitAt, bitOffset, longestValueBytes, writePart } from './bits.js';
+import { setCommand } from './strings.js';
+
+const empty: Uint8Array = new Uint8Array();
+
+function setBit([, key, position, bit]: Arguments, entries: Entries): RespReply {
+  const offset = bitOffset(position, entries.maxValueBytes);
+  if (bit!.length !== 1 || (bit![0] !== 0x30 && bit![0] !== 0x31))
+    throw new RespError('ERR bit is not an integer or out of range');
+  const value = entries.find(key!)?.value ?? empty;
+  const old = bitAt(value, offset);
+  const at = Math.floor(offset / 8);
+  if (at < value.length && old === bit![0]! - 0x30) return old;
+  writePart(
+    entries,
+    key!,
+    at,
+    Uint8Array.of((value[at] ?? 0) ^ (old === bit![0]! - 0x30 ? 0 : 1 << (7 - (offset & 7)))),
+  );
+  return old;
+}
+
+interface BitRange {
+  /** The first bit and the bit after the last one. */
+  readonly from: number;
+  readonly to: number;
+}
+
+/** A range of bytes or bits. Negative positions count from the end. */
+function rangeOf(value: Uint8Array, first: bigint, last: bigint, unit: Uint8Array | undefined): BitRange {
+  const isBits = unit !== undefined && word(unit) === 'BIT';
+  if (unit !== undefined && !isBits && word(unit) !== 'BYTE') throw syntaxError();
+  const total = BigInt(value.length) * (isBits ? 8n : 1n);
+  const place = (at: bigint): bigint => (at >= 0n ? at : at + total > 0n ? at + total : 0n);
+  const end = place(last) >= total ? total - 1n : place(last);
+  const scale = isBits ? 1 : 8;
+  return { from: Number(place(first)) * scale, to: (Number(end) + 1) * scale };
+}
+
+function countBits(value: Uint8Array, { from, to }: BitRange): number {
+  let count = 0;
+  let at = from;
+  for (; at < to && (at & 7) !== 0; at++) count += bitAt(value, at);
+  for (; at + 8 <= to; at += 8) {
+    let byte = value[at >>> 3]!;
+    byte -= (byte >> 1) & 0x55;
+    byte = (byte & 0x33) + ((byte >> 2) & 0x33);
+    count += (byte + (byte >> 4)) & 0x0f;
+  }
+  for (; at < to; at++) count += bitAt(value, at);
+  return count;
+}
+
+function bitCount(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
+  const value = find(args[1]!)?.value;
+  if (!value) return 0;
+  if (args.length === 2) return countBits(value, { from: 0, to: 8 * value.length });
+  if (args.length !== 4 && args.length !== 5) throw syntaxError();
+  const [first, last] = [integer(args[2]), integer(args[3])];
+  // In Redis, only BITCOUNT compares the ends before it converts them.
+  return first < 0n && last < 0n && first > last ? 0 : countBits(value, rangeOf(value, first, last, args[4]));
+}
+
+function bitPosition(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
+  const asked = integer(args[2]);
+  if (asked !== 0n && asked !== 1n) throw new RespError('ERR The bit argument must be 1 or 0.');
+  const bit = Number(asked);
+  const value = find(args[1]!)?.value;
+  // A missing value is an endless sequence of zeros.
+  if (!value) return bit === 1 ? -1 : 0;
+  if (args.length > 6) throw syntaxError();
+  const first = args.length > 3 ? integer(args[3]) : 0n;
+  const last = args.length > 4 ? integer(args[4]) : -1n;
+  const { from, to } = rangeOf(value, first, last, args[5]);
+  const skipped = bit === 1 ? 0 : 0xff;
+  for (let at = from; at < to; at++) {
+    while ((at & 7) === 0 && at + 8 <= to && value[at >>> 3] === skipped) at += 8;
+    if (at < to && bitAt(value, at) === bit) return at;
+  }
+  // Without an end, zeros follow the value.
+  return bit === 0 && args.length < 5 && from < to ? to : -1;
+}
+
+function bitOperation(args: Arguments, entries: Entries): RespReply {
+  const [, , target, ...sources] = args;
+  const operation = word(args[1]);
+  if (!['AND', 'OR', 'XOR', 'NOT'].includes(operation)) throw syntaxError();
+  if (operation === 'NOT' && sources.length !== 1)
+    throw new RespError('ERR BITOP NOT must be called with a single source key.');
+  const values = sources.map((key) => entries.find(key)?.value ?? empty);
+  const length = Math.max(...values.map((value) => value.length));
+  if (length === 0) {
+    entries.apply({ type: CommandType.delete, key: target! });
+    return 0;
+  }
+  const result = new Uint8Array(length);
+  result.set(values[0]!);
+  for (const value of values.slice(1))
+    for (let at = 0; at < length; at++) {
+      const byte = value[at] ?? 0;
+      if (operation === 'AND') result[at]! &= byte;
+      else if (operation === 'OR') result[at]! |= byte;
+      else result[at]! ^= byte;
+    }
+  if (operation === 'NOT') for (let at = 0; at < length; at++) result[at]! ^= 0xff;
+  checkRefused(entries.apply(setCommand(target!, result)));
+  return length;
+}
+
+export const bitmapCommands: readonly RespCommand[] = define('bitmap', [
+  {
+    syntax: 'getbit key offset',
+    flags: 'readonly fast',
+    summary: 'Returns a bit of a value.',
+    read: ([, key, position], { find }) => bitAt(find(key!)?.value ?? empty, bitOffset(position, longestValueBytes)),
+  },
+  {
+    syntax: 'setbit key offset value',
+    flags: 'write denyoom',
+    summary: 'Sets or clears a bit of a value.',
+    change: setBit,
+  },
+  {
+    syntax: 'bitcount key [(start end [BYTE | BIT])]',
+    summary: 'Counts the set bits of a value.',
+    read: bitCount,
+  },
+  {
+    syntax: 'bitpos key bit [(start [(end [BYTE | BIT])])]',
+    summary: 'Finds the first set or clear bit.',
+    read: bitPosition,
+  },
+  {
+    syntax: 'bitop (AND | OR | XOR | NOT) destkey key ...',
+    flags: 'write denyoom',
+    summary: 'Combines the bits of values.',
+    change: bitOperation,
+  },
+  {
+    syntax:
+      'bitfield key [(GET (encoding offset) | SET (encoding offset value) | INCRBY (encoding offset increment) | OVERFLOW (WRAP | SAT | FAIL)) ...]',
+    flags: 'write denyoom',
+    summary: 'Reads and changes integers within a value.',
+    change: bitfield,
+  },
+  {
+    syntax: 'bitfield_ro key [GET (encoding offset) ...]',
+    flags: 'readonly fast',
+    summary: 'Reads integers within a value.',
+    read: bitfieldReadOnly,
+  },
+]);

@@ -1,0 +1,25 @@
+import { RespError, type Update, UpdateType } from '@dcache/protocol/commands';
+import type { Entries } from '../command/command.js';
+import { checkRefused, integer } from '../syntax/arguments.js';
+import { updateCommand } from './strings.js';
+
+/** The length of the longest value in Redis. Reads accept offsets up to its end, as there. */
+export const longestValueBytes = 536_870_912;
+
+/** The offset of a bit in a value of the permitted length. Throws a `RespError`. */
+export function bitOffset(argument: Uint8Array | undefined, maxValueBytes: number): number {
+  const message = 'ERR bit offset is not an integer or out of range';
+  const offset = integer(argument, message);
+  if (offset < 0n || offset >= 8n * BigInt(maxValueBytes)) throw new RespError(message);
+  return Number(offset);
+}
+
+export function bitAt(value: Uint8Array, offset: number): number {
+  return ((value[Math.floor(offset / 8)] ?? 0) >> (7 - (offset & 7))) & 1;
+}
+
+/** Writes a part of a value with bits. The log contains only this part. */
+export function writePart(entries: Entries, key: Uint8Array, offset: number, bytes: Uint8Array): void {
+  const update: Update = { type: UpdateType.setRange, offset, bytes, maxBytes: entries.maxValueBytes, event: 'setbit' };
+  checkRefused(entries.apply(updateCommand(key, update)));
+}

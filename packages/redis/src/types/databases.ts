@@ -1,0 +1,169 @@
+import {
+  CommandType,
+  databaseCount,
+  keyIn,
+  keyWithoutDatabase,
+  ok,
+  ReplyType,
+  RespError,
+  type RespReply,
+} from '@dcache/protocol/commands';
+import { describeKey, mostSwapped } from '@dcache/state';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
+import { define } from '../command/define.js';
+import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
+import { copyEntry, moveEntry } from './keys.js';
+
+const outOfRange = (): RespError => new RespError('ERR DB index is out of range');
+
+/** Throws a `RespError`. */
+function databaseIn(argument: Uint8Array | undefined): number {
+  const index = integer(argument);
+  if (index !== BigInt.asIntN(32, index))
+    throw new RespError('ERR value is out of range, value must between -2147483648 and 2147483647');
+  if (index < 0n || index >= BigInt(databaseCount)) throw outOfRange();
+  return Number(index);
+}
+
+/** The database that SELECT chooses. Undefined if SELECT will fail. */
+export function selectedBy(args: Arguments, server: Pick<RespServer, 'engine'>): number | undefined {
+  try {
+    return select(args, server);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reports a command to the monitors. As in Redis, they see SELECT in the new database. */
+export function tellMonitors(
+  command: { readonly name: string },
+  args: Arguments,
+  client: RespClient,
+  database: number = client.database,
+): void {
+  const { server } = client;
+  if (!server.monitors.isOn) return;
+  const selected = command.name === 'select' ? selectedBy(args, server) : undefined;
+  server.monitors.tell(command, args, client, selected ?? database);
+}
+
+function select([, index]: Arguments, { engine }: Pick<RespServer, 'engine'>): number {
+  const database = databaseIn(index);
+  if (engine && database >= engine.databases) throw outOfRange();
+  return database;
+}
+
+function invalidIndex(which: 'first' | 'second', argument: Uint8Array | undefined): bigint {
+  const message = `ERR invalid ${which} DB index`;
+  const index = integer(argument, message);
+  if (index !== BigInt.asIntN(32, index)) throw new RespError(message);
+  return index;
+}
+
+function checkMode(args: Arguments): void {
+  if (args.length > 2 || (args.length === 2 && !['SYNC', 'ASYNC'].includes(word(args[1])))) throw syntaxError();
+}
+
+function copy(args: Arguments, entries: Parameters<typeof copyEntry>[0], database: number): RespReply {
+  let replaces = false;
+  let to = database;
+  for (let at = 3; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'REPLACE') replaces = true;
+    else if (option !== 'DB' || at + 1 >= args.length) throw syntaxError();
+    else to = databaseIn(args[++at]);
+  }
+  const from = args[1]!;
+  const target = keyIn(to, keyWithoutDatabase(args[2]!));
+  if (Buffer.compare(from, target) === 0) throw new RespError('ERR source and destination objects are the same');
+  if (!entries.find(from) || (!replaces && entries.find(target))) return 0;
+  copyEntry(entries, from, target);
+  return 1;
+}
+
+export const databaseCommands: readonly RespCommand[] = define('server', [
+  {
+    syntax: 'select index',
+    flags: 'loading stale fast',
+    summary: 'Chooses the database.',
+    group: 'connection',
+    outlivesClient: true,
+    right: 'read',
+    session: (args, client) => {
+      client.database = select(args, client.server);
+      return ok;
+    },
+  },
+  {
+    syntax: 'dbsize',
+    flags: 'readonly fast',
+    categories: ['@keyspace'],
+    summary: 'Returns the number of keys of the database.',
+    read: (_, entries, database) => entries.sizeOf(database),
+  },
+  {
+    syntax: 'flushdb [ASYNC | SYNC]',
+    categories: ['@keyspace', '@dangerous'],
+    summary: 'Deletes the keys of the database.',
+    toCommand: (args, _, database) => {
+      checkMode(args);
+      return { type: CommandType.flush, database };
+    },
+    toReply: () => ok,
+  },
+  {
+    syntax: 'flushall [ASYNC | SYNC]',
+    categories: ['@keyspace', '@dangerous'],
+    summary: 'Deletes the keys of all databases.',
+    toCommand: (args) => {
+      checkMode(args);
+      return { type: CommandType.clear };
+    },
+    toReply: () => ok,
+  },
+  {
+    syntax: 'swapdb index1 index2',
+    flags: 'write fast',
+    categories: ['@keyspace', '@dangerous'],
+    summary: 'Exchanges two databases.',
+    toCommand: (args) => {
+      const databases = [invalidIndex('first', args[1]), invalidIndex('second', args[2])] as const;
+      if (databases.some((one) => one < 0n || one >= BigInt(databaseCount))) throw outOfRange();
+      const [one, other] = databases;
+      return one === other
+        ? undefined
+        : { type: CommandType.swap, databases: [Number(one), Number(other)], checksKeys: true };
+    },
+    toReply: (reply) => {
+      if (reply?.type === ReplyType.tooLarge)
+        throw new RespError(`ERR SWAPDB exchanges at most ${mostSwapped} keys, because it blocks all nodes`);
+      if (reply?.type === ReplyType.preconditionFailed)
+        throw new RespError(
+          `ERR ${describeKey(reply.value!)} would be too long in the other database, or begin like the keys of the databases 1 to 15; rename it first`,
+        );
+      if (reply) checkRefused(reply);
+      return ok;
+    },
+  },
+  {
+    syntax: 'move key db',
+    flags: 'write fast',
+    summary: 'Moves a key to another database.',
+    group: 'generic',
+    change: ([, from, index], entries, database) => {
+      const to = databaseIn(index);
+      if (to === database) throw new RespError('ERR source and destination objects are the same');
+      const target = keyIn(to, keyWithoutDatabase(from!));
+      if (!entries.find(from!) || entries.find(target)) return 0;
+      moveEntry(entries, from!, target);
+      return 1;
+    },
+  },
+  {
+    syntax: 'copy source destination [DB destination-db] [REPLACE]',
+    flags: 'write denyoom',
+    summary: 'Copies the value of a key to another.',
+    group: 'generic',
+    change: copy,
+  },
+]);

@@ -1,0 +1,180 @@
+import type { Collection } from '@dcache/base';
+import { RespError } from '@dcache/protocol/commands';
+import type { Arguments } from '../command/command.js';
+import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { scoreOf } from '../syntax/scores.js';
+import { distanceOf, isPlace, type Place, placeOf, rangesAround } from './geohash.js';
+
+const units: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0.3048, MI: 1_609.34 };
+
+/** The length of a unit in meters. Throws a `RespError`. */
+export function unitOf(argument: Uint8Array | undefined): number {
+  const meters = units[word(argument)];
+  if (meters === undefined) throw new RespError('ERR unsupported unit provided. please use M, KM, FT, MI');
+  return meters;
+}
+
+/** Throws a `RespError`. */
+export function placeIn(longitude: Uint8Array, latitude: Uint8Array): Place {
+  const place = { longitude: scoreOf(longitude), latitude: scoreOf(latitude) };
+  if (isPlace(place)) return place;
+  const pair = `${place.longitude.toFixed(6)},${place.latitude.toFixed(6)}`;
+  throw new RespError(`ERR invalid longitude,latitude pair ${pair}`);
+}
+
+/** What a search asks for. Lengths are in meters. */
+export interface Search {
+  center: Place | undefined;
+  radius: number | undefined;
+  box: readonly [width: number, height: number] | undefined;
+  unit: number;
+  count: number;
+  isAny: boolean;
+  order: 'ASC' | 'DESC' | undefined;
+  readonly shown: Set<string>;
+  target: Uint8Array | undefined;
+  storesDistance: boolean;
+}
+
+export function newSearch(): Search {
+  return {
+    ...{ center: undefined, radius: undefined, box: undefined, unit: 1, count: 0, isAny: false, order: undefined },
+    ...{ shown: new Set(), target: undefined, storesDistance: false },
+  };
+}
+
+/** Reads `radius unit` from the argument `at` on. Throws a `RespError`. */
+export function readRadius(search: Search, args: Arguments, at: number): void {
+  const radius = scoreOf(args[at], 'ERR need numeric radius');
+  if (radius < 0) throw new RespError('ERR radius cannot be negative');
+  search.unit = unitOf(args[at + 1]);
+  search.radius = radius * search.unit;
+}
+
+/** The place of a member. Throws a `RespError`. Any place if there is no collection, because nothing is found then. */
+export function placeOfMember(collection: Collection | undefined, member: Uint8Array): Place {
+  const found = collection?.find(member);
+  if (collection && !found) throw new RespError('ERR could not decode requested zset member');
+  return placeOf(found?.score ?? 0);
+}
+
+/** Which options a command has. */
+interface OptionRules {
+  /** GEOSEARCH and GEOSEARCHSTORE. */
+  readonly isSearch?: boolean;
+  readonly isStoring?: boolean;
+  /** GEORADIUS. */
+  readonly canStore?: boolean;
+}
+
+/** Reads the options of all searches. Throws a `RespError`. */
+export function readOptions(
+  search: Search,
+  args: Arguments,
+  first: number,
+  collection: Collection | undefined,
+  { isSearch = false, canStore = false, isStoring = false }: OptionRules,
+): void {
+  for (let at = first; at < args.length; at++) {
+    const option = word(args[at]);
+    const left = args.length - at - 1;
+    if (option === 'WITHDIST' || option === 'WITHHASH' || option === 'WITHCOORD') search.shown.add(option);
+    else if (option === 'ANY') search.isAny = true;
+    else if (option === 'ASC' || option === 'DESC') search.order = option;
+    else if (option === 'COUNT' && left >= 1) {
+      search.count = Number(integer(args[++at]));
+      if (search.count <= 0) throw new RespError('ERR COUNT must be > 0');
+    } else if (canStore && (option === 'STORE' || option === 'STOREDIST') && left >= 1) {
+      search.target = args[++at]!;
+      search.storesDistance = option === 'STOREDIST';
+    } else if (isStoring && option === 'STOREDIST') search.storesDistance = true;
+    else if (isSearch && option === 'FROMMEMBER' && left >= 1 && !search.center)
+      search.center = placeOfMember(collection, args[++at]!);
+    else if (isSearch && option === 'FROMLONLAT' && left >= 2 && !search.center) {
+      search.center = placeIn(args[at + 1]!, args[at + 2]!);
+      at += 2;
+    } else if (isSearch && option === 'BYRADIUS' && left >= 2 && !search.radius && !search.box) {
+      readRadius(search, args, at + 1);
+      at += 2;
+    } else if (isSearch && option === 'BYBOX' && left >= 3 && !search.radius && !search.box) {
+      const [width, height] = [
+        scoreOf(args[at + 1], 'ERR need numeric width'),
+        scoreOf(args[at + 2], 'ERR need numeric height'),
+      ];
+      if (width < 0 || height < 0) throw new RespError('ERR height or width cannot be negative');
+      search.unit = unitOf(args[at + 3]);
+      search.box = [width * search.unit, height * search.unit];
+      at += 3;
+    } else throw syntaxError();
+  }
+  const name = textOf(args[0]!);
+  if (search.shown.size > 0 && (isStoring || search.target))
+    throw new RespError(
+      `ERR ${isStoring ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS'} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`,
+    );
+  if (isSearch && !search.center)
+    throw new RespError(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${name}`);
+  if (isSearch && search.radius === undefined && !search.box)
+    throw new RespError(`ERR exactly one of BYRADIUS and BYBOX can be specified for ${name}`);
+  if (search.isAny && search.count === 0) throw new RespError('ERR the ANY argument requires COUNT argument');
+}
+
+export interface Found {
+  readonly member: Uint8Array;
+  readonly hash: number;
+  readonly place: Place;
+  /** In meters. */
+  readonly distance: number;
+}
+
+/** Items that are read at once. */
+const partItems = 1_000;
+
+/** The distance of a place from the center. Undefined if it is outside of the area. */
+function distanceIn({ center, radius, box }: Search, place: Place): number | undefined {
+  if (box) {
+    const [width, height] = box;
+    if (distanceOf(center!, { ...center!, latitude: place.latitude }) > height / 2) return undefined;
+    if (distanceOf({ ...place, longitude: center!.longitude }, place) > width / 2) return undefined;
+  }
+  const distance = distanceOf(center!, place);
+  return radius !== undefined && distance > radius ? undefined : distance;
+}
+
+/** The ranks of the members that can be in the area. */
+function candidates(
+  collection: Collection | undefined,
+  { center, box, radius }: Search,
+): (readonly [number, number])[] {
+  if (!collection) return [];
+  // In a box, no place is farther from the center than along two of its sides.
+  const meters = box ? (box[0] + box[1]) / 2 : radius!;
+  return rangesAround(center!, meters).map(([from, to]) => [
+    collection.countBelow(from, false),
+    collection.countBelow(to, false),
+  ]);
+}
+
+/** The number of members that a search reads. */
+export function sizeOf(collection: Collection | undefined, search: Search): number {
+  return candidates(collection, search).reduce((sum, [from, to]) => sum + to - from, 0);
+}
+
+/** The places in the area, in the order that the search asks for. Yields when other clients may be served. */
+export function* find(collection: Collection | undefined, search: Search): Generator<undefined, readonly Found[]> {
+  const { count, isAny } = search;
+  const found: Found[] = [];
+  const isFull = (): boolean => isAny && found.length === count;
+  for (const [from, end] of candidates(collection, search))
+    for (let at = from; at < end && !isFull(); at += partItems) {
+      for (const { member, score } of collection!.range(at, Math.min(partItems, end - at))) {
+        const place = placeOf(score);
+        const distance = distanceIn(search, place);
+        if (distance !== undefined && !isFull()) found.push({ member, hash: score, place, distance });
+      }
+      yield;
+    }
+  const order = search.order ?? (count > 0 && !isAny ? 'ASC' : undefined);
+  if (order) found.sort((one, other) => (order === 'ASC' ? 1 : -1) * (one.distance - other.distance));
+  return count > 0 ? found.slice(0, count) : found;
+}

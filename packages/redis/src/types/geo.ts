@@ -1,0 +1,198 @@
+import { type Collection, CollectionType, finish, item } from '@dcache/base';
+import {
+  type ItemsEvent,
+  nullArray,
+  PutRule,
+  RespDouble,
+  type RespReply,
+  withoutZeros,
+} from '@dcache/protocol/commands';
+import { changeOf, collectionOf, put } from '../command/collections.js';
+import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
+import {
+  type Found,
+  find,
+  newSearch,
+  placeIn,
+  placeOfMember,
+  readOptions,
+  readRadius,
+  type Search,
+  sizeOf,
+  unitOf,
+} from './geo-search.js';
+import { distanceOf, geohashOf, hashOf, type Place, placeOf } from './geohash.js';
+
+const { sortedSet } = CollectionType;
+
+const unit = '(M | KM | FT | MI)';
+const asked = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
+const stored = '[STORE key | STOREDIST key]';
+const area = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unit} | BYBOX width height ${unit})`;
+
+const rules: Readonly<Record<string, number>> = { NX: PutRule.absent, XX: PutRule.present, CH: PutRule.countsChanged };
+
+function additions(args: Arguments): ReturnType<typeof put> {
+  let [allowed, at] = [0, 2];
+  for (; at < args.length && Object.hasOwn(rules, word(args[at])); at++) allowed |= rules[word(args[at])]!;
+  const both = PutRule.absent | PutRule.present;
+  if ((args.length - at) % 3 !== 0 || at === args.length || (allowed & both) === both) throw syntaxError();
+  const items = Array.from({ length: (args.length - at) / 3 }, (_, i) => {
+    const [longitude, latitude, member] = args.slice(at + 3 * i, at + 3 * i + 3);
+    return item(member!, undefined, hashOf(placeIn(longitude!, latitude!)));
+  });
+  return put(items, allowed);
+}
+
+/** As in Redis, coordinates have up to 17 decimals. */
+function coordinates({ longitude, latitude }: Place): RespReply {
+  return [longitude, latitude].map((one) => new RespDouble(one, withoutZeros(one.toFixed(17))));
+}
+
+function reply(found: readonly Found[], { shown, unit: meters }: Search): RespReply {
+  if (shown.size === 0) return found.map(({ member }) => member);
+  return found.map(({ member, distance, hash, place }) => {
+    const parts: RespReply[] = [member];
+    if (shown.has('WITHDIST')) parts.push((distance / meters).toFixed(4));
+    if (shown.has('WITHHASH')) parts.push(Math.floor(hash));
+    if (shown.has('WITHCOORD')) parts.push(coordinates(place));
+    return parts;
+  });
+}
+
+function store(
+  entries: Entries,
+  target: Uint8Array,
+  found: readonly Found[],
+  search: Search,
+  event: ItemsEvent,
+): number {
+  const items = found.map(({ member, hash, distance }) =>
+    item(member, undefined, search.storesDistance ? distance / search.unit : hash),
+  );
+  checkRefused(entries.apply(changeOf(target, sortedSet, event, put(items), { replaces: true })));
+  return items.length;
+}
+
+type Asked = readonly [collection: Collection | undefined, search: Search];
+
+/** GEORADIUS and GEORADIUSBYMEMBER. `at` is the place of the radius. */
+function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, canStore: boolean): Asked {
+  const collection = collectionOf(entries, args[1]!, sortedSet);
+  const search = newSearch();
+  search.center = at === 4 ? placeIn(args[2]!, args[3]!) : placeOfMember(collection, args[2]!);
+  // As in Redis, the radius around a member of a missing key is not checked.
+  if (collection || at === 4) readRadius(search, args, at);
+  readOptions(search, args, at + 2, collection, { canStore });
+  return [collection, search];
+}
+
+/** A search that stores nothing. If the area has many places, it runs in steps. */
+function reading(ask: (args: Arguments, entries: Pick<Entries, 'find'>) => Asked): Reading {
+  return {
+    read: (args, entries) => {
+      const [collection, search] = ask(args, entries);
+      return reply(finish(find(collection, search)), search);
+    },
+    combine: (args, entries) => {
+      const [collection, search] = ask(args, entries);
+      return {
+        collections: [collection],
+        size: sizeOf(collection, search),
+        *toSteps([kept]) {
+          return reply(yield* find(kept, search), search);
+        },
+      };
+    },
+  };
+}
+
+/** The key of GEORADIUS, and the one in which it stores its result. */
+function storedAt(args: Arguments): readonly number[] {
+  const places = [1];
+  for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(word(args[at]))) places[1] = ++at;
+  return places;
+}
+
+function searching(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
+  return [
+    {
+      syntax: `${name} ${syntax} ${asked} ${stored}`,
+      flags: 'write denyoom movablekeys',
+      summary,
+      keysAt: storedAt,
+      change: (args, entries) => {
+        const [collection, search] = around(args, entries, at, true);
+        const found = finish(find(collection, search));
+        return search.target ? store(entries, search.target, found, search, 'georadiusstore') : reply(found, search);
+      },
+      asRead: (args) => (storedAt(args).length === 1 ? reading((...input) => around(...input, at, true)) : undefined),
+    },
+    {
+      syntax: `${name}_ro ${syntax} ${asked}`,
+      summary,
+      ...reading((...input) => around(...input, at, false)),
+    },
+  ];
+}
+
+/** Reads the places of members. `toReply` gets undefined for those that are missing. */
+function placing(name: string, summary: string, toReply: (place: Place | undefined) => RespReply): Definition {
+  return {
+    syntax: `${name} key [member ...]`,
+    summary,
+    read: ([, key, ...members], entries) => {
+      const collection = collectionOf(entries, key!, sortedSet);
+      return members.map((member) => {
+        const found = collection?.find(member);
+        return toReply(found && placeOf(found.score));
+      });
+    },
+  };
+}
+
+export const geoCommands: readonly RespCommand[] = define('geo', [
+  {
+    syntax: 'geoadd key [NX | XX] [CH] (longitude latitude member) ...',
+    flags: 'write denyoom',
+    summary: 'Adds places.',
+    toCommand: (args) => changeOf(args[1]!, sortedSet, 'zadd', additions(args)),
+  },
+  {
+    syntax: 'geodist key member1 member2 [M | KM | FT | MI]',
+    summary: 'Returns the distance between two places.',
+    read: ([, key, from, to, unit, ...more], entries) => {
+      const meters = unit ? unitOf(unit) : 1;
+      if (more.length > 0) throw syntaxError();
+      const collection = collectionOf(entries, key!, sortedSet);
+      const [one, other] = [collection?.find(from!), collection?.find(to!)];
+      if (!one || !other) return undefined;
+      return (distanceOf(placeOf(one.score), placeOf(other.score)) / meters).toFixed(4);
+    },
+  },
+  placing('geohash', 'Returns places as geohashes.', (place) => place && geohashOf(place)),
+  placing('geopos', 'Returns the coordinates of places.', (place) => (place ? coordinates(place) : nullArray)),
+  ...searching('georadius', `key longitude latitude radius ${unit}`, 'Returns the places around a point.', 4),
+  ...searching('georadiusbymember', `key member radius ${unit}`, 'Returns the places around another one.', 3),
+  {
+    syntax: `geosearch key ${area} ${asked}`,
+    summary: 'Returns the places in an area.',
+    ...reading((args, entries) => {
+      const [collection, search] = [collectionOf(entries, args[1]!, sortedSet), newSearch()];
+      readOptions(search, args, 2, collection, { isSearch: true });
+      return [collection, search];
+    }),
+  },
+  {
+    syntax: `geosearchstore destination source ${area} [COUNT count [ANY]] [ASC | DESC] [STOREDIST]`,
+    flags: 'write denyoom',
+    summary: 'Stores the places in an area.',
+    change: (args, entries) => {
+      const [collection, search] = [collectionOf(entries, args[2]!, sortedSet), newSearch()];
+      readOptions(search, args, 3, collection, { isSearch: true, isStoring: true });
+      return store(entries, args[1]!, finish(find(collection, search)), search, 'geosearchstore');
+    },
+  },
+]);

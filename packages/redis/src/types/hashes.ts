@@ -1,0 +1,116 @@
+import { CollectionType, item, times, utf8 } from '@dcache/base';
+import {
+  ok,
+  PutRule,
+  parseInteger,
+  ReplyType,
+  RespError,
+  type RespReply,
+  type RespShape,
+} from '@dcache/protocol/commands';
+import { changeOf, collectionsOf, countOf, put } from '../command/collections.js';
+import type { Arguments, Entries, Listing, RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { listed, listing } from '../execution/listing.js';
+import { checkRefused, integer, textOf } from '../syntax/arguments.js';
+import { addDecimals, checkDecimal } from '../syntax/decimal.js';
+import { commonCommands } from './common-commands.js';
+
+const { hash } = CollectionType;
+
+const hashOf = collectionsOf(hash);
+const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
+
+/** The fields and values among the arguments. */
+function pairsOf(args: Arguments): ReturnType<typeof item>[] {
+  if (args.length % 2 !== 0)
+    throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
+  return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
+}
+
+function setting(name: string, summary: string, toReply: (count: number) => RespReply): Definition {
+  return {
+    syntax: `${name} key (field value) ...`,
+    flags: 'write denyoom fast',
+    summary,
+    toCommand: (args) => changeOf(args[1]!, hash, 'hset', put(pairsOf(args))),
+    toReply: (reply) => toReply(countOf(reply)),
+  };
+}
+
+/** Returns all fields, all values, or both. */
+function listingAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
+  return listing({ syntax: `${name} key`, summary }, ([, key], entries) =>
+    listed(hashOf(entries, key), shape, toElements),
+  );
+}
+
+function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): RespReply {
+  if (!checkDecimal(amount!, 'ERR value is not a valid float')) throw new RespError('ERR value is NaN or Infinity');
+  const old = hashOf(entries, key)?.find(field!)?.value ?? utf8('0');
+  checkDecimal(old, 'ERR hash value is not a float');
+  const sum = utf8(addDecimals(textOf(old), textOf(amount!)));
+  checkRefused(entries.apply(changeOf(key!, hash, 'hincrbyfloat', put([item(field!, sum)]))));
+  return sum;
+}
+
+export const hashCommands: readonly RespCommand[] = define('hash', [
+  ...commonCommands(hash, 'field', ['hlen', 'hdel', 'hscan', 'hrandfield'], withValue, ['WITHVALUES', withValue]),
+  setting('hset', 'Sets fields, and returns how many are new.', (added) => added),
+  setting('hmset', 'Sets several fields.', () => ok),
+  {
+    syntax: 'hsetnx key field value',
+    flags: 'write denyoom fast',
+    summary: 'Sets a field that is missing.',
+    toCommand: ([, key, field, value]) => changeOf(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
+  },
+  {
+    syntax: 'hget key field',
+    flags: 'readonly fast',
+    summary: 'Returns the value of a field.',
+    read: ([, key, field], entries) => hashOf(entries, key)?.find(field!)?.value,
+  },
+  {
+    syntax: 'hmget key field ...',
+    flags: 'readonly fast',
+    summary: 'Returns the values of several fields.',
+    read: (args, entries) => {
+      const found = hashOf(entries, args[1]);
+      return times(args.length - 2, (at) => found?.find(args[at + 2]!)?.value);
+    },
+  },
+  listingAll('hgetall', 'Returns all fields with their values.', 'map', withValue),
+  listingAll('hkeys', 'Returns the names of all fields.', 'array', ({ member }) => [member]),
+  listingAll('hvals', 'Returns the values of all fields.', 'array', ({ value }) => [value]),
+  {
+    syntax: 'hexists key field',
+    flags: 'readonly fast',
+    summary: 'Tells whether a field exists.',
+    read: ([, key, field], entries) => Number(hashOf(entries, key)?.has(field!) ?? false),
+  },
+  {
+    syntax: 'hstrlen key field',
+    flags: 'readonly fast',
+    summary: 'Returns the length of the value of a field.',
+    read: ([, key, field], entries) => hashOf(entries, key)?.find(field!)?.value.length ?? 0,
+  },
+  {
+    syntax: 'hincrby key field increment',
+    flags: 'write denyoom fast',
+    summary: 'Adds an integer to the value of a field.',
+    toCommand: ([, key, field, amount]) =>
+      changeOf(key!, hash, 'hincrby', put([item(field!, utf8(String(integer(amount))))], PutRule.add)),
+    toReply: (reply) => {
+      if (reply?.type === ReplyType.notInteger && reply.count !== 1)
+        throw new RespError('ERR hash value is not an integer');
+      checkRefused(reply!);
+      return parseInteger(reply!.value!);
+    },
+  },
+  {
+    syntax: 'hincrbyfloat key field increment',
+    flags: 'write denyoom fast',
+    summary: 'Adds a floating-point number to the value of a field.',
+    change: incrementByFloat,
+  },
+]);

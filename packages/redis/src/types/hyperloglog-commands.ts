@@ -1,0 +1,63 @@
+import { keepExpiry, ok, type RespReply, UpdateType } from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { checkRefused } from '../syntax/arguments.js';
+import { HyperLogLog } from './hyperloglog.js';
+import { updateCommand } from './strings.js';
+
+function read({ find }: Pick<Entries, 'find'>, key: Uint8Array): HyperLogLog | undefined {
+  const found = find(key);
+  return found && HyperLogLog.read(found.value);
+}
+
+function write(entries: Entries, key: Uint8Array, value: HyperLogLog): void {
+  const update = {
+    type: UpdateType.replace,
+    value: value.encode(),
+    flags: 0,
+    expiry: keepExpiry,
+    event: 'pfadd',
+  } as const;
+  checkRefused(entries.apply(updateCommand(key, update)));
+}
+
+function add([, key, ...elements]: Arguments, entries: Entries): RespReply {
+  const old = read(entries, key!);
+  const changed = old ?? new HyperLogLog();
+  const added = elements.filter((element) => changed.add(element));
+  if (old && added.length === 0) return 0;
+  write(entries, key!, changed);
+  return 1;
+}
+
+function merged(keys: Arguments, entries: Pick<Entries, 'find'>): HyperLogLog {
+  const result = new HyperLogLog();
+  for (const key of keys) {
+    const one = read(entries, key);
+    if (one) result.merge(one);
+  }
+  return result;
+}
+
+export const hyperLogLogCommands: readonly RespCommand[] = define('hyperloglog', [
+  {
+    syntax: 'pfadd key [element ...]',
+    flags: 'write denyoom fast',
+    summary: 'Adds elements.',
+    change: add,
+  },
+  {
+    syntax: 'pfcount key ...',
+    summary: 'Estimates the number of different elements.',
+    read: ([, ...keys], entries) => merged(keys, entries).count,
+  },
+  {
+    syntax: 'pfmerge destkey [sourcekey ...]',
+    flags: 'write denyoom',
+    summary: 'Combines several HyperLogLogs.',
+    change: (args, entries) => {
+      write(entries, args[1]!, merged(args.slice(1), entries));
+      return ok;
+    },
+  },
+]);

@@ -1,0 +1,262 @@
+import { finish } from '@dcache/base';
+import {
+  type Command,
+  CommandType,
+  ExpireOnly,
+  type Expiry,
+  keyWithoutDatabase,
+  ok,
+  type Reply,
+  ReplyType,
+  RespError,
+  type RespReply,
+  RespSimple,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import type { ScannedPage } from '@dcache/state';
+import { typeName } from '../command/collections.js';
+import type { Arguments, Entries, RespCommand, Steps } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { inSteps } from '../command/steps.js';
+import { checkRefused, integer, textOf, word } from '../syntax/arguments.js';
+import { never, timeOf } from '../syntax/expiry-arguments.js';
+import { checkPattern, matches } from '../syntax/glob.js';
+import { cursorOf, scanOptions } from '../syntax/scan-arguments.js';
+import { updateCommand } from './strings.js';
+
+/** Maximum number of entries that KEYS checks. It returns all keys at once. */
+const mostKeys = 1_000_000;
+
+/** A page of SCAN ends when its keys have this many bytes. */
+const mostScannedBytes = 1_048_576;
+
+/** Keys from which RANDOMKEY chooses one. */
+const mostPicked = 64;
+
+function deleting(name: string, flags: string): Definition {
+  return {
+    syntax: `${name} key ...`,
+    flags,
+    summary: 'Deletes keys.',
+    isDivisible: true,
+    toCommand: ([, ...keys]): Command =>
+      keys.length === 1
+        ? { type: CommandType.delete, key: keys[0]! }
+        : { type: CommandType.transaction, checks: [], writes: keys.map((key) => ({ type: CommandType.delete, key })) },
+    toReply: (reply) => {
+      const results = reply!.results ?? [reply!];
+      return results.filter(({ type }) => type === ReplyType.ok).length;
+    },
+  };
+}
+
+/** Counts existing keys. A key that is named twice counts twice. */
+function counting(name: string, summary: string): Definition {
+  return {
+    syntax: `${name} key ...`,
+    flags: 'readonly fast',
+    summary,
+    read: ([, ...keys], { find }) => keys.filter((key) => find(key) !== undefined).length,
+    *runInSteps(args, { find }) {
+      let count = 0;
+      yield* inSteps(args, (key) => {
+        if (find(key) !== undefined) count++;
+      });
+      return count;
+    },
+  };
+}
+
+const onlyWords: Readonly<Record<string, ExpireOnly>> = {
+  NX: ExpireOnly.ifNone,
+  XX: ExpireOnly.ifSome,
+  GT: ExpireOnly.ifLater,
+  LT: ExpireOnly.ifEarlier,
+};
+
+function onlyOf(args: Arguments): ExpireOnly {
+  if (args.length === 3) return ExpireOnly.always;
+  const given = args.slice(3).map((one) => {
+    if (!Object.hasOwn(onlyWords, word(one))) throw new RespError(`ERR Unsupported option ${textOf(one)}`);
+    return word(one);
+  });
+  const has = (one: string): boolean => given.includes(one);
+  if (has('NX') && (has('XX') || has('GT') || has('LT')))
+    throw new RespError('ERR NX and XX, GT or LT options at the same time are not compatible');
+  if (has('GT') && has('LT')) throw new RespError('ERR GT and LT options at the same time are not compatible');
+  // GT implies XX, because no time is later than never. `expireSome` handles XX with LT.
+  const first = given.find((one) => one !== 'XX') ?? given[0];
+  return first === undefined ? ExpireOnly.always : onlyWords[first]!;
+}
+
+function expiring(name: string, time: string, summary: string, unit: 'EX' | 'PX' | 'EXAT' | 'PXAT'): Definition {
+  const toCommand = (args: Arguments, { nowMs }: Pick<Entries, 'nowMs'>): Command => {
+    const only = onlyOf(args);
+    const expiry: Expiry = timeOf(name, unit, integer(args[2]), nowMs);
+    return updateCommand(args[1]!, { type: UpdateType.expire, expiry, only });
+  };
+  /** The log supports one condition for an expiry, and XX with LT are two. */
+  const expireSome = (args: Arguments, entries: Entries): RespReply => {
+    const command = toCommand(args, entries);
+    if (!entries.find(args[1]!)?.expiresAtMs) return 0;
+    return entries.apply(command).count ?? 0;
+  };
+  return {
+    syntax: `${name} key ${time} [NX | XX | GT | LT]`,
+    flags: 'write fast',
+    summary,
+    toCommand,
+    toReply: (reply) => reply!.count ?? 0,
+    insteadFor: (args) => {
+      if (args.length < 5) return undefined;
+      const options = new Set(args.slice(3).map(word));
+      return options.has('XX') && options.has('LT') ? expireSome : undefined;
+    },
+  };
+}
+
+/** Returns -2 for a missing key, and -1 without a time to live. */
+function telling(name: string, summary: string, toNumber: (expiresAtMs: number, nowMs: number) => number): Definition {
+  return {
+    syntax: `${name} key`,
+    flags: 'readonly fast',
+    summary,
+    read: ([, key], { find, nowMs }) => {
+      const found = find(key!);
+      if (!found) return -2;
+      return found.expiresAtMs === 0 ? -1 : Math.max(0, toNumber(found.expiresAtMs, nowMs));
+    },
+  };
+}
+
+/** Copies an entry to another key, with its time to live and its media type. */
+export function copyEntry(entries: Entries, from: Uint8Array, to: Uint8Array): void {
+  checkRefused(entries.apply(updateCommand(from, { type: UpdateType.move, to, isCareful: false, keeps: true })));
+}
+
+/** Gives an entry another key, with its time to live. */
+export function moveEntry(entries: Entries, from: Uint8Array, to: Uint8Array): void {
+  checkRefused(entries.apply(updateCommand(from, { type: UpdateType.move, to, isCareful: false })));
+}
+
+function renaming(name: string, flags: string, summary: string, onlyNew: boolean): Definition {
+  return {
+    syntax: `${name} key newkey`,
+    flags,
+    summary,
+    change: ([, from, to], entries) => {
+      if (!entries.find(from!)) throw new RespError('ERR no such key');
+      if (onlyNew && entries.find(to!)) return 0;
+      if (Buffer.compare(from!, to!) !== 0) moveEntry(entries, from!, to!);
+      return onlyNew ? 1 : ok;
+    },
+  };
+}
+
+/** `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`. */
+function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number): RespReply {
+  const place = cursorOf(args[1]!);
+  const { pattern, count: limit, type } = scanOptions(args, 2, true);
+  const keys: Uint8Array[] = [];
+  let [next, left, bytes] = [place, limit, 0];
+  // The first part shows the length of the keys. Each part has a fixed cost, so there are few parts.
+  for (let count = Math.min(left, 100); count > 0; ) {
+    const page = entries.scan(next, count, database);
+    for (const { key, flags } of page.entries) {
+      bytes += key.length;
+      const name = keyWithoutDatabase(key);
+      if ((type === undefined || type === typeName(flags)) && (!pattern || matches(pattern, name))) keys.push(name);
+    }
+    next = page.next;
+    left -= count;
+    const keyBytes = bytes / Math.max(1, page.entries.length);
+    count = next === 0 || bytes >= mostScannedBytes ? 0 : Math.min(left, Math.ceil(mostScannedBytes / keyBytes));
+  }
+  return [String(next), keys];
+}
+
+function* keysLike(pattern: Uint8Array, entries: Pick<Entries, 'scan' | 'sizeOf'>, database: number): Steps {
+  checkPattern(pattern);
+  const size = entries.sizeOf(database);
+  if (size > mostKeys) throw new RespError(`ERR KEYS checks at most ${mostKeys} keys, and there are ${size}; use SCAN`);
+  const found: Uint8Array[] = [];
+  let place = 0;
+  do {
+    const page = entries.scan(place, 1_000, database);
+    for (const key of page.entries.map((entry) => keyWithoutDatabase(entry.key)))
+      if (matches(pattern, key)) found.push(key);
+    place = page.next;
+    yield;
+  } while (place !== 0);
+  return found;
+}
+
+function toCount(reply: Reply | undefined): RespReply {
+  return reply?.count ?? 0;
+}
+
+export const keyCommands: readonly RespCommand[] = define('generic', [
+  deleting('del', 'write'),
+  deleting('unlink', 'write fast'),
+  counting('exists', 'Counts the keys that exist.'),
+  counting('touch', 'Counts the keys that exist, and marks them as used.'),
+  {
+    syntax: 'type key',
+    flags: 'readonly fast',
+    summary: 'Returns the type of a value.',
+    read: ([, key], { find }) => {
+      const found = find(key!);
+      return new RespSimple(found ? typeName(found.flags) : 'none');
+    },
+  },
+  {
+    syntax: 'keys pattern',
+    categories: ['@dangerous'],
+    summary: 'Returns the keys that match a pattern.',
+    read: ([, pattern], entries, database) => finish(keysLike(pattern!, entries, database)),
+    runInSteps: ([, pattern], entries, database) => keysLike(pattern!, entries, database),
+  },
+  {
+    syntax: 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]',
+    summary: 'Returns the keys page by page.',
+    isLong: true,
+    read: scan,
+  },
+  {
+    syntax: 'randomkey',
+    summary: 'Returns a random key.',
+    read: (_, entries, database) => {
+      if (entries.sizeOf(database) === 0) return undefined;
+      const pick = ({ entries: some }: ScannedPage): Uint8Array =>
+        keyWithoutDatabase(some[Math.floor(Math.random() * some.length)]!.key);
+      // With few keys, each has the same probability. With many, the key is one of those after a random position.
+      const first = entries.scan(0, mostPicked, database);
+      if (first.next === 0 && first.entries.length > 0) return pick(first);
+      let place = Math.floor(Math.random() * 2 ** 32);
+      // Continues at the beginning after the last page. A page can be empty.
+      for (let ends = 0; ends < 2; ends += Number(place === 0)) {
+        const page = entries.scan(place, mostPicked, database);
+        if (page.entries.length > 0) return pick(page);
+        place = page.next;
+      }
+      return undefined;
+    },
+  },
+  renaming('rename', 'write', 'Renames a key.', false),
+  renaming('renamenx', 'write fast', 'Renames a key unless the new name exists.', true),
+  expiring('expire', 'seconds', 'Sets the time to live of a key in seconds.', 'EX'),
+  expiring('pexpire', 'milliseconds', 'Sets the time to live of a key in milliseconds.', 'PX'),
+  expiring('expireat', 'unix-time-seconds', 'Sets when a key expires, in seconds since 1970.', 'EXAT'),
+  expiring('pexpireat', 'unix-time-milliseconds', 'Sets when a key expires, in milliseconds since 1970.', 'PXAT'),
+  telling('ttl', 'Returns the time to live in seconds.', (at, now) => Math.floor((at - now + 500) / 1_000)),
+  telling('pttl', 'Returns the time to live in milliseconds.', (at, now) => at - now),
+  telling('expiretime', 'Returns when a key expires, in seconds since 1970.', (at) => Math.floor((at + 500) / 1_000)),
+  telling('pexpiretime', 'Returns when a key expires, in milliseconds since 1970.', (at) => at),
+  {
+    syntax: 'persist key',
+    flags: 'write fast',
+    summary: 'Removes the time to live of a key.',
+    toCommand: ([, key]) => updateCommand(key!, { type: UpdateType.expire, expiry: never, only: ExpireOnly.ifSome }),
+    toReply: toCount,
+  },
+]);

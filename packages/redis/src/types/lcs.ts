@@ -1,0 +1,73 @@
+import { spend } from '@dcache/base';
+import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries } from '../command/command.js';
+import { Allowance } from '../node/allowance.js';
+import { count, syntaxError, word } from '../syntax/arguments.js';
+
+/**
+ * Maximum number of cells in the table: enough for two values of 4 KiB. A cell needs two bytes and a few nanoseconds,
+ * in which nothing else runs.
+ */
+const mostCells = 16_777_216;
+
+interface Match {
+  readonly a: readonly [number, number];
+  readonly b: readonly [number, number];
+}
+
+/**
+ * `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]`: the longest common subsequence, by dynamic programming.
+ */
+export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
+  let [isLength, isIndex, withLength, leastLength] = [false, false, false, 0];
+  for (let at = 3; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'LEN') isLength = true;
+    else if (option === 'IDX') isIndex = true;
+    else if (option === 'WITHMATCHLEN') withLength = true;
+    else if (option === 'MINMATCHLEN' && at + 1 < args.length) leastLength = Math.max(0, count(args[++at]));
+    else throw syntaxError();
+  }
+  if (isLength && isIndex) throw new RespError('ERR If you want both the length and indexes, please just use IDX.');
+  const found = [find(args[1]!), find(args[2]!)];
+  if (found.some((one) => one?.collection)) throw new RespError('ERR The specified keys must contain string values');
+  const [a, b] = found.map((one) => one?.value ?? new Uint8Array()) as [Uint8Array, Uint8Array];
+  const width = b.length + 1;
+  if ((a.length + 1) * width > mostCells)
+    throw new RespError('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len');
+  spend(2 * (a.length + 1) * width);
+  // A cell takes as long as copying many more bytes.
+  Allowance.current?.copy(16 * (a.length + 1) * width);
+  const lengths = new Uint16Array((a.length + 1) * width);
+  for (let i = 1; i <= a.length; i++)
+    for (let j = 1; j <= b.length; j++)
+      lengths[i * width + j] =
+        a[i - 1] === b[j - 1]
+          ? lengths[(i - 1) * width + j - 1]! + 1
+          : Math.max(lengths[(i - 1) * width + j]!, lengths[i * width + j - 1]!);
+  const total = lengths[a.length * width + b.length]!;
+  if (isLength) return total;
+  const common = new Uint8Array(total);
+  const matches: Match[] = [];
+  let [i, j, left] = [a.length, b.length, total];
+  while (i > 0 && j > 0 && left > 0) {
+    if (a[i - 1] === b[j - 1]) {
+      common[--left] = a[i - 1]!;
+      i--;
+      j--;
+      const last = matches.at(-1);
+      if (last && last.a[0] === i + 1 && last.b[0] === j + 1)
+        matches[matches.length - 1] = { a: [i, last.a[1]], b: [j, last.b[1]] };
+      else matches.push({ a: [i, i], b: [j, j] });
+    } else if (lengths[(i - 1) * width + j]! > lengths[i * width + j - 1]!) i--;
+    else j--;
+  }
+  if (!isIndex) return common;
+  const shown = matches
+    .filter(({ a: [from, to] }) => to - from + 1 >= leastLength)
+    .map((match) => [match.a, match.b, ...(withLength ? [match.a[1] - match.a[0] + 1] : [])]);
+  return new RespMap([
+    ['matches', shown],
+    ['len', total],
+  ]);
+}

@@ -1,0 +1,66 @@
+import type { Collection } from '@dcache/base';
+import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments } from '../command/command.js';
+import { count, syntaxError, word } from '../syntax/arguments.js';
+
+interface Search {
+  /** Maximum number of positions. */
+  readonly most: number;
+  /** Searches from the end. */
+  readonly isReverse?: boolean;
+  /** Matches to ignore. Default 0. */
+  readonly skipped?: number;
+  /** Maximum number of elements to compare. Default: all. */
+  readonly compared?: number;
+}
+
+/** The positions of the elements that are equal to a value, in the order of the search. */
+function findPositions(
+  list: Collection,
+  element: Uint8Array,
+  { most, isReverse = false, skipped = 0, compared = list.size }: Search,
+): number[] {
+  const step = isReverse ? -1 : 1;
+  const first = isReverse ? list.size - 1 : 0;
+  const found: number[] = [];
+  let left = skipped;
+  for (let at = first; found.length < most; at += step) {
+    const next = list.search(element, at, step, compared - Math.abs(at - first));
+    if (next === undefined) break;
+    at = next;
+    if (left > 0) left--;
+    else found.push(at);
+  }
+  return found;
+}
+
+/** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */
+export function positionsOf(args: Arguments, find: () => Collection | undefined): RespReply {
+  let [rank, most, compared] = [1, undefined as number | undefined, 0];
+  for (let at = 3; at < args.length; at += 2) {
+    const [option, value] = [word(args[at]), args[at + 1]];
+    if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
+    if (option === 'RANK') {
+      rank = count(value);
+      if (rank === 0)
+        throw new RespError(
+          "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
+        );
+      continue;
+    }
+    const number = Number(parseInteger(value) ?? -1n);
+    if (number < 0) throw new RespError(`ERR ${option} can't be negative`);
+    if (option === 'COUNT') most = number;
+    else compared = number;
+  }
+  const list = find();
+  const positions = list
+    ? findPositions(list, args[2]!, {
+        most: most === undefined ? 1 : most || Number.POSITIVE_INFINITY,
+        isReverse: rank < 0,
+        skipped: Math.abs(rank) - 1,
+        compared: compared || list.size,
+      })
+    : [];
+  return most === undefined ? positions[0] : positions;
+}

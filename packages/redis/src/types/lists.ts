@@ -1,0 +1,200 @@
+import { CollectionType, noBytes } from '@dcache/base';
+import {
+  ConditionType,
+  type ItemRange,
+  ItemsOperationType,
+  type ListEnd,
+  nullArray,
+  ok,
+  parseInteger,
+  type Reply,
+  ReplyType,
+  RespError,
+  type RespReply,
+  readItems,
+} from '@dcache/protocol/commands';
+import { ranksOf } from '@dcache/state';
+import { bulks, changeOf, collectionsOf, countOf, cut } from '../command/collections.js';
+import type { RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { listed, listing } from '../execution/listing.js';
+import { checkRefused, count, syntaxError, word } from '../syntax/arguments.js';
+import { popCount } from '../syntax/pop-arguments.js';
+import { sizing } from './common-commands.js';
+import { positionsOf } from './list-positions.js';
+import { sortCommands } from './sort.js';
+import { rankRange } from './sorted-set-ranges.js';
+
+const { list } = CollectionType;
+export const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
+
+const listOf = collectionsOf(list);
+
+/** Adds elements at one side, one after the other. */
+function pushing(name: string, summary: string, at: ListEnd, onlyPresent: boolean): Definition {
+  return {
+    syntax: `${name} key element ...`,
+    flags: 'write denyoom fast',
+    summary,
+    toCommand: ([, key, ...added]) => {
+      const elements = at === 0 ? added.reverse() : added;
+      const condition = onlyPresent ? { condition: { type: ConditionType.present, revision: 0 } } : {};
+      const operation = { type: ItemsOperationType.insert, at, elements } as const;
+      return changeOf(key!, list, at === 0 ? 'lpush' : 'rpush', operation, condition);
+    },
+  };
+}
+
+function popping(name: string, summary: string, isReverse: boolean): Definition {
+  return {
+    syntax: `${name} key [count]`,
+    flags: 'write fast',
+    summary,
+    toCommand: (args) => {
+      if (args.length > 3) throw new RespError(`ERR wrong number of arguments for '${name}' command`);
+      const most = args[2] ? popCount(args[2]) : 1;
+      return changeOf(
+        args[1]!,
+        list,
+        isReverse ? 'rpop' : 'lpop',
+        cut(allRanks, { most, isReverse, isReturned: true }),
+      );
+    },
+    toReply: (reply, args) => {
+      checkRefused(reply!);
+      const elements = bulks(readItems(reply!.value ?? new Uint8Array(), list), 'value');
+      if (!args[2]) return elements[0];
+      return elements.length === 0 ? nullArray : elements;
+    },
+    removal: (args) => (args[2] ? { type: list, shape: 'array', toElements: ({ value }) => [value] } : undefined),
+    // The log has the same reply for a missing list.
+    insteadFor: ([, , amount]) =>
+      amount && parseInteger(amount) === 0n ? ([, key], entries) => (listOf(entries, key) ? [] : nullArray) : undefined,
+  };
+}
+
+const sides: Readonly<Record<string, ListEnd>> = { LEFT: 0, RIGHT: -1 };
+
+export function sideOf(argument: Uint8Array | undefined): ListEnd {
+  if (!Object.hasOwn(sides, word(argument))) throw syntaxError();
+  return sides[word(argument)]!;
+}
+
+/** The element that has moved. */
+export function movedElement(reply: Reply | undefined): RespReply {
+  checkRefused(reply!);
+  return reply!.type === ReplyType.ok ? reply!.value : undefined;
+}
+
+export function moving(
+  from: Uint8Array,
+  to: Uint8Array,
+  sides: readonly [ListEnd, ListEnd],
+): ReturnType<typeof changeOf> {
+  const operation = {
+    type: ItemsOperationType.transfer,
+    to,
+    member: noBytes,
+    from: sides[0],
+    at: sides[1],
+  } as const;
+  return changeOf(from, list, sides[0] === 0 ? 'lpop' : 'rpop', operation);
+}
+
+export const listCommands: readonly RespCommand[] = define('list', [
+  sizing('llen', list, 'element'),
+  pushing('lpush', 'Adds elements at the beginning.', 0, false),
+  pushing('rpush', 'Adds elements at the end.', -1, false),
+  pushing('lpushx', 'Adds elements at the beginning of an existing list.', 0, true),
+  pushing('rpushx', 'Adds elements at the end of an existing list.', -1, true),
+  popping('lpop', 'Removes the first elements and returns them.', false),
+  popping('rpop', 'Removes the last elements and returns them.', true),
+  {
+    syntax: 'lindex key index',
+    summary: 'Returns an element by its position.',
+    read: ([, key, index], entries) => {
+      const found = listOf(entries, key);
+      if (!found) return undefined;
+      const at = count(index);
+      return found.at(at < 0 ? found.size + at : at)?.value;
+    },
+  },
+  listing(
+    {
+      syntax: 'lrange key start stop',
+      summary: 'Returns the elements between two positions.',
+    },
+    ([, key, first, last], entries) => {
+      const range = rankRange(first!, last!) as Exclude<ItemRange, { readonly by: 'random' }>;
+      const found = listOf(entries, key);
+      const [from, to] = found ? ranksOf(found, range) : [0, 0];
+      return listed(found, 'array', ({ value }) => [value], { at: from, count: to - from });
+    },
+  ),
+  {
+    syntax: 'lset key index element',
+    flags: 'write denyoom',
+    summary: 'Replaces an element.',
+    toCommand: ([, key, index, element]) =>
+      changeOf(key!, list, 'lset', { type: ItemsOperationType.replace, at: count(index), element: element! }),
+    toReply: (reply) => {
+      checkRefused(reply!);
+      if (reply!.type === ReplyType.ok) return ok;
+      throw new RespError(reply!.count ? 'ERR index out of range' : 'ERR no such key');
+    },
+  },
+  {
+    syntax: 'ltrim key start stop',
+    summary: 'Removes all elements outside of a range.',
+    toCommand: ([, key, from, to]) => changeOf(key!, list, 'ltrim', cut(rankRange(from!, to!), { isOutside: true })),
+    toReply: (reply) => {
+      checkRefused(reply!);
+      return ok;
+    },
+  },
+  {
+    syntax: 'linsert key (BEFORE | AFTER) pivot element',
+    flags: 'write denyoom',
+    summary: 'Inserts an element next to another one.',
+    toCommand: ([, key, where, pivot, element]) => {
+      const isAfter = word(where) === 'AFTER';
+      if (!isAfter && word(where) !== 'BEFORE') throw syntaxError();
+      const operation = { type: ItemsOperationType.beside, pivot: pivot!, element: element!, isAfter } as const;
+      return changeOf(key!, list, 'linsert', operation);
+    },
+    toReply: (reply) => {
+      const length = countOf(reply);
+      return reply!.type === ReplyType.notFound && length > 0 ? -1 : length;
+    },
+  },
+  {
+    syntax: 'lrem key count element',
+    summary: 'Removes elements by their value.',
+    toCommand: ([, key, amount, element]) => {
+      const wanted = count(amount);
+      const most = Math.abs(wanted) || Number.MAX_SAFE_INTEGER;
+      const operation = { type: ItemsOperationType.drop, element: element!, most, isReverse: wanted < 0 } as const;
+      return changeOf(key!, list, 'lrem', operation);
+    },
+  },
+  {
+    syntax: 'lpos key element [RANK rank] [COUNT num-matches] [MAXLEN len]',
+    summary: 'Returns the positions of an element.',
+    read: (args, entries) => positionsOf(args, () => listOf(entries, args[1])),
+  },
+  {
+    syntax: 'lmove source destination (LEFT | RIGHT) (LEFT | RIGHT)',
+    flags: 'write denyoom',
+    summary: 'Moves an element to another list.',
+    toCommand: ([, from, to, fromSide, toSide]) => moving(from!, to!, [sideOf(fromSide), sideOf(toSide)]),
+    toReply: movedElement,
+  },
+  {
+    syntax: 'rpoplpush source destination',
+    flags: 'write denyoom',
+    summary: 'Moves the last element to the beginning of another list.',
+    toCommand: ([, from, to]) => moving(from!, to!, [-1, 0]),
+    toReply: movedElement,
+  },
+  ...sortCommands,
+]);

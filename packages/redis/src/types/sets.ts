@@ -1,0 +1,149 @@
+import { CollectionType, type Combining } from '@dcache/base';
+import {
+  type ItemsEvent,
+  ItemsOperationType,
+  parseInteger,
+  ReplyType,
+  RespError,
+  RespSet,
+  readItems,
+} from '@dcache/protocol/commands';
+import { bulks, changeOf, collectionsOf, cut, membersAsItems, put, randomRange } from '../command/collections.js';
+import type { Arguments, Combination, Entries, RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { listed, listing } from '../execution/listing.js';
+import {
+  type Combine,
+  combining,
+  countingCommon,
+  distinct,
+  intersect,
+  neededKeys,
+  type Operand,
+  subtract,
+  sum,
+  unite,
+} from '../execution/set-algebra.js';
+import { checkRefused, syntaxError } from '../syntax/arguments.js';
+import { popCount } from '../syntax/pop-arguments.js';
+import { commonCommands } from './common-commands.js';
+
+const { set } = CollectionType;
+
+const setOf = collectionsOf(set);
+
+const operands = (sets: Combination['collections']): readonly Operand[] => sets.map((items) => ({ items, weight: 1 }));
+
+/** A command that returns a combination of sets, and the one that stores it. */
+function storing(
+  name: string,
+  summary: string,
+  event: ItemsEvent,
+  how: Combining['how'],
+  combine: Combine,
+): readonly Definition[] {
+  return [
+    combining({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
+      collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
+      *toSteps(sets) {
+        return new RespSet(bulks(yield* combine(operands(sets), Number.POSITIVE_INFINITY, sum), 'member'));
+      },
+    })),
+    {
+      syntax: `${name}store destination key ...`,
+      flags: 'write denyoom',
+      summary: `Stores the result of ${name.toUpperCase()}.`,
+      toCommand: ([, target, ...keys]) => {
+        const operation = {
+          type: ItemsOperationType.combine,
+          keys: neededKeys(how, keys),
+          combining: { how, weights: [], aggregate: 'sum' },
+        } as const;
+        return changeOf(target!, set, event, operation, { replaces: true });
+      },
+    },
+  ];
+}
+
+function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
+  const keyCount = parseInteger(args[1]!) ?? 0n;
+  if (keyCount <= 0n) throw new RespError('ERR numkeys should be greater than 0');
+  if (keyCount > BigInt(args.length - 2))
+    throw new RespError("ERR Number of keys can't be greater than number of args");
+  const end = 2 + Number(keyCount);
+  return countingCommon(args, end, () => distinct(args.slice(2, end)).map((key) => setOf(entries, key)));
+}
+
+export const setCommands: readonly RespCommand[] = define('set', [
+  ...commonCommands(set, 'member', ['scard', 'srem', 'sscan', 'srandmember']),
+  {
+    syntax: 'sadd key member ...',
+    flags: 'write denyoom fast',
+    summary: 'Adds members.',
+    toCommand: ([, key, ...members]) => changeOf(key!, set, 'sadd', put(membersAsItems(members))),
+  },
+  {
+    syntax: 'smove source destination member',
+    flags: 'write fast',
+    summary: 'Moves a member to another set.',
+    toCommand: ([, key, to, member]) => {
+      const operation = { type: ItemsOperationType.transfer, to: to!, member: member!, from: 0, at: 0 } as const;
+      return changeOf(key!, set, 'srem', operation);
+    },
+    toReply: (reply) => {
+      checkRefused(reply!);
+      return Number(reply!.type === ReplyType.ok);
+    },
+  },
+  {
+    syntax: 'spop key [count]',
+    flags: 'write fast',
+    summary: 'Removes random members and returns them.',
+    toCommand: (args) => {
+      if (args.length > 3) throw syntaxError();
+      const wanted = args[2] ? popCount(args[2]) : 1;
+      return changeOf(args[1]!, set, 'spop', cut(randomRange(wanted), { isReturned: true }));
+    },
+    toReply: (reply, args) => {
+      checkRefused(reply!);
+      const items = readItems(reply!.value ?? new Uint8Array(), set);
+      return args[2] ? new RespSet(bulks(items, 'member')) : items[0]?.member;
+    },
+    removal: (args) => (args[2] ? { type: set, shape: 'set', toElements: ({ member }) => [member] } : undefined),
+  },
+  {
+    syntax: 'sismember key member',
+    flags: 'readonly fast',
+    summary: 'Tells whether a set has a member.',
+    read: ([, key, member], entries) => Number(setOf(entries, key)?.has(member!) ?? false),
+  },
+  {
+    syntax: 'smismember key member ...',
+    flags: 'readonly fast',
+    summary: 'Tells which of several members a set has.',
+    read: ([, key, ...members], entries) => {
+      const found = setOf(entries, key);
+      return members.map((member) => Number(found?.has(member) ?? false));
+    },
+  },
+  listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
+    listed(setOf(entries, key), 'set', ({ member }) => [member]),
+  ),
+  ...storing('sinter', 'Returns the members that all sets have.', 'sinterstore', 'intersection', intersect),
+  ...storing('sunion', 'Returns the members of all sets.', 'sunionstore', 'union', unite),
+  ...storing(
+    'sdiff',
+    'Returns the members of the first set that no other set has.',
+    'sdiffstore',
+    'difference',
+    subtract,
+  ),
+  combining(
+    {
+      syntax: 'sintercard numkeys key ... [LIMIT limit]',
+      flags: 'readonly movablekeys',
+      summary: 'Counts the members that all sets have.',
+    },
+    countCommon,
+  ),
+]);

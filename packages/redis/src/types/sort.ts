@@ -1,0 +1,204 @@
+import { type Collection, CollectionType, finish, noBytes, spend } from '@dcache/base';
+import {
+  databaseOf,
+  ItemsOperationType,
+  isKeyOf,
+  keyIn,
+  numberPartOf,
+  parseDouble,
+  type RespReply,
+} from '@dcache/protocol/commands';
+import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
+import { changeOf, countOf } from '../command/collections.js';
+import type { Arguments, Combination, Entries, Reading, WriteCommand } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { briefly } from '../node/allowance.js';
+import { overheadBytes } from '../node/reply-bytes.js';
+import { checkRefused, count, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
+
+type Seen = Pick<Entries, 'find'>;
+
+interface SortOptions {
+  readonly by: Uint8Array | undefined;
+  /** Patterns of GET. `#` is the element itself. */
+  readonly shown: readonly Uint8Array[];
+  readonly offset: number;
+  readonly most: number;
+  readonly isDescending: boolean;
+  readonly isText: boolean;
+  readonly target: Uint8Array | undefined;
+}
+
+/** The positions of the key of SORT, and of the one in which it stores its result. */
+function sortedAt(args: Arguments): readonly number[] {
+  let places = [1];
+  for (let at = 2; at + 1 < args.length; at++) {
+    const option = word(args[at]);
+    // The last STORE counts.
+    if (option === 'STORE') places = [1, at + 1];
+    if (option === 'STORE' || option === 'BY' || option === 'GET') at++;
+    if (option === 'LIMIT') at += 2;
+  }
+  return places;
+}
+
+function optionsOf(args: Arguments, canStore: boolean): SortOptions {
+  let [by, target] = [undefined as Uint8Array | undefined, undefined as Uint8Array | undefined];
+  let [offset, most, isDescending, isText] = [0, -1, false, false];
+  const shown: Uint8Array[] = [];
+  for (let at = 2; at < args.length; at++) {
+    const [option, value] = [word(args[at]), args[at + 1]];
+    if (option === 'ASC') isDescending = false;
+    else if (option === 'DESC') isDescending = true;
+    else if (option === 'ALPHA') isText = true;
+    else if (option === 'LIMIT' && at + 2 < args.length) {
+      [offset, most] = [count(value), count(args[at + 2])];
+      at += 2;
+    } else if (!value) throw syntaxError();
+    else if (option === 'STORE' && canStore) target = args[++at];
+    else if (option === 'BY') by = args[++at];
+    else if (option === 'GET') shown.push(args[++at]!);
+    else throw syntaxError();
+  }
+  return { by, shown, offset, most, isDescending, isText, target };
+}
+
+/** A list, set or sorted set. Throws a `RespError` for another type. */
+function sortable({ find }: Seen, key: Uint8Array): Collection | undefined {
+  const found = find(key);
+  const { collection } = found ?? {};
+  if (found && !sortableTypes.includes(collection?.type)) throw wrongType();
+  return collection;
+}
+
+/** Elements whose values are looked up in one step. */
+const stepItems = 200;
+
+/** What a pattern such as `weight_*` or `object_*->name` means for an element. Undefined if there is no such value. */
+function lookUp({ find }: Seen, pattern: Uint8Array, element: Uint8Array, database: number): Uint8Array | undefined {
+  const text = Buffer.from(pattern).toString('latin1');
+  if (text === '#') return element;
+  const star = text.indexOf('*');
+  if (star === -1) return undefined;
+  const arrow = text.indexOf('->', star + 1);
+  const field = arrow === -1 ? '' : text.slice(arrow + 2);
+  const end = field === '' ? text.length : arrow;
+  const name = `${text.slice(0, star)}${Buffer.from(element).toString('latin1')}${text.slice(star + 1, end)}`;
+  const key = Buffer.from(name, 'latin1');
+  const found = isKeyOf(database, key) ? find(keyIn(database, key)) : undefined;
+  if (field === '') return found?.collection ? undefined : found?.value;
+  const hash = found?.collection;
+  return hash?.type === CollectionType.hash ? hash.find(Buffer.from(field, 'latin1'))?.value : undefined;
+}
+
+/** Without a star in the pattern of BY, all elements have the same weight, so they keep their order. */
+function sortingOf({ by, isText, isDescending, offset, most }: SortOptions): Sorting {
+  const order = by && !by.includes(star) ? 'none' : isText ? 'text' : 'number';
+  return { order, isDescending, offset, most };
+}
+
+const rulesOfRedis: SortRules = {
+  // As in C, spaces before the number are skipped, and nothing is 0.
+  toNumber: (text) => parseDouble(numberPartOf(text) || '0'),
+  reversedTypes: sortableTypes,
+};
+
+/** `wanted` returns what a pattern means for an element. */
+function* sort(
+  collection: Collection | undefined,
+  options: SortOptions,
+  wanted: (pattern: Uint8Array, element: Uint8Array) => Uint8Array | undefined,
+): Generator<undefined, readonly (Uint8Array | undefined)[]> {
+  const { by, shown } = options;
+  const weigh = by?.includes(star) ? (one: Uint8Array) => wanted(by, one) : undefined;
+  const selected = yield* sortingElements(collection, sortingOf(options), rulesOfRedis, weigh);
+  if (!selected) throw notDouble();
+  if (shown.length === 0) return selected;
+  const found: (Uint8Array | undefined)[] = [];
+  for (const one of selected)
+    for (const pattern of shown) {
+      const value = briefly(() => wanted(pattern, one));
+      // Also a missing value, and the element itself, which nothing has copied.
+      spend((value?.length ?? 0) + overheadBytes);
+      if (found.push(value) % stepItems === 0) yield;
+    }
+  return found;
+}
+
+const star = 0x2a;
+
+function sortNow(
+  args: Arguments,
+  entries: Seen,
+  options: SortOptions,
+  database: number,
+): readonly (Uint8Array | undefined)[] {
+  const collection = sortable(entries, args[1]!);
+  return finish(sort(collection, options, (pattern, element) => lookUp(entries, pattern, element, database)));
+}
+
+function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
+  const options = optionsOf(args, true);
+  const found = sortNow(args, entries, options, database);
+  const { target } = options;
+  if (!target) return found;
+  const elements = found.map((one) => one ?? noBytes);
+  const operation = { type: ItemsOperationType.insert, at: -1, elements } as const;
+  checkRefused(entries.apply(changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true })));
+  return elements.length;
+}
+
+/** If no values of other keys are needed, each node sorts the elements itself, so the log does not contain them. */
+function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
+  let options: SortOptions;
+  try {
+    options = optionsOf(args, true);
+  } catch {
+    // The connection asks this before the command runs. `sortAndStore` reports the error.
+    return undefined;
+  }
+  const { target, shown, by, isDescending } = options;
+  // The log does not reverse a list or a set that keeps its order: see `rulesOfLog`.
+  if (!target || shown.length > 0 || (by && (by.includes(star) || isDescending))) return undefined;
+  const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
+  return {
+    toCommand: () => changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
+    toReply: countOf,
+  };
+}
+
+const syntax = 'key [BY pattern] [LIMIT (offset count)] [GET pattern ...] [ASC | DESC] [ALPHA]';
+const described = {
+  summary: 'Sorts the items of a key.',
+  keysAt: sortedAt,
+  readsOtherKeys: (args: Arguments) => args.some((one, at) => at > 1 && one.includes(star)),
+  categories: ['@set', '@sortedset', '@dangerous'],
+};
+
+/** A large collection is sorted in steps. They see the elements at one moment, and the current values of other keys. */
+function combine(args: Arguments, entries: Seen): Combination {
+  const options = optionsOf(args, false);
+  const database = databaseOf(args[1]!);
+  return {
+    collections: [sortable(entries, args[1]!)],
+    toSteps: ([collection]) =>
+      sort(collection, options, (pattern, element) => lookUp(entries, pattern, element, database)),
+  };
+}
+
+const reading: Reading = {
+  combine,
+  read: (args, entries, database) => sortNow(args, entries, optionsOf(args, false), database),
+};
+
+export const sortCommands: readonly Definition[] = [
+  {
+    ...described,
+    syntax: `sort ${syntax} [STORE destination]`,
+    flags: 'write denyoom movablekeys',
+    change: sortAndStore,
+    asRead: (args) => (sortedAt(args).length === 1 ? reading : undefined),
+    asWrite: storing,
+  },
+  { ...described, ...reading, syntax: `sort_ro ${syntax}`, flags: 'readonly movablekeys' },
+];

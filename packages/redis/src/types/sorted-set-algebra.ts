@@ -1,0 +1,190 @@
+import { type Collection, CollectionType, type Combining, compareBytes, type Item } from '@dcache/base';
+import { type ItemsEvent, ItemsOperationType, RespError } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import { changeOf } from '../command/collections.js';
+import type { Arguments, Combination, Entries } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import {
+  type Aggregate,
+  type Combine,
+  combining,
+  countingCommon,
+  distinct,
+  intersect,
+  neededKeys,
+  type Operand,
+  subtract,
+  sum,
+  unite,
+} from '../execution/set-algebra.js';
+import { integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
+import { scoredReply, scoreOf } from '../syntax/scores.js';
+
+type AggregateName = Combining['aggregate'];
+
+/** As in Redis, zero and negative zero are equal, so the first one stays. */
+const aggregates: Readonly<Record<AggregateName, Aggregate>> = {
+  sum,
+  min: (one, other) => (other < one ? other : one),
+  max: (one, other) => (other > one ? other : one),
+};
+
+function aggregateIn(argument: Uint8Array | undefined): AggregateName | undefined {
+  const name = word(argument).toLowerCase();
+  return Object.hasOwn(aggregates, name) ? (name as AggregateName) : undefined;
+}
+
+interface Asked {
+  readonly keys: Arguments;
+  readonly collections: Combination['collections'];
+  readonly weights: readonly number[];
+  readonly aggregate: AggregateName;
+  readonly withScores: boolean;
+}
+
+function operandsOf({ weights }: Asked, collections: Combination['collections']): readonly Operand[] {
+  return collections.map((items, at) => ({ items, weight: weights[at] ?? 1 }));
+}
+
+/** The number of keys, from which the keys follow. Throws a `RespError`. */
+function keysFrom(args: Arguments, at: number): Arguments {
+  const keyCount = Number(integer(args[at]));
+  const name = textOf(args[0]!).toLowerCase();
+  if (keyCount < 1) throw new RespError(`ERR at least 1 input key is needed for '${name}' command`);
+  if (keyCount > args.length - at - 1) throw syntaxError();
+  return args.slice(at + 1, at + 1 + keyCount);
+}
+
+/** Each occurrence of a key adds its scores again, so all of its items are read again. */
+const maxRepetitions = 16;
+
+/** Returns the keys. Throws a `RespError` if one occurs too often. */
+function withFewRepetitions(keys: Arguments): Arguments {
+  if (keys.length <= maxRepetitions) return keys;
+  const counts = new Map<string, number>();
+  for (const name of keys.map(nameOf)) {
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+    if (counts.get(name)! > maxRepetitions)
+      throw new RespError(`ERR the command can name a key at most ${maxRepetitions} times; give it a weight instead`);
+  }
+  return keys;
+}
+
+function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | undefined {
+  const found = entries.find(key);
+  const type = found?.collection?.type;
+  if (found && type !== CollectionType.set && type !== CollectionType.sortedSet) throw wrongType();
+  return found?.collection;
+}
+
+/** Keys that are not read. */
+const nothing: Pick<Entries, 'find'> = { find: () => undefined };
+
+/** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. `hasOptions` is false for ZDIFF. */
+function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, hasOptions: boolean): Asked {
+  const keys = keysFrom(args, at);
+  const read = hasOptions ? withFewRepetitions(keys) : neededKeys('difference', keys);
+  const found = read.map((key) => inputOf(entries, key));
+  let weights: readonly number[] = [];
+  let aggregate: AggregateName = 'sum';
+  let withScores = false;
+  for (let i = at + 1 + keys.length; i < args.length; i++) {
+    const option = word(args[i]);
+    if (option === 'WEIGHTS' && hasOptions && i + keys.length < args.length) {
+      weights = args
+        .slice(i + 1, i + 1 + keys.length)
+        .map((weight) => scoreOf(weight, 'ERR weight value is not a float'));
+      i += keys.length;
+    } else if (option === 'AGGREGATE' && hasOptions && aggregateIn(args[i + 1])) aggregate = aggregateIn(args[++i])!;
+    else if (option === 'WITHSCORES' && at === 1) withScores = true;
+    else throw syntaxError();
+  }
+  return { keys: read, collections: found, weights, aggregate, withScores };
+}
+
+function sorted(items: readonly Item[]): readonly Item[] {
+  return [...items].sort((one, other) =>
+    one.score === other.score ? compareBytes(one.member, other.member) : one.score < other.score ? -1 : 1,
+  );
+}
+
+/** A command that returns a combination of sorted sets, and the one that stores it. */
+function storing(
+  name: string,
+  summary: string,
+  event: ItemsEvent,
+  how: Combining['how'],
+  combine: Combine,
+  hasOptions = true,
+): readonly Definition[] {
+  const options = hasOptions ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
+  return [
+    combining(
+      { syntax: `${name} numkeys key ...${options} [WITHSCORES]`, flags: 'readonly movablekeys', summary },
+      (args, entries) => {
+        const asked = askedIn(args, 1, entries, hasOptions);
+        return {
+          collections: asked.collections,
+          *toSteps(collections) {
+            const items = yield* combine(
+              operandsOf(asked, collections),
+              Number.POSITIVE_INFINITY,
+              aggregates[asked.aggregate],
+            );
+            return scoredReply(sorted(items), asked.withScores);
+          },
+        };
+      },
+    ),
+    {
+      syntax: `${name}store destination numkeys key ...${options}`,
+      flags: 'write denyoom movablekeys',
+      summary: `Stores the result of ${name.toUpperCase()}.`,
+      toCommand: (args) => {
+        const { keys, weights, aggregate } = askedIn(args, 2, nothing, hasOptions);
+        const combining = { how, weights, aggregate };
+        const operation = { type: ItemsOperationType.combine, keys, combining } as const;
+        return changeOf(args[1]!, CollectionType.sortedSet, event, operation, { replaces: true });
+      },
+      // As in Redis, a key of a wrong type is reported before wrong options.
+      insteadFor: (args) => {
+        try {
+          askedIn(args, 2, nothing, hasOptions);
+          return undefined;
+        } catch {
+          return (_, entries) => {
+            askedIn(args, 2, entries, hasOptions);
+            throw syntaxError();
+          };
+        }
+      },
+    },
+  ];
+}
+
+function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
+  const keys = keysFrom(args, 1);
+  const collections = distinct(keys).map((key) => inputOf(entries, key));
+  return countingCommon(args, 2 + keys.length, () => collections);
+}
+
+export const algebraCommands: readonly Definition[] = [
+  ...storing('zunion', 'Returns the members of all sorted sets.', 'zunionstore', 'union', unite),
+  ...storing('zinter', 'Returns the members that all sorted sets have.', 'zinterstore', 'intersection', intersect),
+  ...storing(
+    'zdiff',
+    'Returns the members of the first sorted set that no other one has.',
+    'zdiffstore',
+    'difference',
+    subtract,
+    false,
+  ),
+  combining(
+    {
+      syntax: 'zintercard numkeys key ... [LIMIT limit]',
+      flags: 'readonly movablekeys',
+      summary: 'Counts the members that all sorted sets have.',
+    },
+    countCommon,
+  ),
+];

@@ -1,0 +1,106 @@
+import { CollectionType } from '@dcache/base';
+import { type ItemRange, ItemsOperationType, RespError } from '@dcache/protocol/commands';
+import { partOf, selectedRanks } from '@dcache/state';
+import { changeOf, collectionOf } from '../command/collections.js';
+import type { Arguments, Entries, Listing } from '../command/command.js';
+import type { Definition } from '../command/define.js';
+import { listed, listing } from '../execution/listing.js';
+import { count, syntaxError, word } from '../syntax/arguments.js';
+import { memberRange, scoredShape, scoreRange } from '../syntax/scores.js';
+
+const { sortedSet } = CollectionType;
+
+/** What a command of the ZRANGE family selects, and which options it has. */
+interface Kind {
+  /** Undefined if options choose it. */
+  readonly by?: 'rank' | 'score' | 'member';
+  readonly isReverse?: boolean;
+  readonly canScore: boolean;
+}
+
+interface Selection {
+  readonly range: Exclude<ItemRange, { readonly by: 'random' }>;
+  readonly offset: number;
+  readonly most: number;
+  readonly isReverse: boolean;
+  readonly withScores: boolean;
+}
+
+/** The items from one position to another one, both included. */
+export function rankRange(from: Uint8Array, to: Uint8Array): ItemRange {
+  return { by: 'rank', from: count(from), to: count(to) };
+}
+
+const toRange = { rank: rankRange, score: scoreRange, member: memberRange };
+
+/** Reads the ends of a range from the argument `at` on, and the options behind them. Throws a `RespError`. */
+function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
+  let { by, isReverse = false } = kind;
+  let [offset, most, hasLimit, withScores] = [0, -1, false, false];
+  for (let i = at + 2; i < args.length; i++) {
+    const option = word(args[i]);
+    if (option === 'WITHSCORES' && kind.canScore) withScores = true;
+    else if (option === 'LIMIT' && i + 2 < args.length) {
+      [offset, most, hasLimit] = [count(args[i + 1]), count(args[i + 2]), true];
+      i += 2;
+    } else if (option === 'REV' && kind.by === undefined && !isReverse) isReverse = true;
+    else if (option === 'BYLEX' && by === undefined) by = 'member';
+    else if (option === 'BYSCORE' && by === undefined) by = 'score';
+    else throw syntaxError();
+  }
+  by ??= 'rank';
+  if (hasLimit && by === 'rank')
+    throw new RespError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
+  if (withScores && by === 'member')
+    throw new RespError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
+  const isSwapped = isReverse && by !== 'rank';
+  const [min, max] = isSwapped ? [args[at + 1]!, args[at]!] : [args[at]!, args[at + 1]!];
+  return { range: toRange[by](min, max) as Selection['range'], offset, most, isReverse, withScores };
+}
+
+function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
+  const found = collectionOf(entries, key, sortedSet);
+  const [shape, toElements] = scoredShape(selection.withScores);
+  if (!found) return listed(found, shape, toElements);
+  return listed(found, shape, toElements, partOf(selectedRanks(found, selection), selection));
+}
+
+function ranging(name: string, syntax: string, summary: string, kind: Kind): Definition {
+  return listing({ syntax: `${name} key ${syntax}`, summary }, (args, entries) =>
+    select(entries, args[1]!, selectionOf(args, 2, kind)),
+  );
+}
+
+const limit = '[LIMIT (offset count)]';
+const options = `[BYSCORE | BYLEX] [REV] ${limit}`;
+
+export const rangeCommands: readonly Definition[] = [
+  ranging('zrange', `start stop ${options} [WITHSCORES]`, 'Returns members by rank, score or name.', {
+    canScore: true,
+  }),
+  ranging('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, from the highest score on.', {
+    ...{ by: 'rank', isReverse: true, canScore: true },
+  }),
+  ranging('zrangebyscore', `min max [WITHSCORES] ${limit}`, 'Returns the members with a score in a range.', {
+    ...{ by: 'score', canScore: true },
+  }),
+  ranging('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Does the same as ZRANGEBYSCORE in reverse order.', {
+    ...{ by: 'score', isReverse: true, canScore: true },
+  }),
+  ranging('zrangebylex', `min max ${limit}`, 'Returns the members between two members.', {
+    ...{ by: 'member', canScore: false },
+  }),
+  ranging('zrevrangebylex', `max min ${limit}`, 'Does the same as ZRANGEBYLEX in reverse order.', {
+    ...{ by: 'member', isReverse: true, canScore: false },
+  }),
+  {
+    syntax: `zrangestore destination source min max ${options}`,
+    flags: 'write denyoom',
+    summary: 'Stores the result of ZRANGE.',
+    toCommand: (args) => {
+      const { range, offset, most, isReverse } = selectionOf(args, 3, { canScore: false });
+      const operation = { type: ItemsOperationType.select, from: args[2]!, range, offset, most, isReverse } as const;
+      return changeOf(args[1]!, sortedSet, 'zrangestore', operation, { replaces: true });
+    },
+  },
+];

@@ -1,0 +1,192 @@
+import { type Collection, CollectionType, type Item, item, times } from '@dcache/base';
+import {
+  type ItemRange,
+  type ItemsEvent,
+  PutRule,
+  type Reply,
+  RespDouble,
+  RespError,
+  type RespReply,
+  readItems,
+} from '@dcache/protocol/commands';
+import { ranksOf } from '@dcache/state';
+import { changeOf, collectionsOf, countOf, cut, put } from '../command/collections.js';
+import type { Arguments, RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
+import { popCount } from '../syntax/pop-arguments.js';
+import { memberRange, scoredReply, scoredShape, scoreOf, scoreRange, scoreText } from '../syntax/scores.js';
+import { commonCommands } from './common-commands.js';
+import { algebraCommands } from './sorted-set-algebra.js';
+import { rangeCommands, rankRange } from './sorted-set-ranges.js';
+
+const { sortedSet } = CollectionType;
+
+const sortedSetOf = collectionsOf(sortedSet);
+
+const addRules: Readonly<Record<string, number>> = {
+  NX: PutRule.absent,
+  XX: PutRule.present,
+  GT: PutRule.greater,
+  LT: PutRule.less,
+  CH: PutRule.countsChanged,
+  INCR: PutRule.add,
+};
+
+/** The rule that an argument of ZADD names, or 0. */
+function ruleOf(argument: Uint8Array | undefined): number {
+  // Scores begin with a character before the letters.
+  if (!argument || argument[0]! < 0x41) return 0;
+  const option = word(argument);
+  return Object.hasOwn(addRules, option) ? addRules[option]! : 0;
+}
+
+/** The items and rules of ZADD. Throws a `RespError`. */
+function additions(args: Arguments): { readonly items: readonly Item[]; readonly rules: number } {
+  let [rules, at] = [0, 2];
+  for (let rule = ruleOf(args[at]); rule !== 0; rule = ruleOf(args[++at])) rules |= rule;
+  const pairs = (args.length - at) / 2;
+  if (pairs < 1 || !Number.isInteger(pairs)) throw syntaxError();
+  const has = (rule: number): boolean => (rules & rule) !== 0;
+  const { absent, present, greater, less, add } = PutRule;
+  if (has(absent) && has(present)) throw new RespError('ERR XX and NX options at the same time are not compatible');
+  if (Number(has(absent)) + Number(has(greater)) + Number(has(less)) > 1)
+    throw new RespError('ERR GT, LT, and/or NX options at the same time are not compatible');
+  if (has(add) && pairs > 1) throw new RespError('ERR INCR option supports a single increment-element pair');
+  const items = times(pairs, (i) => item(args[at + 2 * i + 1]!, undefined, scoreOf(args[at + 2 * i])));
+  return { items, rules };
+}
+
+/** The new score after an addition. Undefined if an option has prevented it. */
+function sumOf(reply: Reply | undefined): RespReply {
+  checkRefused(reply!);
+  const [sum] = reply!.value ? readItems(reply!.value, sortedSet) : [];
+  return sum && new RespDouble(sum.score);
+}
+
+const isIncrement = (args: Arguments): boolean => {
+  for (let at = 2; ruleOf(args[at]) !== 0; at++) if (ruleOf(args[at]) === PutRule.add) return true;
+  return false;
+};
+
+function ranking(name: string, summary: string, toRank: (rank: number, size: number) => number): Definition {
+  return {
+    syntax: `${name} key member`,
+    flags: 'readonly fast',
+    summary,
+    read: ([, key, member], entries) => {
+      const found = sortedSetOf(entries, key);
+      const rank = found?.rankOf(member!);
+      return rank === undefined ? undefined : toRank(rank, found!.size);
+    },
+  };
+}
+
+type ToRange = (min: Uint8Array, max: Uint8Array) => ItemRange;
+
+function counting(name: string, summary: string, toRange: ToRange): Definition {
+  return {
+    syntax: `${name} key min max`,
+    flags: 'readonly fast',
+    summary,
+    read: ([, key, min, max], entries) => {
+      const range = toRange(min!, max!) as Exclude<ItemRange, { by: 'random' }>;
+      const found = sortedSetOf(entries, key);
+      if (!found) return 0;
+      const [from, to] = ranksOf(found, range);
+      return to - from;
+    },
+  };
+}
+
+function removing(name: string, ends: string, summary: string, event: ItemsEvent, toRange: ToRange): Definition {
+  return {
+    syntax: `${name} key ${ends}`,
+    summary,
+    toCommand: ([, key, min, max]) => changeOf(key!, sortedSet, event, cut(toRange(min!, max!))),
+  };
+}
+
+const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
+
+function popping(name: string, summary: string, event: ItemsEvent, isReverse: boolean): Definition {
+  return {
+    syntax: `${name} key [count]`,
+    flags: 'write fast',
+    summary,
+    toCommand: (args) => {
+      if (args.length > 3) throw syntaxError();
+      const most = args[2] ? popCount(args[2]) : 1;
+      return changeOf(args[1]!, sortedSet, event, cut(allRanks, { most, isReverse, isReturned: true }));
+    },
+    toReply: (reply, args) => {
+      checkRefused(reply!);
+      const items = readItems(reply!.value ?? new Uint8Array(), sortedSet);
+      if (args[2]) return scoredReply(items, true);
+      return items.flatMap(({ member, score }) => [member, new RespDouble(score)]);
+    },
+    removal: (args) => {
+      const [shape, toElements] = scoredShape(true);
+      return args[2] ? { type: sortedSet, shape, toElements } : undefined;
+    },
+  };
+}
+
+export const sortedSetCommands: readonly RespCommand[] = define('sorted-set', [
+  ...commonCommands(
+    sortedSet,
+    'member',
+    ['zcard', 'zrem', 'zscan', 'zrandmember'],
+    (one) => [one.member, scoreText(one)],
+    ['WITHSCORES', scoredShape(true)[1]],
+  ),
+  {
+    syntax: 'zadd key [NX | XX] [GT | LT] [CH] [INCR] (score member) ...',
+    flags: 'write denyoom fast',
+    summary: 'Adds members, or changes their scores.',
+    toCommand: (args) => {
+      const { items, rules } = additions(args);
+      return changeOf(args[1]!, sortedSet, (rules & PutRule.add) === 0 ? 'zadd' : 'zincr', put(items, rules));
+    },
+    toReply: (reply, args) => (isIncrement(args) ? sumOf(reply) : countOf(reply)),
+  },
+  {
+    syntax: 'zincrby key increment member',
+    flags: 'write denyoom fast',
+    summary: 'Adds to the score of a member.',
+    toCommand: ([, key, amount, member]) =>
+      changeOf(key!, sortedSet, 'zincr', put([item(member!, undefined, scoreOf(amount))], PutRule.add)),
+    toReply: sumOf,
+  },
+  {
+    syntax: 'zscore key member',
+    flags: 'readonly fast',
+    summary: 'Returns the score of a member.',
+    read: ([, key, member], entries) => scoreReply(sortedSetOf(entries, key), member!),
+  },
+  {
+    syntax: 'zmscore key member ...',
+    flags: 'readonly fast',
+    summary: 'Returns the scores of several members.',
+    read: ([, key, ...members], entries) => {
+      const found = sortedSetOf(entries, key);
+      return members.map((member) => scoreReply(found, member));
+    },
+  },
+  ranking('zrank', 'Returns the number of members with a lower score.', (rank) => rank),
+  ranking('zrevrank', 'Returns the number of members with a higher score.', (rank, size) => size - 1 - rank),
+  counting('zcount', 'Counts the members with a score in a range.', scoreRange),
+  counting('zlexcount', 'Counts the members between two members.', memberRange),
+  ...rangeCommands,
+  removing('zremrangebyrank', 'start stop', 'Removes members by rank.', 'zremrangebyrank', rankRange),
+  removing('zremrangebyscore', 'min max', 'Removes members by score.', 'zremrangebyscore', scoreRange),
+  removing('zremrangebylex', 'min max', 'Removes the members between two members.', 'zremrangebylex', memberRange),
+  popping('zpopmin', 'Removes the members with the lowest scores and returns them.', 'zpopmin', false),
+  popping('zpopmax', 'Removes the members with the highest scores and returns them.', 'zpopmax', true),
+  ...algebraCommands,
+]);
+
+function scoreReply(found: Collection | undefined, member: Uint8Array): RespReply {
+  const one = found?.find(member);
+  return one && new RespDouble(one.score);
+}

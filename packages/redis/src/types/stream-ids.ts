@@ -1,0 +1,84 @@
+import { copyBytes } from '@dcache/base';
+import { RespError } from '@dcache/protocol/commands';
+import { stringOf, textOf } from '../syntax/arguments.js';
+
+/** The id of an entry in a stream: milliseconds and a sequence number, with 64 bits each. */
+export type StreamId = bigint;
+
+const half = 64n;
+const mostExact = BigInt(Number.MAX_SAFE_INTEGER);
+export const lastSequence: bigint = 2n ** half - 1n;
+/** The highest id. */
+export const lastId: StreamId = 2n ** 128n - 1n;
+
+const maxIdBytes = 127;
+/** As in C, white space and a plus sign can precede a number. */
+const idForm = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
+
+const invalidId = (): RespError => new RespError('ERR Invalid stream ID specified as stream command argument');
+
+export function idOf(ms: bigint, sequence: bigint): StreamId {
+  return (ms << half) | sequence;
+}
+
+export function msOf(id: StreamId): bigint {
+  return id >> half;
+}
+
+export function sequenceOf(id: StreamId): bigint {
+  return id & lastSequence;
+}
+
+export function idText(id: StreamId): string {
+  // Numbers become text faster than big integers.
+  const [ms, sequence] = [msOf(id), sequenceOf(id)];
+  return ms <= mostExact && sequence <= mostExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
+}
+
+/** An id as `ms-sequence`, or `ms` alone with the given sequence number. Throws a `RespError`. */
+export function parseId(argument: Uint8Array, missingSequence = 0n): StreamId {
+  const [, ms, sequence] = (argument.length <= maxIdBytes && idForm.exec(stringOf(argument))) || [];
+  if (ms === undefined) throw invalidId();
+  const [high, low] = [BigInt(ms), sequence === undefined ? missingSequence : BigInt(sequence)];
+  if (high > lastSequence || low > lastSequence) throw invalidId();
+  return idOf(high, low);
+}
+
+/** Ids are converted here, because a view of a small array costs a microsecond. */
+const halves = new DataView(new ArrayBuffer(16));
+const halvesBytes = new Uint8Array(halves.buffer);
+
+/** An id of 16 bytes with the order of ids. */
+export function writeId(bytes: Uint8Array, at: number, id: StreamId): void {
+  halves.setBigUint64(0, id === 0n ? id : msOf(id));
+  // Takes the lowest 64 bits.
+  halves.setBigUint64(8, id);
+  bytes.set(halvesBytes, at);
+}
+
+export function readId(bytes: Uint8Array, at: number): StreamId {
+  copyBytes(bytes, at, halvesBytes, 0, halvesBytes.length);
+  const ms = halves.getBigUint64(0);
+  return ms === 0n ? halves.getBigUint64(8) : idOf(ms, halves.getBigUint64(8));
+}
+
+/** Writes a big-endian number of 32 bits. */
+export function writeWord(bytes: Uint8Array, at: number, word: number): void {
+  halves.setUint32(0, word);
+  copyBytes(halvesBytes, 0, bytes, at, 4);
+}
+
+/** The ends of a range: `-`, `+`, an id, or `(` and an id that is excluded. Throws a `RespError`. */
+export function rangeOf(start: Uint8Array, end: Uint8Array): readonly [from: StreamId, to: StreamId] {
+  return [boundOf(start, 0n, 1n), boundOf(end, lastSequence, -1n)];
+}
+
+function boundOf(argument: Uint8Array, missingSequence: bigint, step: 1n | -1n): StreamId {
+  const text = textOf(argument);
+  if (text === '-') return 0n;
+  if (text === '+') return lastId;
+  if (!text.startsWith('(')) return parseId(argument, missingSequence);
+  const id = parseId(argument.subarray(1), missingSequence) + step;
+  if (id < 0n || id > lastId) throw new RespError(`ERR invalid ${step === 1n ? 'start' : 'end'} ID for the interval`);
+  return id;
+}

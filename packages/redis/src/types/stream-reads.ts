@@ -1,0 +1,310 @@
+import { CollectionType, times, utf8 } from '@dcache/base';
+import {
+  keyWithoutDatabase,
+  nullArray,
+  RespEncoded,
+  RespError,
+  RespMap,
+  type RespReply,
+  RespReplyWriter,
+  type RespVersion,
+} from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type {
+  Arguments,
+  Combination,
+  Entries,
+  Listing,
+  RespClient,
+  RespCommand,
+  Steps,
+  WaitPlan,
+} from '../command/command.js';
+import { define } from '../command/define.js';
+import { encodeStep, itemsOf, replyOf } from '../execution/listing.js';
+import { change } from '../execution/transact.js';
+import { integer, syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
+import { type Group, Stream } from './stream-data.js';
+import { groupIn, hasGapAfter, pendingOf, readUpTo, saveConsumer } from './stream-groups.js';
+import { idText, lastId, parseId, type StreamId } from './stream-ids.js';
+import { entryReply } from './streams.js';
+
+/** The number of arguments after each option. */
+const options: Readonly<Record<string, number>> = { COUNT: 1, BLOCK: 1, GROUP: 2, NOACK: 0 };
+
+interface Asked {
+  readonly keys: readonly Uint8Array[];
+  /** Entries after these ids are wanted. `last` stands for `$`, and `new` for `>`. */
+  readonly after: (StreamId | 'last' | 'new')[];
+  readonly most: number;
+  /** Undefined without BLOCK. */
+  readonly timeoutMs: number | undefined;
+  readonly group: Uint8Array | undefined;
+  readonly consumer: Uint8Array | undefined;
+  readonly needsNoAck: boolean;
+}
+
+/** The places of the keys: the first half of what follows STREAMS. */
+function streamsAt(args: Arguments): readonly number[] | undefined {
+  let at = 1;
+  while (at < args.length && Object.hasOwn(options, word(args[at]))) at += 1 + options[word(args[at])]!;
+  if (word(args[at]) !== 'STREAMS') return undefined;
+  return times(Math.ceil((args.length - at - 1) / 2), (index) => at + 1 + index);
+}
+
+/** `checkKey` is called for each key before its id is read. Throws a `RespError`. */
+function parse(args: Arguments, checkKey: (key: Uint8Array, group?: Uint8Array) => void = () => {}): Asked {
+  const isGroup = word(args[0]) === 'XREADGROUP';
+  const name = isGroup ? 'xreadgroup' : 'xread';
+  const values: Record<string, Arguments> = {};
+  let at = 1;
+  for (; at < args.length && word(args[at]) !== 'STREAMS'; at++) {
+    const option = word(args[at]);
+    const length = options[option];
+    if (length === undefined || at + length >= args.length) throw syntaxError();
+    if (!isGroup && (option === 'GROUP' || option === 'NOACK'))
+      throw new RespError(`ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`);
+    values[option] = args.slice(at + 1, at + 1 + length);
+    at += length;
+  }
+  const rest = args.slice(at + 1);
+  if (at >= args.length || rest.length === 0) throw syntaxError();
+  if (rest.length % 2 !== 0)
+    throw new RespError(
+      `ERR Unbalanced '${name}' list of streams: for each stream key an ID or '${isGroup ? '>' : '$'}' must be specified.`,
+    );
+  if (isGroup && !values['GROUP']) throw new RespError('ERR Missing GROUP option for XREADGROUP');
+  const keys = rest.slice(0, rest.length / 2);
+  const after = rest.slice(keys.length).map((id, index) => {
+    checkKey(keys[index]!, values['GROUP']?.[0]);
+    const text = textOf(id);
+    if (text === '$' && !isGroup) return 'last';
+    if (text === '>' && isGroup) return 'new';
+    if (text === '$')
+      throw new RespError(
+        'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
+      );
+    if (text === '>')
+      throw new RespError(
+        'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+      );
+    return parseId(id);
+  });
+  const most = values['COUNT'] ? Number(integer(values['COUNT'][0])) : 0;
+  return {
+    keys,
+    after,
+    most: most > 0 ? most : Number.POSITIVE_INFINITY,
+    timeoutMs: values['BLOCK'] && timeoutOf(values['BLOCK'][0]!),
+    group: values['GROUP']?.[0],
+    consumer: values['GROUP']?.[1],
+    needsNoAck: values['NOACK'] !== undefined,
+  };
+}
+
+interface Found {
+  readonly key: Uint8Array;
+  readonly listing: Listing;
+}
+
+/** The streams that have entries after the ids. */
+function findIn({ keys, after, most }: Asked, entries: Pick<Entries, 'find'>): readonly Found[] {
+  return keys.flatMap((key, at): readonly Found[] => {
+    const stream = Stream.find(entries, key);
+    const from = after[at];
+    if (!stream || typeof from !== 'bigint' || from === lastId) return [];
+    const listing = stream.list(from + 1n, lastId, { most, isReverse: false }, entryReply);
+    return listing.count > 0 ? [{ key: keyWithoutDatabase(key), listing }] : [];
+  });
+}
+
+function read(asked: Asked, entries: Pick<Entries, 'find'>): RespReply {
+  const found = findIn(asked, entries);
+  if (found.length === 0) return nullArray;
+  return new RespMap(
+    found.map(({ key, listing }) => [key, replyOf(listing)]),
+    true,
+  );
+}
+
+/** The same reply, in steps. `collections` are those of `found`, which can have changed meanwhile. */
+function* encode(found: readonly Found[], collections: Combination['collections'], version: RespVersion): Steps {
+  if (found.length === 0) return nullArray;
+  const writer = new RespReplyWriter();
+  writer.version = version;
+  const parts: Uint8Array[] = [];
+  writer.open(version === 3 ? 'map' : 'array', found.length);
+  for (const [index, { key, listing }] of found.entries()) {
+    const kept = { ...listing, collection: collections[index] };
+    if (version === 2) writer.open('array', 2);
+    writer.write(key);
+    writer.open('array', kept.count);
+    for (let done = 0; done < kept.count; done += stepItems) {
+      const count = Math.min(stepItems, kept.count - done);
+      encodeStep(writer, 'array', parts, () => itemsOf(kept, done, count).map(kept.toElements));
+      yield;
+    }
+  }
+  return new RespEncoded(parts);
+}
+
+/** Entries that are written between two checks of the time. */
+const stepItems = 1_000;
+
+/** XREAD without BLOCK. */
+function combine(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
+  const asked = parse(args, (key) => void Stream.find(entries, key));
+  withLastIds(asked, entries);
+  const found = findIn(asked, entries);
+  return {
+    collections: found.map(({ listing }) => listing.collection),
+    size: found.reduce((sum, { listing }) => sum + listing.count, 0),
+    toSteps: (collections, version) => encode(found, collections, version),
+  };
+}
+
+/** XREAD with BLOCK. */
+function readTracked(asked: Asked, client: RespClient): Promise<RespReply> {
+  const { cache, tracking } = client.server;
+  const remember = tracking.reader(client);
+  return client.openRoom().read((admit) =>
+    cache.look({ admit }, (find) => {
+      remember(asked.keys.map(nameOf));
+      return read(asked, { find });
+    }),
+  );
+}
+
+const inReading = ' in XREADGROUP with GROUP option';
+
+function readGroup(asked: Asked, entries: Entries): RespReply {
+  const { keys, after, group: name, consumer } = asked;
+  // All groups must exist before anything changes.
+  for (const key of keys) groupIn(entries, key, name!, inReading);
+  const found: [RespReply, RespReply][] = [];
+  for (const [at, key] of keys.entries()) {
+    const [stream, group] = groupIn(entries, key, name!, inReading);
+    const from = after[at]!;
+    const reply =
+      from === 'new'
+        ? deliver(stream, group, asked, entries)
+        : history(stream, group, asked, from as StreamId, entries);
+    if (!reply) continue;
+    saveConsumer(stream, group, consumer!, entries, key);
+    found.push([keyWithoutDatabase(key), reply]);
+  }
+  return found.length === 0 ? nullArray : new RespMap(found, true);
+}
+
+/** The log contains each entry that a consumer gets, so one command takes at most this many. The next one takes the others. */
+const mostDelivered = 10_000;
+
+/** Gives new entries to a consumer. Undefined if there are none. */
+function deliver(stream: Stream, group: Group, asked: Asked, { nowMs }: Entries): readonly RespReply[] | undefined {
+  if (group.lastId === lastId) return undefined;
+  const some = stream.entries(group.lastId + 1n, lastId, { most: Math.min(asked.most, mostDelivered) });
+  const last = some.at(-1);
+  if (!last) return undefined;
+  let count = group.read;
+  const hasGaps = hasGapAfter(stream, some[0]!.id);
+  for (const { id } of some)
+    count = count !== undefined && !(hasGaps && hasGapAfter(stream, id)) ? count + 1 : readUpTo(stream, id);
+  stream.putGroup({ ...group, lastId: last.id, read: count });
+  if (!asked.needsNoAck)
+    for (const { id } of some)
+      stream.putPending(group, { id, consumer: asked.consumer!, deliveredMs: nowMs, deliveries: 1 });
+  return some.map(entryReply);
+}
+
+/** Returns the entries that a consumer has not confirmed, which counts as another delivery. */
+function history(
+  stream: Stream,
+  group: Group,
+  { consumer, most }: Asked,
+  after: StreamId,
+  { nowMs }: Entries,
+): readonly RespReply[] {
+  if (after === lastId) return [];
+  return pendingOf(stream, group, consumer!, after + 1n)
+    .slice(0, most)
+    .map((one) => {
+      const entry = stream.entry(one.id);
+      if (!entry) return [utf8(idText(one.id)), nullArray];
+      stream.putPending(group, { ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
+      return entryReply(entry);
+    });
+}
+
+/** The last ids at the time of the command take the place of `$`. */
+function withLastIds(asked: Asked, entries: Pick<Entries, 'find'>): void {
+  for (const [at, key] of asked.keys.entries())
+    if (asked.after[at] === 'last') asked.after[at] = Stream.find(entries, key)?.about.lastId ?? 0n;
+}
+
+function planOf(
+  args: Arguments,
+  begin: (asked: Asked, entries: Pick<Entries, 'find'>) => void,
+  again: (asked: Asked, client: RespClient) => Promise<RespReply>,
+  lost?: RespError,
+): WaitPlan | undefined {
+  const isWaiting = args
+    .slice(
+      0,
+      args.findIndex((one) => word(one) === 'STREAMS'),
+    )
+    .some((one) => word(one) === 'BLOCK');
+  if (!isWaiting) return undefined;
+  const asked = parse(args);
+  return {
+    type: CollectionType.stream,
+    keys: asked.keys,
+    timeoutMs: asked.timeoutMs ?? 0,
+    most: 0,
+    begin: (entries) => begin(asked, entries),
+    ...(lost ? { lost } : {}),
+    retry: async (client) => {
+      const reply = await again(asked, client);
+      return reply === nullArray ? undefined : reply;
+    },
+    take: () => {
+      throw new Error('a stream is read by a retry');
+    },
+    toReply: () => undefined,
+  };
+}
+
+export const streamReadCommands: readonly RespCommand[] = define('stream', [
+  {
+    syntax: 'xread [COUNT count] [BLOCK milliseconds] STREAMS (key ... id ...)',
+    flags: 'readonly blocking movablekeys',
+    summary: 'Returns entries after given ids, and can wait for them.',
+    keysAt: streamsAt,
+    combine,
+    toPlan: (args) => planOf(args, withLastIds, readTracked),
+    read: (args, entries) => {
+      const asked = parse(args, (key) => void Stream.find(entries, key));
+      withLastIds(asked, entries);
+      return read(asked, entries);
+    },
+  },
+  {
+    syntax: 'xreadgroup GROUP (group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS (key ... id ...)',
+    flags: 'write blocking movablekeys',
+    summary: 'Returns entries for a consumer, and can wait for them.',
+    keysAt: streamsAt,
+    toPlan: (args) =>
+      planOf(
+        args,
+        ({ keys, group }, entries) => {
+          for (const key of keys) groupIn(entries, key, group!, inReading);
+        },
+        (asked, client) => change(client, [], (entries) => readGroup(asked, entries)),
+        new RespError('UNBLOCKED the stream key no longer exists'),
+      ),
+    change: (args, entries) =>
+      readGroup(
+        parse(args, (key, group) => void groupIn(entries, key, group!, inReading)),
+        entries,
+      ),
+  },
+]);

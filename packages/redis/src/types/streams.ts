@@ -1,0 +1,252 @@
+import { utf8 } from '@dcache/base';
+import { nullArray, ok, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries, Listing, Reading, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { listed, replyOf } from '../execution/listing.js';
+import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { Stream, type StreamEntry } from './stream-data.js';
+import { idOf, idText, lastId, lastSequence, msOf, parseId, rangeOf, type StreamId, sequenceOf } from './stream-ids.js';
+
+/** With `~`, entries are removed in blocks of this size, as in Redis. By default, one command removes 100 blocks. */
+export const blockEntries = 100;
+
+interface Trim {
+  readonly by: 'MAXLEN' | 'MINID';
+  readonly length: number;
+  readonly minId: StreamId;
+  readonly isRough: boolean;
+  readonly most: number;
+}
+
+export function entryReply({ id, fields }: StreamEntry): RespReply {
+  return [utf8(idText(id)), fields];
+}
+
+const star = 0x2a;
+
+function isStar(argument: Uint8Array): boolean {
+  return argument.length === 1 && argument[0] === star;
+}
+
+/** Reads `[NOMKSTREAM] [MAXLEN | MINID ...]` from `at` on. */
+function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; trimmed?: Trim; isCareful: boolean } {
+  let trimmed: Trim | undefined;
+  let limit: number | undefined;
+  let isCareful = false;
+  for (; at < args.length; at++) {
+    if (isAdding && isStar(args[at]!)) break;
+    const option = word(args[at]);
+    const hasMore = at + 1 < args.length;
+    if ((option === 'MAXLEN' || option === 'MINID') && hasMore) {
+      if (trimmed && trimmed.by !== option)
+        throw new RespError('ERR syntax error, MAXLEN and MINID options at the same time are not compatible');
+      const sign = textOf(args[at + 1]!);
+      const hasSign = (sign === '~' || sign === '=') && at + 2 < args.length;
+      at += hasSign ? 2 : 1;
+      const length = option === 'MAXLEN' ? Number(integer(args[at])) : 0;
+      if (length < 0) throw new RespError('ERR The MAXLEN argument must be >= 0.');
+      const minId = option === 'MINID' ? parseId(args[at]!) : 0n;
+      trimmed = { by: option, length, minId, isRough: hasSign && sign === '~', most: Number.POSITIVE_INFINITY };
+    } else if (option === 'LIMIT' && hasMore) {
+      limit = Number(integer(args[++at]));
+      if (limit < 0) throw new RespError('ERR The LIMIT argument must be >= 0.');
+    } else if (option === 'NOMKSTREAM' && isAdding) isCareful = true;
+    else if (isAdding) break;
+    else throw syntaxError();
+  }
+  if (limit !== undefined && !trimmed?.isRough)
+    throw new RespError('ERR syntax error, LIMIT cannot be used without the special ~ option');
+  if (!trimmed) return { at, isCareful };
+  const most = !trimmed.isRough || limit === 0 ? Number.POSITIVE_INFINITY : (limit ?? 100 * blockEntries);
+  const { by, length, minId, isRough } = trimmed;
+  return { at, trimmed: { by, length, minId, isRough, most }, isCareful };
+}
+
+function trimOfXtrim(args: Arguments): Trim {
+  const { trimmed } = trimOf(args, 2, false);
+  if (!trimmed) throw new RespError('ERR syntax error, XTRIM must be called with MAXLEN or MINID');
+  return trimmed;
+}
+
+/** Entries that `XTRIM` removes in one part. */
+const partEntries = 4_000;
+
+/** Removes the oldest entries. `isOver` tells whether no more are old. */
+function trim(
+  entries: Entries,
+  key: Uint8Array,
+  { by, length, minId, isRough, most }: Trim,
+): { readonly count: number; readonly isOver: boolean } {
+  const stream = Stream.find(entries, key);
+  if (!stream) return { count: 0, isOver: true };
+  const { length: present, about } = stream;
+  const old = by === 'MAXLEN' ? present - length : minId === 0n ? 0 : stream.countOf(0n, minId - 1n);
+  const isWhole = old >= present && present <= most;
+  // Every `blockEntries` added entries are a block, even if some of them are gone. A rough limit removes only whole blocks.
+  const before = about.added - present;
+  const end = Math.floor((before + Math.min(old, most)) / blockEntries) * blockEntries;
+  const count = isRough && !isWhole ? end - before : old;
+  if (count <= 0) return { count: 0, isOver: true };
+  stream.removeFirst(Math.min(count, most));
+  stream.save(entries, key, 'xtrim');
+  return { count: Math.min(count, most), isOver: old <= most };
+}
+
+/** The id of a new entry: `*`, `ms-*`, or a whole one. */
+function newId(argument: Uint8Array, last: StreamId, nowMs: number): StreamId {
+  const tooSmall = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
+  if (last === lastId)
+    throw new RespError('ERR The stream has exhausted the last possible ID, unable to add more items');
+  if (isStar(argument)) {
+    const now = idOf(BigInt(nowMs), 0n);
+    return now > last ? now : last + 1n;
+  }
+  const text = textOf(argument);
+  if (text.endsWith('-*')) {
+    const ms = msOf(parseId(utf8(text.slice(0, -2))));
+    if (ms < msOf(last) || (ms === msOf(last) && sequenceOf(last) === lastSequence)) throw new RespError(tooSmall);
+    return ms === msOf(last) ? last + 1n : idOf(ms, 0n);
+  }
+  const id = parseId(argument);
+  if (id <= last) throw new RespError(tooSmall);
+  return id;
+}
+
+function add(args: Arguments, entries: Entries): RespReply {
+  const { at, trimmed, isCareful } = trimOf(args, 2, true);
+  const fields = args.slice(at + 1);
+  const id = args[at];
+  if (!id || fields.length < 2 || fields.length % 2 !== 0)
+    throw new RespError("ERR wrong number of arguments for 'xadd' command");
+  // An invalid id is an error even if there is no stream.
+  if (id.at(-1) !== star && parseId(id) === 0n)
+    throw new RespError('ERR The ID specified in XADD must be greater than 0-0');
+  const found = Stream.find(entries, args[1]!);
+  if (!found && isCareful) return undefined;
+  const stream = found ?? new Stream(undefined);
+  const { lastId: last, highestDeletedId, added, nextGroup } = stream.about;
+  const next = newId(id, last, entries.nowMs);
+  stream.putEntry(next, fields);
+  stream.about = { lastId: next, highestDeletedId, added: added + 1, nextGroup };
+  stream.save(entries, args[1]!, 'xadd');
+  if (trimmed) trim(entries, args[1]!, trimmed);
+  return utf8(idText(next));
+}
+
+/** XRANGE and XREVRANGE. */
+function range(isReverse: boolean): Reading {
+  const list = (args: Arguments, entries: Pick<Entries, 'find'>): Listing | undefined => {
+    const [, key, first, second, ...options] = args;
+    const [from, to] = isReverse ? rangeOf(second!, first!) : rangeOf(first!, second!);
+    let most = Number.POSITIVE_INFINITY;
+    for (let at = 0; at < options.length; at += 2) {
+      if (word(options[at]) !== 'COUNT' || at + 1 === options.length) throw syntaxError();
+      most = Math.max(0, Number(integer(options[at + 1])));
+    }
+    const stream = Stream.find(entries, key!);
+    if (!stream) return listed(undefined, 'array', () => []);
+    return most === 0 ? undefined : stream.list(from, to, { most, isReverse }, entryReply);
+  };
+  const read = (args: Arguments, entries: Pick<Entries, 'find'>): RespReply => {
+    const listing = list(args, entries);
+    return listing ? replyOf(listing) : nullArray;
+  };
+  return { list, read };
+}
+
+function remove([, key, ...ids]: Arguments, entries: Entries): RespReply {
+  const stream = Stream.find(entries, key!);
+  if (!stream) return 0;
+  const wanted = new Set(ids.map((id) => parseId(id)));
+  const found = [...wanted].filter((id) => stream.entry(id));
+  if (found.length === 0) return 0;
+  for (const id of found) stream.removeEntry(id);
+  const highest = found.reduce((one, other) => (one > other ? one : other), stream.about.highestDeletedId);
+  stream.about = { ...stream.about, highestDeletedId: highest };
+  stream.save(entries, key!, 'xdel');
+  return found.length;
+}
+
+function setId([, key, id, ...options]: Arguments, entries: Entries): RespReply {
+  const last = parseId(id!);
+  let added: number | undefined;
+  let highestDeletedId: StreamId | undefined;
+  for (let at = 0; at < options.length; at += 2) {
+    const [option, value] = [word(options[at]), options[at + 1]];
+    if (value && option === 'ENTRIESADDED') {
+      added = Number(integer(value));
+      if (added < 0) throw new RespError('ERR entries_added must be positive');
+    } else if (value && option === 'MAXDELETEDID') {
+      highestDeletedId = parseId(value);
+      if (last < highestDeletedId)
+        throw new RespError('ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
+    } else throw syntaxError();
+  }
+  const stream = Stream.find(entries, key!);
+  if (!stream) throw new RespError('ERR no such key');
+  const { about, length } = stream;
+  const [top] = stream.entries(0n, lastId, { most: 1, isReverse: true });
+  if (top && last < top.id)
+    throw new RespError('ERR The ID specified in XSETID is smaller than the target stream top item');
+  if (added !== undefined && added < length)
+    throw new RespError('ERR The entries_added specified in XSETID is smaller than the target stream length');
+  stream.about = {
+    ...about,
+    lastId: last,
+    added: added ?? about.added,
+    highestDeletedId: highestDeletedId || about.highestDeletedId,
+  };
+  stream.save(entries, key!, 'xsetid');
+  return ok;
+}
+
+const trimSyntax = '(MAXLEN | MINID) [= | ~] threshold [LIMIT count]';
+
+export const streamCommands: readonly RespCommand[] = define('stream', [
+  {
+    syntax: `xadd key [NOMKSTREAM] [${trimSyntax}] (* | id) (field value) ...`,
+    flags: 'write denyoom fast',
+    summary: 'Appends an entry.',
+    change: add,
+  },
+  {
+    syntax: `xtrim key ${trimSyntax}`,
+    summary: 'Deletes the oldest entries.',
+    change: (args, entries) => trim(entries, args[1]!, trimOfXtrim(args)).count,
+    runPart: (args, entries) => {
+      const trimmed = trimOfXtrim(args);
+      // Fewer than this are removed at once.
+      const most = trimmed.most === Number.POSITIVE_INFINITY ? partEntries : trimmed.most;
+      const part = trim(entries, args[1]!, { ...trimmed, most });
+      return { ...part, isOver: part.isOver || trimmed.most !== Number.POSITIVE_INFINITY };
+    },
+  },
+  {
+    syntax: 'xdel key id ...',
+    flags: 'write fast',
+    summary: 'Deletes entries.',
+    change: remove,
+  },
+  {
+    syntax: 'xsetid key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
+    flags: 'write denyoom fast',
+    summary: 'Sets the last id.',
+    change: setId,
+  },
+  {
+    syntax: 'xlen key',
+    flags: 'readonly fast',
+    summary: 'Returns the number of entries.',
+    read: ([, key], entries) => Stream.find(entries, key!)?.length ?? 0,
+  },
+  {
+    syntax: 'xrange key start end [COUNT count]',
+    summary: 'Returns the entries between two ids.',
+    ...range(false),
+  },
+  {
+    syntax: 'xrevrange key end start [COUNT count]',
+    summary: 'Returns the entries between two ids in reverse order.',
+    ...range(true),
+  },
+]);

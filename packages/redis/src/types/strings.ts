@@ -1,0 +1,354 @@
+import { equalBytes, times, utf8 } from '@dcache/base';
+import {
+  atTime,
+  type Command,
+  CommandType,
+  type Condition,
+  ConditionType,
+  contentTypeOf,
+  type Expiry,
+  ExpiryType,
+  type Found,
+  isInteger64,
+  keepExpiry,
+  ok,
+  parseInteger,
+  type Reply,
+  ReplyType,
+  RespError,
+  type RespReply,
+  type SetManyCommand,
+  typedValue,
+  type Update,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { inSteps } from '../command/steps.js';
+import { checkRefused, count, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
+import { addDecimals } from '../syntax/decimal.js';
+import { expiryOf, isExpiryWord, never } from '../syntax/expiry-arguments.js';
+import { lcs } from './lcs.js';
+
+const absent: Condition = { type: ConditionType.absent, revision: 0 };
+const present: Condition = { type: ConditionType.present, revision: 0 };
+
+/**
+ * The command of the log that writes a value. It is a `set`, which is the smallest one, if the value never expires or
+ * expires after some time. Any other expiry needs an `update`.
+ */
+export function setCommand(key: Uint8Array, value: Uint8Array, expiry: Expiry = never, condition?: Condition): Command {
+  const { type, ms } = expiry;
+  if (type !== ExpiryType.never && type !== ExpiryType.after)
+    return updateCommand(key, { type: UpdateType.replace, value, flags: 0, expiry }, condition);
+  const ttlMs = type === ExpiryType.after ? ms : 0;
+  return { type: CommandType.set, key, value, ttlMs, flags: 0, condition, session: undefined, idempotency: undefined };
+}
+
+export function updateCommand(key: Uint8Array, update: Update, condition?: Condition): Command {
+  return { type: CommandType.update, key, update, condition, session: undefined, idempotency: undefined };
+}
+
+interface SetOptions {
+  readonly expiry: Expiry;
+  readonly condition: Condition | undefined;
+  readonly wantsOld: boolean;
+}
+
+/** The options of SET. An option can be repeated; the last time counts. */
+function setOptions(args: Arguments, { nowMs }: Pick<Entries, 'nowMs'>): SetOptions {
+  let [lifetime, condition] = ['', ''];
+  let time: Uint8Array | undefined;
+  let wantsOld = false;
+  for (let at = 3; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'GET') wantsOld = true;
+    else if ((option === 'NX' || option === 'XX') && (condition === '' || condition === option)) condition = option;
+    else if (option === 'KEEPTTL' && (lifetime === '' || lifetime === option)) lifetime = option;
+    else if (isExpiryWord(option) && (lifetime === '' || lifetime === option) && at + 1 < args.length) {
+      lifetime = option;
+      time = args[++at];
+    } else throw syntaxError();
+  }
+  const expiry = time ? expiryOf('set', lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never;
+  return { expiry, condition: condition === 'NX' ? absent : condition === 'XX' ? present : undefined, wantsOld };
+}
+
+/** Whether SET has an option. */
+function hasOption(args: Arguments, option: string): boolean {
+  for (let at = 3; at < args.length; at++)
+    if (args[at]!.length === option.length && word(args[at]) === option) return true;
+  return false;
+}
+
+/** SET with NX and GET returns the value that prevented the write. The reply of the log does not contain it. */
+function setNewAndGet(args: Arguments, entries: Entries): RespReply {
+  const { expiry } = setOptions(args, entries);
+  const [, key, value] = args;
+  const old = entries.find(key!)?.value;
+  if (old === undefined) checkRefused(entries.apply(setCommand(key!, value!, expiry)));
+  return old;
+}
+
+/** Sets a key that has a collection. The log does this in one step only without an expiry time. */
+function setAnew(args: Arguments, entries: Entries): RespReply {
+  const { expiry, condition, wantsOld } = setOptions(args, entries);
+  const [, key, value] = args;
+  const found = entries.find(key!);
+  if (wantsOld && found?.collection) throw wrongType();
+  if (condition && (found === undefined) !== (condition === absent)) return undefined;
+  const time = expiry === keepExpiry ? atTime(found?.expiresAtMs ?? 0) : expiry;
+  if (found?.collection) entries.apply({ type: CommandType.delete, key: key! });
+  checkRefused(entries.apply(setCommand(key!, value!, time)));
+  return ok;
+}
+
+function withWrite(reply: Reply | undefined): RespReply {
+  if (!reply) return ok;
+  checkRefused(reply);
+  return reply.type === ReplyType.ok ? ok : undefined;
+}
+
+/** Writes a value that was computed from the old one, with the same media type and time to live. */
+function rewrite(
+  entries: Entries,
+  key: Uint8Array,
+  old: Found | undefined,
+  bytes: Uint8Array,
+  event: 'append' | 'incrbyfloat',
+): void {
+  const { value, flags } = typedValue(old && (old.contentType ?? contentTypeOf(old.flags)), bytes);
+  const update = { type: UpdateType.replace, value, flags, expiry: keepExpiry, event } as const;
+  checkRefused(entries.apply(updateCommand(key, update)));
+}
+
+/** In Redis, this counts as a change. For the log, it is none. */
+function appendNothing([, key]: Arguments, entries: Entries): RespReply {
+  const found = entries.find(key!);
+  const value = found?.value ?? new Uint8Array();
+  rewrite(entries, key!, found, value, 'append');
+  return value.length;
+}
+
+function adding(name: string, syntax: string, summary: string, amountOf: (args: Arguments) => bigint): Definition {
+  return {
+    syntax: `${name} ${syntax}`,
+    flags: 'write denyoom fast',
+    summary,
+    toCommand: (args) => updateCommand(args[1]!, { type: UpdateType.add, amount: amountOf(args), expiry: keepExpiry }),
+    toReply: (reply) => {
+      checkRefused(reply!);
+      return parseInteger(reply!.value!);
+    },
+  };
+}
+
+function setting(name: string, summary: string, unit: 'EX' | 'PX'): Definition {
+  return {
+    syntax: `${name} key ${unit === 'EX' ? 'seconds' : 'milliseconds'} value`,
+    flags: 'write denyoom',
+    summary,
+    toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, expiryOf(name, unit, time!, nowMs)),
+    toReply: withWrite,
+  };
+}
+
+/** Returns the part of a value from `start` to `end`. Negative positions count from the end. */
+function range(name: string): Definition {
+  return {
+    syntax: `${name} key start end`,
+    summary: 'Returns a part of the value of a key.',
+    read: ([, key, first, last], { find }) => {
+      const [from, to] = [Number(integer(first)), Number(integer(last))];
+      const value = find(key!)?.value ?? new Uint8Array();
+      if (from < 0 && to < 0 && from > to) return new Uint8Array();
+      const start = Math.max(0, from < 0 ? value.length + from : from);
+      // As in Redis, a range that ends before the first byte contains the first byte.
+      const end = Math.min(value.length - 1, Math.max(0, to < 0 ? value.length + to : to));
+      return value.subarray(start, Math.max(start, end + 1));
+    },
+  };
+}
+
+/** If a key occurs twice, the last value counts. */
+function setMany(args: Arguments, condition?: Condition): Command {
+  if (args.length % 2 === 0)
+    throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
+  let sets = times(args.length >> 1, (at) => {
+    return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs: 0, flags: 0, condition };
+  });
+  if (mayRepeat(sets)) sets = [...new Map(sets.map((set) => [nameOf(set.key), set])).values()];
+  return { type: CommandType.setMany, sets, session: undefined };
+}
+
+/** Up to this number of keys, comparing all pairs is cheaper than a map. */
+const mostCompared = 16;
+
+/** False if all keys are different. Similar keys usually differ in their last byte. */
+function mayRepeat(sets: SetManyCommand['sets']): boolean {
+  if (sets.length > mostCompared) return true;
+  for (let at = 1; at < sets.length; at++) {
+    const { key } = sets[at]!;
+    for (let before = 0; before < at; before++) {
+      const other = sets[before]!.key;
+      if (other[other.length - 1] === key[key.length - 1] && equalBytes(other, key)) return true;
+    }
+  }
+  return false;
+}
+
+/** As in Redis, MGET returns null for a key of another type. */
+function stringOf(found: Found | undefined): RespReply {
+  return found?.collection ? undefined : found?.value;
+}
+
+export const stringCommands: readonly RespCommand[] = define('string', [
+  {
+    syntax: 'get key',
+    flags: 'readonly fast',
+    summary: 'Returns the value of a key.',
+    read: ([, key], { find }) => find(key!)?.value,
+  },
+  {
+    syntax:
+      'set key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+    flags: 'write denyoom',
+    summary: 'Sets the value of a key.',
+    toCommand: (args, entries) => {
+      const { expiry, condition, wantsOld } = setOptions(args, entries);
+      const [, key, value] = args;
+      if (!wantsOld) return setCommand(key!, value!, expiry, condition);
+      return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
+    },
+    toReply: (reply, args) => {
+      if (!hasOption(args, 'GET')) return withWrite(reply);
+      checkRefused(reply!);
+      return reply!.value;
+    },
+    insteadFor: (args) => (hasOption(args, 'GET') && hasOption(args, 'NX') ? setNewAndGet : undefined),
+    replaceCollection: setAnew,
+  },
+  {
+    syntax: 'setnx key value',
+    flags: 'write denyoom fast',
+    summary: 'Sets a key that is missing.',
+    toCommand: ([, key, value]) => setCommand(key!, value!, never, absent),
+    toReply: (reply) => Number(withWrite(reply) === ok),
+  },
+  setting('setex', 'Sets the value of a key and its time to live in seconds.', 'EX'),
+  setting('psetex', 'Sets the value of a key and its time to live in milliseconds.', 'PX'),
+  {
+    syntax: 'getset key value',
+    flags: 'write denyoom fast',
+    summary: 'Sets a key and returns its old value.',
+    toCommand: ([, key, value]) =>
+      updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry: never }),
+    toReply: (reply) => {
+      checkRefused(reply!);
+      return reply!.value;
+    },
+  },
+  {
+    syntax: 'getdel key',
+    flags: 'write fast',
+    summary: 'Returns the value of a key and deletes it.',
+    change: ([, key], entries) => {
+      const value = entries.find(key!)?.value;
+      if (value) entries.apply({ type: CommandType.delete, key: key! });
+      return value;
+    },
+  },
+  {
+    syntax: 'getex key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]',
+    flags: 'write fast',
+    summary: 'Returns the value of a key and changes its expiry.',
+    change: (args, entries) => {
+      const option = word(args[2]);
+      const persists = args.length === 3 && option === 'PERSIST';
+      if (!persists && args.length > 2 && !(args.length === 4 && isExpiryWord(option))) throw syntaxError();
+      const value = entries.find(args[1]!)?.value;
+      // As in Redis, the time is only checked if the key exists.
+      if (!value || args.length === 2) return value;
+      const expiry = persists ? never : expiryOf('getex', option, args[3]!, entries.nowMs);
+      entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only: 0 }));
+      return value;
+    },
+  },
+  {
+    syntax: 'mget key ...',
+    flags: 'readonly fast',
+    summary: 'Returns the values of several keys.',
+    read: ([, ...keys], { find }) => keys.map((key) => stringOf(find(key))),
+    *runInSteps(args, { find }) {
+      const values: RespReply[] = [];
+      yield* inSteps(args, (key) => values.push(stringOf(find(key))));
+      return values;
+    },
+  },
+  {
+    syntax: 'mset (key value) ...',
+    flags: 'write denyoom',
+    summary: 'Sets several keys atomically.',
+    toCommand: (args) => setMany(args),
+    toReply: withWrite,
+  },
+  {
+    syntax: 'msetnx (key value) ...',
+    flags: 'write denyoom',
+    summary: 'Sets several keys if none of them exists.',
+    toCommand: (args) => setMany(args, absent),
+    toReply: (reply) => Number(withWrite(reply) === ok),
+  },
+  {
+    syntax: 'append key value',
+    flags: 'write denyoom fast',
+    summary: 'Appends to the value of a key.',
+    toCommand: ([, key, bytes], { maxValueBytes }) =>
+      updateCommand(key!, { type: UpdateType.append, bytes: bytes!, maxBytes: maxValueBytes }),
+    insteadFor: ([, , bytes]) => (bytes!.length === 0 ? appendNothing : undefined),
+  },
+  {
+    syntax: 'strlen key',
+    flags: 'readonly fast',
+    summary: 'Returns the length of a value.',
+    read: ([, key], { find }) => find(key!)?.value.length ?? 0,
+  },
+  range('getrange'),
+  range('substr'),
+  {
+    syntax: 'setrange key offset value',
+    flags: 'write denyoom',
+    summary: 'Overwrites a part of a value.',
+    toCommand: ([, key, at, bytes], { maxValueBytes }) => {
+      const offset = count(at);
+      if (offset < 0) throw new RespError('ERR offset is out of range');
+      return updateCommand(key!, { type: UpdateType.setRange, offset, bytes: bytes!, maxBytes: maxValueBytes });
+    },
+  },
+  adding('incr', 'key', 'Adds one to the number under a key.', () => 1n),
+  adding('decr', 'key', 'Subtracts one from the number under a key.', () => -1n),
+  adding('incrby', 'key increment', 'Adds to the number under a key.', (args) => integer(args[2])),
+  adding('decrby', 'key decrement', 'Subtracts from the number under a key.', (args) => {
+    const amount = -integer(args[2]);
+    if (!isInteger64(amount)) throw new RespError('ERR decrement would overflow');
+    return amount;
+  }),
+  {
+    syntax: 'incrbyfloat key increment',
+    flags: 'write denyoom fast',
+    summary: 'Adds a floating-point number.',
+    change: ([, key, amount], entries) => {
+      const found = entries.find(key!);
+      const sum = utf8(addDecimals(textOf(found?.value ?? utf8('0')), textOf(amount!)));
+      rewrite(entries, key!, found, sum, 'incrbyfloat');
+      return sum;
+    },
+  },
+  {
+    syntax: 'lcs key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]',
+    summary: 'Finds the longest common subsequence.',
+    isLong: true,
+    read: lcs,
+  },
+]);

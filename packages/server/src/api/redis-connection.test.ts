@@ -1,0 +1,413 @@
+import assert from 'node:assert/strict';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { test } from 'node:test';
+import { silentLogger, systemClock } from '@dcache/base';
+import { type Command, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
+import type { WriteReceiver } from '@dcache/protocol/commands';
+import type { RespCache } from '@dcache/redis';
+import { RespConnection, respServerOf } from '@dcache/redis';
+import type { Find, FindView } from '@dcache/state';
+import { HandClock, turn, until } from '@dcache/testing';
+import { RequestMetrics } from '../observe/metrics-requests.js';
+import { SlowLog } from '../observe/slow-log.js';
+import { InputGuard } from '../security/input-guard.js';
+import { ClientResources } from './client-resources.js';
+
+/** A client of a connection to a fake cache. The test decides when reads end. */
+function visit({
+  valueBytes = 1,
+  resources = new ClientResources(),
+  clock = systemClock,
+  views = undefined as RespCache['views'] | undefined,
+} = {}) {
+  const waiting: (() => void)[] = [];
+  const found: Found = { value: new Uint8Array(valueBytes), revision: 1, expiresAtMs: 0, flags: 0 };
+  const written: string[] = [];
+  const results: Reply[] = [];
+  const cache = {
+    submit: (command: SetCommand, receiver: WriteReceiver): void => {
+      written.push(Buffer.from(command.value).toString());
+      waiting.push(() => receiver.resolve(results.shift() ?? { type: ReplyType.ok, revision: 1 }));
+    },
+    write: async (command: Command): Promise<Reply> => {
+      if ('value' in command) written.push(Buffer.from(command.value as Uint8Array).toString());
+      await new Promise<void>((resolve) => waiting.push(resolve));
+      return { type: ReplyType.ok, revision: 1 } as Reply;
+    },
+    look: async <Result>(_: unknown, look: (find: Find) => Result): Promise<Result> => {
+      await new Promise<void>((resolve) => waiting.push(resolve));
+      return look(() => found);
+    },
+    findNow: () => undefined,
+    views: () => views?.(),
+    nowMs: () => 5,
+    usage: { stats: () => ({ entries: 1 }) },
+    listen: () => () => {},
+    eviction: 'none',
+  };
+  const logger = silentLogger;
+  const metrics = new RequestMetrics(new SlowLog(1_000_000, systemClock, logger), {});
+  const server = respServerOf(
+    {
+      resources,
+      data: cache,
+      guard: new InputGuard(logger, clock),
+      limits: defaultLimits,
+      metrics,
+      clock,
+      logger,
+      version: '0',
+      status: () => ({ isReady: true }),
+      notifyKeyspaceEvents: '',
+      relay: { send: () => {}, ask: async () => [], onMessage: () => {}, onQuestion: () => [] },
+    } as never,
+    new Map(),
+  );
+  let said = '';
+  let isReading = true;
+  const socket = new Duplex({
+    read: () => {},
+    write: (chunk: Buffer, _, done) => {
+      said += chunk.toString('latin1', 0, 1_000_000);
+      if (isReading) done();
+    },
+  });
+  Object.assign(socket, { setTimeout: () => socket, destroySoon: () => socket.destroy() });
+  const connection = new RespConnection(socket as unknown as Socket, 1, server);
+  return {
+    requests: resources.requests,
+    answers: resources.answers,
+    connection,
+    socket,
+    written,
+    /** The results of the next SETs that run without the queue. */
+    results,
+    stopReading: () => (isReading = false),
+    tell: async (text: string) => {
+      socket.push(text);
+      await turn(10);
+    },
+    /** Ends all reads that have begun, and returns their number. */
+    answer: async () => {
+      const ended = waiting.splice(0);
+      for (const end of ended) end();
+      await turn(10);
+      return ended.length;
+    },
+    get said() {
+      return said;
+    },
+  };
+}
+
+/** The replies of Redis 7.0.15 after CLIENT REPLY. */
+for (const [commands, reply] of [
+  ['CLIENT REPLY SKIP|PING one|PING two', '$3\r\ntwo\r\n'],
+  ['CLIENT REPLY SKIP|CLIENT REPLY SKIP|PING one|PING two', '$3\r\ntwo\r\n'],
+  ['CLIENT REPLY OFF|PING one|CLIENT REPLY ON|PING two', '+OK\r\n$3\r\ntwo\r\n'],
+  ['CLIENT REPLY OFF|CLIENT REPLY SKIP|PING one|PING two', ''],
+  ['CLIENT REPLY OFF|SUBSCRIBE x', '*3\r\n$9\r\nsubscribe\r\n$1\r\nx\r\n:1\r\n'],
+] as const)
+  test(`${commands.replaceAll('|', ', ')} has the replies of Redis`, async () => {
+    const one = visit();
+    await one.tell(`${commands.split('|').join('\r\n')}\r\n`);
+    assert.equal(one.said, reply);
+  });
+
+test('a change of the protocol does not affect the replies to earlier commands', async () => {
+  const one = visit();
+  await one.tell('HELLO 3\r\nUNSUBSCRIBE\r\nRESET\r\nUNSUBSCRIBE\r\n');
+  const replies = ['>3\r\n$11\r\nunsubscribe\r\n_\r\n:0', '+RESET', '*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0', ''];
+  assert.ok(one.said.startsWith('%') && one.said.endsWith(replies.join('\r\n')), one.said);
+});
+
+const setCommand = (value: string): string => `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$${value.length}\r\n${value}\r\n`;
+
+test('messages and replies after a SET that still runs wait for its reply', async () => {
+  const one = visit();
+  await one.tell(setCommand('x'));
+  one.connection.client.push('message');
+  await one.tell('PING\r\n');
+  assert.equal(one.said, '');
+  await one.answer();
+  assert.equal(one.said, '+OK\r\n$7\r\nmessage\r\n+PONG\r\n');
+});
+
+test('a SET of a key waits for an earlier one that still runs', async () => {
+  const one = visit();
+  await one.tell(setCommand('x'));
+  await one.tell(setCommand('y') + setCommand('z'));
+  assert.deepEqual(one.written, ['x']);
+  while ((await one.answer()) > 0);
+  assert.deepEqual(one.written, ['x', 'y', 'z']);
+  assert.equal(one.said, '+OK\r\n'.repeat(3));
+});
+
+test('a read waits for the writes of its keys and for earlier reads, but later writes of other keys do not wait for it', async () => {
+  const one = visit();
+  const set = (key: string): string => `SET ${key} ${key}\r\n`;
+  await one.tell(`${set('a')}GET a\r\n${set('b')}GET c\r\n${set('d')}${set('a')}${set('e')}`);
+  assert.deepEqual(one.written, ['a', 'b', 'd'], 'the next write of a waits for the read of a');
+  assert.equal(await one.answer(), 3);
+  assert.deepEqual(one.written, ['a', 'b', 'd']);
+  assert.equal(await one.answer(), 2, 'both reads run now');
+  assert.deepEqual(one.written, ['a', 'b', 'd', 'a', 'e']);
+  while ((await one.answer()) > 0);
+  const [ok, found] = ['+OK\r\n', '$1\r\n\0\r\n'];
+  assert.equal(one.said, ok + found + ok + found + ok + ok + ok);
+});
+
+test('a SET that the log refuses gets the error of Redis', async () => {
+  const one = visit();
+  one.results.push({ type: ReplyType.full, revision: 0 });
+  await one.tell(setCommand('x'));
+  await one.answer();
+  await one.tell(setCommand('y'));
+  await one.answer();
+  assert.equal(one.said, "-OOM command not allowed when used memory > 'maxmemory'.\r\n+OK\r\n");
+});
+
+test('a client that ends its side after a SET receives the reply, and then the end', async () => {
+  const one = visit();
+  await one.tell(setCommand('x'));
+  one.socket.push(null);
+  await turn(10);
+  assert.equal(one.socket.writableEnded, false);
+  await one.answer();
+  assert.equal(one.said, '+OK\r\n');
+  assert.equal(one.socket.writableEnded, true);
+});
+
+test('a command that is too large gets an error that names the limit, and the next one is executed', async () => {
+  const one = visit();
+  await one.tell('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$3000000\r\n');
+  for (let i = 0; i < 30; i++) await one.tell('x'.repeat(100_000));
+  assert.equal(one.said, '');
+  await one.tell('\r\nPING\r\n');
+  assert.equal(
+    one.said,
+    '-ERR the value has 3000000 bytes; at most 1048576 are allowed (--max-value-bytes)\r\n+PONG\r\n',
+  );
+});
+
+test('only a few large answers are in memory for a client that does not read them', async () => {
+  const one = visit({ valueBytes: 1_000_000 });
+  one.stopReading();
+  await one.tell('GET a\r\n'.repeat(1_000));
+  for (let i = 0; i < 10; i++) await one.answer();
+  const { usedBytes } = one.answers;
+  assert.ok(usedBytes > 0 && usedBytes <= 10_100_000, `${usedBytes} bytes are held`);
+});
+
+test('small reads run concurrently once their size is known', async () => {
+  const one = visit();
+  await one.tell('GET a\r\n'.repeat(100));
+  while ((await one.answer()) > 0);
+  assert.equal(one.said.split('$1\r\n').length - 1, 100);
+  await one.tell('GET a\r\n'.repeat(100));
+  assert.equal(await one.answer(), 100);
+});
+
+test('an incomplete command is refused after some time, but not while its client sends more', async () => {
+  const one = visit();
+  await one.tell('*2\r\n$3\r\nGET\r\n$4\r\nab');
+  one.connection.endHalf();
+  await one.tell('c');
+  one.connection.endHalf();
+  await turn(10);
+  assert.equal(one.said, '');
+  one.connection.endHalf();
+  await turn(10);
+  assert.match(one.said, /^-ERR Protocol error: the rest of a command did not arrive in time\r\n$/);
+  assert.ok(one.socket.writableEnded);
+  const idle = visit();
+  for (let i = 0; i < 3; i++) idle.connection.endHalf();
+  assert.ok(!idle.socket.writableEnded, 'a client may be silent between its commands');
+});
+
+test('an incomplete command waits for memory, and is refused only if its client sends nothing while others wait', async () => {
+  const clock = new HandClock();
+  const resources = new ClientResources({ maxBytes: 1_000, clock });
+  const head = '*2\r\n$4\r\nECHO\r\n$900\r\n';
+  const stalled = Array.from({ length: 4 }, () => visit({ resources }));
+  for (const one of stalled) await one.tell(head + 'x'.repeat(800));
+  const slow = visit({ resources });
+  await slow.tell(head);
+  for (let sent = 0; sent < 900; sent += 100) {
+    clock.pass(1_000);
+    await slow.tell('y'.repeat(100));
+  }
+  await slow.tell('\r\n');
+  await until('it has room', () => {
+    clock.pass(1_000);
+    return slow.said.includes('y'.repeat(900));
+  });
+  const refused = stalled.filter(({ said }) => said !== '');
+  assert.ok(refused.length > 0 && refused.length < 4, `${refused.length} were refused`);
+  assert.match(refused[0]!.said, /^-BUSY nothing has arrived of the rest of a command.*--client-memory/);
+  assert.ok(refused[0]!.socket.writableEnded);
+});
+
+test('commands that need not wait are all answered at once, however many arrive together', async () => {
+  const one = visit();
+  await one.tell(`ECHO ${'x'.repeat(1_000)}\r\n`.repeat(100) + 'PING\r\n'.repeat(5_000));
+  assert.equal(one.said.split('$1000\r\n').length - 1, 100);
+  assert.equal(one.said.split('+PONG\r\n').length - 1, 5_000);
+});
+
+test('commands that have waited for others free their memory after they have run', async () => {
+  const one = visit();
+  await one.tell(`GET a\r\n${`PING ${'x'.repeat(100)}\r\n`.repeat(3)}`);
+  assert.ok(one.requests.usedBytes > 0);
+  await one.answer();
+  assert.equal(one.said.split('x'.repeat(100)).length - 1, 3);
+  assert.equal(one.requests.usedBytes, 0);
+});
+
+test('the memory of a client is freed once, even if its replies are ready after it has disconnected', async () => {
+  const one = visit();
+  await one.tell(`GET a\r\n${`PING ${'x'.repeat(100)}\r\n`.repeat(3)}`);
+  one.socket.destroy();
+  await turn(10);
+  await one.answer();
+  assert.equal(one.requests.usedBytes, 0);
+});
+
+test('commands that wait for a slow reader do not count as incomplete', async () => {
+  const one = visit();
+  one.stopReading();
+  await one.tell(`*2\r\n$4\r\nECHO\r\n$200000\r\n${'x'.repeat(200_000)}\r\n`.repeat(20));
+  for (let i = 0; i < 3; i++) one.connection.endHalf();
+  await turn(10);
+  assert.doesNotMatch(one.said, /did not arrive in time/);
+  assert.ok(!one.socket.writableEnded);
+});
+
+test('writes of a client that has disconnected are applied in order, up to the first script after a second', async () => {
+  const clock = new HandClock();
+  const one = visit({ clock });
+  const set = (value: string): string => `SET a ${value}\r\n`;
+  await one.tell(`${set('1')}GET a\r\n${set('2')}SUBSCRIBE c\r\nPING\r\n${set('3')}EVAL x 0\r\n${set('4')}`);
+  one.socket.destroy();
+  await turn(10);
+  clock.pass(1_001);
+  for (let i = 0; i < 10; i++) await one.answer();
+  assert.deepEqual(one.written, ['1', '2', '3']);
+  assert.equal(one.connection.client.isSubscribed, false);
+});
+
+test('a new client is answered at once while others have used the memory for replies', async () => {
+  const resources = new ClientResources({ maxBytes: 1_000_000, clock: new HandClock() });
+  resources.answers.open(() => {}).hold(2_000_000);
+  const one = visit({ resources });
+  for (let i = 0; i < 3; i++) await one.tell('PING\r\n');
+  assert.equal(one.said, '+PONG\r\n'.repeat(3));
+});
+
+test('large replies of one client that wait for memory get it in their order', async () => {
+  const clock = new HandClock();
+  const one = visit({ valueBytes: 1_000_000, resources: new ClientResources({ maxBytes: 3_000_000, clock }) });
+  await one.tell('GET a\r\n'.repeat(8));
+  await until('all are answered', async () => {
+    await one.answer();
+    clock.pass(1);
+    return one.said.length > 8_000_000;
+  });
+});
+
+test('a client is read from while its replies wait for memory, because this shows that it has disconnected', async () => {
+  const resources = new ClientResources({ maxBytes: 1_000_000, clock: new HandClock() });
+  resources.answers.open(() => {}).hold(2_000_000);
+  const one = visit({ valueBytes: 100_000, resources });
+  await one.tell('GET a\r\n'.repeat(20));
+  await one.answer();
+  assert.ok(!one.socket.isPaused());
+  await one.tell('GET a\r\n'.repeat(10_000));
+  assert.ok(one.socket.isPaused(), 'but not without a limit');
+});
+
+test('after a protocol error, the connection ends even if the client goes on sending', async () => {
+  const one = visit();
+  await one.tell('*x\r\n');
+  assert.match(one.said, /^-ERR Protocol error/);
+  assert.ok(one.socket.writableEnded && !one.socket.destroyed, 'the client can read the error');
+  for (let i = 0; i < 20; i++) await one.tell('x'.repeat(100_000));
+  assert.ok(one.socket.destroyed);
+});
+
+const getCommand = (key: string): string => `*2\r\n$3\r\nGET\r\n$1\r\n${key}\r\n`;
+/** The reply of the general path. */
+const general = '$1\r\n\0\r\n';
+
+/** A client whose GETs wait for a barrier. Behind it, each value is its key, and the entry `e` has expired. */
+function visitWithBarrier() {
+  const barriers: { pass(): void; fail(): void }[] = [];
+  const find: FindView = (key) => ({
+    bytes: key,
+    at: 0,
+    length: 1,
+    flags: 0,
+    expiresAtMs: key[0] === 0x65 ? 5 : 6,
+    revision: 1,
+  });
+  const views = (): Promise<FindView> =>
+    new Promise((resolve, reject) =>
+      barriers.push({ pass: () => resolve(find), fail: () => reject(new Error('no leader')) }),
+    );
+  const one = visit({ views });
+  const end = async (how: 'pass' | 'fail'): Promise<void> => {
+    for (const barrier of barriers.splice(0)) barrier[how]();
+    await turn(10);
+    while ((await one.answer()) > 0);
+  };
+  return { one, end };
+}
+
+test('linearizable GETs are answered together behind one barrier', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(`${getCommand('a')}${getCommand('b')}PING\r\n`);
+  assert.deepEqual([one.said, one.connection.isAnswered], ['', false]);
+  await end('pass');
+  assert.deepEqual([one.said, one.connection.isAnswered], ['$1\r\na\r\n$1\r\nb\r\n+PONG\r\n', true]);
+});
+
+test('the general path answers from an entry on that has expired only by the clock', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a') + getCommand('e') + getCommand('b'));
+  await end('pass');
+  assert.equal(one.said, `$1\r\na\r\n${general}${general}`);
+});
+
+test('the general path answers GETs whose barrier has failed', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'));
+  await end('fail');
+  assert.equal(one.said, general);
+});
+
+test('a GET that arrives later does not use the barrier of an earlier one, and keeps its place', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'));
+  await one.tell(`PING\r\n${getCommand('b')}`);
+  await end('pass');
+  assert.equal(one.said, `${general}+PONG\r\n${general}`);
+});
+
+test('a client that ends its side while its GET waits gets the reply', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'));
+  one.socket.push(null);
+  await turn(10);
+  await end('pass');
+  assert.deepEqual([one.said, one.socket.writableEnded], [general, true]);
+});
+
+test('a connection that the node ends while its GET waits gets the reply, and that of the commands behind it', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(`${getCommand('a')}SET b 1\r\n`);
+  one.connection.client.end();
+  await turn(10);
+  await end('pass');
+  assert.deepEqual([one.said, one.socket.writableEnded], [`${general}+OK\r\n`, true]);
+});

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { connect } from 'node:net';
+import { test } from 'node:test';
+import { until } from '@dcache/testing';
+import { command, noThreads, portOf, started, Wire } from '../io/thread-node.test.helper.js';
+import { ApiServer } from './api-server.js';
+
+for (const ioThreads of [0, 1])
+  test(`a node with ${ioThreads} I/O threads that stops does not wait for a copy that is not read`, {
+    skip: ioThreads > 0 && noThreads,
+  }, async (t) => {
+    const server = await started({ ioThreads });
+    const wire = new Wire(portOf(server));
+    const stalled = connect(portOf(server), '127.0.0.1').on('error', () => {});
+    t.after(() => {
+      stalled.destroy();
+      return server.stop();
+    });
+    // More than the buffers of the system hold.
+    await wire.send(...Array.from({ length: 16 }, (_, at) => command('SET', `${at}`, Buffer.alloc(1_000_000))));
+    stalled.write('SYNC\r\n');
+    let fullLooks = 0;
+    await until('the copy waits for its client', async () => {
+      const isFull = /mem_clients_normal:\d{6}/.test(await wire.send(command('INFO', 'memory')));
+      fullLooks = isFull ? fullLooks + 1 : 0;
+      return fullLooks === 20;
+    });
+    assert.match(await wire.send(command('INFO', 'stats')), /sync_full:1\r/);
+    wire.close();
+
+    // The node would close the remaining connections after its time limit.
+    let remaining: number | undefined;
+    const { end } = ApiServer.prototype;
+    t.mock.method(ApiServer.prototype, 'end', function (this: ApiServer) {
+      remaining ??= this.stats().open;
+      end.call(this);
+    });
+    await server.stop();
+    assert.equal(remaining, 0);
+  });

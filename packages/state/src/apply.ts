@@ -1,0 +1,132 @@
+/** The effect of each write on a `Keyspace`. The result depends only on the arguments. Logs of all versions must give the same state. */
+
+import { assert } from '@dcache/base';
+import {
+  CommandType,
+  type Condition,
+  ConditionType,
+  type DeleteCommand,
+  type EntryWrite,
+  type Reply,
+  ReplyType,
+  type SetCommand,
+  type SetManyCommand,
+  type UpdateCommand,
+  UpdateType,
+  type ValueEvent,
+} from '@dcache/protocol/commands';
+import { hasExpired } from '@dcache/store';
+import { moveEntry, updateItems } from './collections/apply-items.js';
+import { expiresAfter, type Keyspace, type Written } from './keyspace.js';
+import { okWith } from './ok-with.js';
+import { refused } from './refused.js';
+import { applyUpdate, isOverwrite, type ValueUpdate } from './updates.js';
+
+/** The commands that change keys which they name. */
+export type KeyWrite = SetCommand | DeleteCommand | UpdateCommand | SetManyCommand;
+
+const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
+const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
+const timed = { isTimed: true } as const;
+
+export function applyWrite(keyspace: Keyspace, command: KeyWrite): Reply {
+  if (command.type === CommandType.setMany) return setMany(keyspace, command.sets);
+  const { key } = command;
+  const failed = failedCondition(keyspace, key, command.condition);
+  if (failed) return failed;
+  if (command.type === CommandType.set) return set(keyspace, command);
+  if (command.type === CommandType.delete) {
+    if (!keyspace.entries.delete(key)) return notFound;
+    keyspace.tell('delete', key, ++keyspace.revision);
+    return ok(keyspace.revision);
+  }
+  const { update } = command;
+  if (update.type === UpdateType.items) return updateItems(keyspace, key, update);
+  if (update.type === UpdateType.move) return moveEntry(keyspace, key, update);
+  return updateValue(keyspace, key, update, command.newTtlMs);
+}
+
+/** Whether a condition holds for an entry with this revision. It is 0 for a missing key. */
+export function holds({ type, revision: required }: Condition, revision: number): boolean {
+  if (type === ConditionType.revision) return revision === required;
+  return (revision === 0) === (type === ConditionType.absent);
+}
+
+/** The reply if a condition does not hold. */
+export function failedCondition(
+  { entries }: Keyspace,
+  key: Uint8Array,
+  condition: Condition | undefined,
+): Reply | undefined {
+  if (!condition) return undefined;
+  const revision = entries.peekMeta(key)?.revision ?? 0;
+  return holds(condition, revision) ? undefined : { type: ReplyType.preconditionFailed, revision };
+}
+
+export function writtenBy({ value, ttlMs, flags }: EntryWrite, stampMs: number): Written {
+  return { value, flags, expiresAtMs: ttlMs === 0 ? 0 : expiresAfter(stampMs, ttlMs) };
+}
+
+/** The name of a change of a value for Redis clients. Undefined for `set`. */
+export function eventOf(update: ValueUpdate): ValueEvent | undefined {
+  switch (update.type) {
+    case UpdateType.add:
+      return 'incrby';
+    case UpdateType.append:
+      return 'append';
+    case UpdateType.setRange:
+      return update.event ?? 'setrange';
+    case UpdateType.replace:
+      return update.event;
+    case UpdateType.expire:
+      return undefined;
+  }
+}
+
+function set(keyspace: Keyspace, entry: EntryWrite): Reply {
+  const result = keyspace.put(entry.key, writtenBy(entry, keyspace.stampMs));
+  if (result !== 'stored') return refused(result);
+  keyspace.tell('set', entry.key, ++keyspace.revision, entry.ttlMs === 0 ? undefined : timed);
+  return ok(keyspace.revision);
+}
+
+/** Writes all entries or none. It writes nothing before it has checked all conditions and the total size. */
+function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
+  const { room } = keyspace;
+  const tooLargeAt = room?.firstTooLarge(sets);
+  for (let at = 0; at < sets.length; at++) {
+    const failed = failedCondition(keyspace, sets[at]!.key, sets[at]!.condition);
+    if (failed) return { ...failed, count: at };
+    if (at === tooLargeAt) return { type: ReplyType.tooLarge, revision: 0, count: at };
+  }
+  const refusal = room?.forAll(sets);
+  if (refusal) return refusal;
+  for (const entry of sets) {
+    const { type } = set(keyspace, entry);
+    if (type !== ReplyType.ok) assert(false, `a set that was seen to fit had the reply ${type}`);
+  }
+  return ok(keyspace.revision);
+}
+
+function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, newTtlMs: number | undefined): Reply {
+  const { entries, stampMs } = keyspace;
+  const entry = isOverwrite(update) ? undefined : entries.get(key);
+  const outcome = applyUpdate(entry, update, stampMs, newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs));
+  if ('refusal' in outcome) return outcome.refusal;
+  if ('write' in outcome) {
+    const result = keyspace.put(key, outcome.write);
+    if (result !== 'stored') return refused(result);
+    const { expiresAtMs } = outcome.write;
+    const isNamed = 'event' in update && update.event !== undefined;
+    const isTimed = !isNamed && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
+    keyspace.tell('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
+    // The entry was not kept.
+    if (hasExpired(expiresAtMs, stampMs)) keyspace.tell('expired', key, keyspace.revision);
+    return okWith(keyspace.revision, outcome.said);
+  }
+  const { expiresAtMs } = outcome;
+  entries.expire(key, { revision: ++keyspace.revision, expiresAtMs });
+  const kind = hasExpired(expiresAtMs, stampMs) ? 'delete' : 'expire';
+  keyspace.tell(kind, key, keyspace.revision, { by: expiresAtMs === 0 ? 'persist' : undefined });
+  return okWith(keyspace.revision, { count: 1 });
+}

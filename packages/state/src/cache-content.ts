@@ -1,0 +1,275 @@
+import {
+  atomicOf,
+  CommandType,
+  type ConfigureCommand,
+  collectionsLevel,
+  databaseAt,
+  type FlushCommand,
+  type ItemsUpdate,
+  isLibrariesKey,
+  type LoadCommand,
+  latestLevel,
+  levelOf,
+  librariesKey,
+  type PrepareCommand,
+  type RenewCommand,
+  type Reply,
+  ReplyType,
+  type SwapCommand,
+  type TransactionCommand,
+  type TransactionWrite,
+  type UpdateCommand,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import { type EvictionPolicy, isEvictionPolicy, type SetResult, Store, type StoreOptions } from '@dcache/store';
+import { applyWrite, failedCondition, type KeyWrite, writtenBy } from './apply.js';
+import type { Change, ChangeKind, ChangeListener } from './changes.js';
+import { Preparations, type Prepared } from './collections/preparations.js';
+import type { WarningListener } from './damage.js';
+import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
+import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
+import type { Keyspace, Written } from './keyspace.js';
+import { isRefused } from './refused.js';
+import { StoreRoom, workBudget } from './store-room.js';
+import { applyWhole } from './whole-transaction.js';
+
+/** The commands that change several entries. `clear` replaces the whole store at once. */
+const changesMany: ReadonlySet<CommandType> = new Set([
+  CommandType.setMany,
+  CommandType.load,
+  CommandType.transaction,
+  CommandType.flush,
+  CommandType.swap,
+]);
+
+/** Whether an update can change two entries. */
+function movesSomething({ update: { type } }: UpdateCommand): boolean {
+  return type === UpdateType.items || type === UpdateType.move;
+}
+
+const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
+
+/**
+ * How far the revision increases when the state is removed. A node that was cut off lacks fewer writes than this: at a
+ * million a second, they would take 19 hours. There is room for 130,000 such steps.
+ */
+export const renewedBy: number = 2 ** 36;
+
+/** The commands that change entries. */
+export type ContentCommand =
+  | KeyWrite
+  | LoadCommand
+  | ConfigureCommand
+  | TransactionCommand
+  | FlushCommand
+  | SwapCommand
+  | RenewCommand
+  | PrepareCommand
+  | { readonly type: typeof CommandType.clear };
+
+/**
+ * The entries of the cache: a pure function of the commands and their stamps. `apply.ts` has the effect of the writes of keys.
+ * `CacheStateMachine` decides which commands are applied, and saves this content in snapshots.
+ */
+export class CacheContent implements Keyspace {
+  store: Store;
+  eviction: EvictionPolicy;
+  /** Invariant: every applied write increases it by one, so no two writes have the same revision. */
+  revision = 0;
+  /** The highest `levelOf` of all applied commands. All members support it. */
+  level = 1;
+  /** Log time: the highest stamp applied. */
+  stampMs = 0;
+  readonly preparations: Preparations = new Preparations();
+  readonly room: StoreRoom = new StoreRoom(this);
+  readonly #options: StoreOptions;
+  #onChange: ChangeListener | undefined;
+  /**
+   * Called with the content of each receipt: see `Atomic`. Undefined if some of the writes were refused, so that the
+   * results in the receipt are wrong.
+   */
+  onReceipt: ((content: Uint8Array | undefined) => void) | undefined;
+  onWarning: WarningListener = () => {};
+  /** The log index of the entry that is being applied, and the number of changes that it has made. */
+  #index = 0;
+  #place = 0;
+  /** The libraries of functions, if the store has just evicted them. */
+  #evictedLibraries: Uint8Array | undefined;
+
+  constructor(options: StoreOptions) {
+    this.#options = { ...options, groupOf: databaseAt };
+    this.eviction = options.eviction ?? 'sieve';
+    this.store = new Store(this.#options);
+    this.#listen();
+  }
+
+  get entries(): Store {
+    return this.store;
+  }
+
+  set onChange(listener: ChangeListener | undefined) {
+    this.#onChange = listener;
+  }
+
+  /**
+   * Starts to apply a log entry: log time passes, and expired entries are removed. Returns whether log time has
+   * advanced.
+   */
+  begin(index: number, stampMs: number): boolean {
+    this.#index = index;
+    this.#place = 0;
+    const isLater = stampMs > this.stampMs;
+    if (isLater) this.stampMs = stampMs;
+    this.room.wasFilled = isFilledByLibraries(this.store);
+    const hasOnlyLibraries = this.room.wasFilled && keyCountOf(this.store) === 0;
+    // Also needed for an equal stamp, because the work budget may have left expired entries.
+    this.store.advance(this.stampMs, hasOnlyLibraries ? 0 : workBudget);
+    this.#keepLibraries();
+    return isLater;
+  }
+
+  /** Other threads that read the store see all changes of a command at once. */
+  apply(command: ContentCommand): Reply {
+    const { sharing } = this.#options;
+    const isMany = changesMany.has(command.type) || (command.type === CommandType.update && movesSomething(command));
+    const reply = sharing && isMany ? sharing.together(() => this.#apply(command)) : this.#apply(command);
+    this.#keepLibraries();
+    return reply;
+  }
+
+  #apply(command: ContentCommand): Reply {
+    if (this.level < latestLevel) this.level = Math.max(this.level, levelOf(command));
+    switch (command.type) {
+      case CommandType.set:
+      case CommandType.delete:
+      case CommandType.update:
+      case CommandType.setMany:
+        return applyWrite(this, command);
+      case CommandType.configure:
+        return this.#configure(command);
+      case CommandType.load:
+        return this.#load(command);
+      case CommandType.clear:
+        return clearDatabase(this);
+      case CommandType.transaction:
+        return this.#transact(command);
+      case CommandType.flush:
+        return clearDatabase(this, command.database);
+      case CommandType.swap:
+        return swapDatabases(this, command);
+      case CommandType.renew:
+        this.store.clear();
+        this.revision += renewedBy - (this.revision % renewedBy);
+        this.tell('replaced', noKey, this.revision);
+        return ok(this.revision);
+      case CommandType.prepare:
+        this.preparations.begin(this.store, command.key, command.update);
+        return ok(this.revision);
+    }
+  }
+
+  /** Writes the libraries again after their eviction, because clients do not expect to lose functions. */
+  #keepLibraries(): void {
+    const value = this.#evictedLibraries;
+    if (!value) return;
+    this.#evictedLibraries = undefined;
+    // A write of the libraries can have evicted the old ones.
+    if (!this.store.has(librariesKey)) keepLibraries(this.store, value, ++this.revision);
+  }
+
+  put(key: Uint8Array, written: Written): SetResult {
+    return this.room.put(key, written, this.revision + 1);
+  }
+
+  prepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined {
+    return this.preparations.take(this.store, key, update);
+  }
+
+  #transact(command: TransactionCommand): Reply {
+    const { checks, writes } = command;
+    for (let i = 0; i < checks.length; i++) {
+      const failed = failedCondition(this, checks[i]!.key, checks[i]!.condition);
+      if (failed) return { ...failed, count: i };
+    }
+    const apply = (write: TransactionWrite): Reply => {
+      this.#keepLibraries();
+      return this.#apply(write);
+    };
+    // Earlier versions apply each write that fits, and nodes of one cluster must agree.
+    const atomic = atomicOf(command);
+    const isWhole = atomic && this.eviction === 'none' && this.level >= collectionsLevel;
+    const results = isWhole ? applyWhole(this, writes, atomic, apply) : writes.map(apply);
+    // Nothing was done.
+    if (isWhole && results.length > 0 && results.every(isRefused))
+      return { type: ReplyType.ok, revision: this.revision, results };
+    if (atomic && atomic.receipts.length > 0) {
+      const isValid = !results.some(isRefused);
+      for (const content of atomic.receipts) this.onReceipt?.(isValid ? content : undefined);
+    }
+    return { type: ReplyType.ok, revision: this.revision, results };
+  }
+
+  /** Writes only missing keys, so that it does not overwrite newer writes of clients. */
+  #load(command: LoadCommand): Reply {
+    let count = 0;
+    for (const entry of command.entries) {
+      if (this.store.has(entry.key) || this.put(entry.key, writtenBy(entry, this.stampMs)) !== 'stored') continue;
+      this.tell('set', entry.key, ++this.revision);
+      count++;
+    }
+    return { ...ok(this.revision), count };
+  }
+
+  /** The eviction policy cannot change while there are entries, because their order is part of the replicated state. */
+  #configure(command: ConfigureCommand): Reply {
+    if (command.eviction !== this.eviction) {
+      if (keyCountOf(this.store) > 0 || !isEvictionPolicy(command.eviction))
+        return { type: ReplyType.preconditionFailed, revision: this.revision };
+      this.eviction = command.eviction;
+      this.#evictedLibraries = this.store.get(librariesKey)?.value;
+      this.store = new Store({ ...this.#options, eviction: command.eviction });
+      this.store.advance(this.stampMs);
+      this.#listen();
+    }
+    this.store.setMaxBytes(command.maxBytes, workBudget);
+    return ok(++this.revision);
+  }
+
+  /** The log index of the last applied entry, or of the snapshot, for changes: see `indexBase`. */
+  get index(): number {
+    return this.indexBase + this.#index;
+  }
+
+  /**
+   * What is added to the log index of changes. It increases with each `renew`, so that all positions of watches from
+   * before are lower, also those from nodes that had more of the log than this one.
+   */
+  get indexBase(): number {
+    return this.revision - (this.revision % renewedBy);
+  }
+
+  /** A snapshot at log index `index` has replaced all entries. */
+  replaced(index: number): void {
+    this.#index = index;
+    this.#place = 0;
+    this.tell('replaced', noKey, this.revision);
+  }
+
+  /** Reports a change to the listener. */
+  tell(kind: ChangeKind, key: Uint8Array, revision: number, more?: Pick<Change, 'by' | 'isTimed' | 'database'>): void {
+    if (isLibrariesKey(key)) return;
+    const place = this.#place++;
+    const { by, isTimed, database } = more ?? untold;
+    this.#onChange?.({ index: this.index, place, kind, key, revision, by, isTimed, database });
+  }
+
+  #listen(): void {
+    this.store.onGone = (why, key, revision) => {
+      if (why === 'evicted' && isLibrariesKey(key)) this.#evictedLibraries = this.store.get(librariesKey)?.value;
+      else this.tell(why, key, revision);
+    };
+  }
+}
+
+const noKey: Uint8Array = new Uint8Array();
+const untold: Pick<Change, 'by' | 'isTimed' | 'database'> = {};

@@ -1,0 +1,172 @@
+import {
+  type Collection,
+  type CollectionDraft,
+  CollectionType,
+  collectionTypeOf,
+  equalBytes,
+  finish,
+} from '@dcache/base';
+import {
+  databaseOf,
+  type ItemsEvent,
+  ItemsOperationType,
+  type ItemsUpdate,
+  type MoveUpdate,
+  type Reply,
+  ReplyType,
+} from '@dcache/protocol/commands';
+import { type EntryTable, expiresAfter, type Keyspace } from '../keyspace.js';
+import { okWith } from '../ok-with.js';
+import { derivingItems, isDerivation } from './derived-items.js';
+import { applyItems, applyTransfer, type Derivation, type ItemsOutcome, type Transfer } from './items.js';
+
+const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
+const wrongType: Reply = { type: ReplyType.wrongType, revision: 0 };
+
+/** Applies a change of a collection, and reports what has changed. */
+export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate): Reply {
+  const { entries } = keyspace;
+  const { collection, operation, replaces } = update;
+  // As in Redis, the types count only if there is something to move.
+  if (operation.type === ItemsOperationType.transfer && !entries.peekMeta(key)) return notFound;
+  if (!replaces && hasOtherType(entries, key, collection)) return wrongType;
+  if (operation.type === ItemsOperationType.transfer && hasOtherType(entries, operation.to, collection))
+    return wrongType;
+  if (isDerivation(operation)) return storeDerived(keyspace, key, update, operation);
+  const refusal = keyspace.room?.forItems(key, update);
+  if (refusal) return refusal;
+  const isGone = replaces && entries.delete(key);
+  const outcome =
+    operation.type === ItemsOperationType.transfer
+      ? transfer(keyspace, key, update, operation)
+      : (applyPrepared(keyspace, key, update) ?? edit(keyspace, key, update, (draft) => applyItems(draft, operation)));
+  if ('refusal' in outcome) return outcome.refusal;
+  const { isChanged, isTargetChanged, said } = outcome;
+  if (isChanged) tellChanged(keyspace, key, update, isTargetChanged);
+  else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
+  else return okWith(entries.peekMeta(key)?.revision ?? 0, said);
+  return okWith(keyspace.revision, said);
+}
+
+function hasOtherType(entries: EntryTable, key: Uint8Array, type: CollectionType): boolean {
+  const meta = entries.peekMeta(key);
+  return meta !== undefined && collectionTypeOf(meta.flags) !== type;
+}
+
+/** Stores the result of an update if it was computed before. */
+function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate): ItemsOutcome | undefined {
+  const prepared = keyspace.prepared(key, update);
+  if (!prepared?.collection || !prepared.outcome) return undefined;
+  const { collection, outcome } = prepared;
+  if (!('isChanged' in outcome && outcome.isChanged)) {
+    keyspace.entries.discard(collection);
+    return outcome;
+  }
+  return edit(keyspace, key, update, (draft) => {
+    draft.become(collection);
+    return outcome;
+  });
+}
+
+/** Stores a collection that is created from those of other keys. */
+function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, operation: Derivation): Reply {
+  const { entries } = keyspace;
+  const read = (one: Uint8Array): Collection | null | undefined => {
+    const found = entries.get(one);
+    return found && (found.collection ?? null);
+  };
+  const prepared = keyspace.prepared(key, update);
+  const derived =
+    prepared?.collection ?? prepared?.outcome ?? finish(derivingItems(entries, update.collection, operation, read));
+  if ('refusal' in derived) return derived.refusal;
+  const count = derived.size;
+  const refusal = count === 0 ? undefined : keyspace.room?.forCollection(key, derived);
+  if (refusal) {
+    entries.discard(derived);
+    return refusal;
+  }
+  const isGone = entries.delete(key);
+  entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: expiresAt(keyspace, update) });
+  if (count > 0) tellChanged(keyspace, key, update);
+  else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
+  return { type: ReplyType.ok, revision: count > 0 || isGone ? keyspace.revision : 0, count };
+}
+
+function expiresAt({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): number {
+  return newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs);
+}
+
+/** Changes the collection of a key. `writes` is the number of revisions that the whole update has used then. */
+function edit(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  update: ItemsUpdate,
+  change: (draft: CollectionDraft) => ItemsOutcome,
+  writes: 1 | 2 = 1,
+): ItemsOutcome {
+  let outcome: ItemsOutcome | undefined;
+  const hasChanged = (draft: CollectionDraft): boolean => {
+    outcome = change(draft);
+    return 'isChanged' in outcome && (writes === 1 ? outcome.isChanged : outcome.isTargetChanged === true);
+  };
+  keyspace.entries.edit(key, update.collection, keyspace.revision + writes, hasChanged, expiresAt(keyspace, update));
+  return outcome!;
+}
+
+function transfer(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, operation: Transfer): ItemsOutcome {
+  if (equalBytes(key, operation.to))
+    return edit(keyspace, key, update, (draft) => applyTransfer(draft, draft, operation));
+  return edit(keyspace, key, update, (source) =>
+    edit(keyspace, operation.to, update, (target) => applyTransfer(source, target, operation), 2),
+  );
+}
+
+/** Gives an entry another key, or copies it. */
+export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, keeps }: MoveUpdate): Reply {
+  const { entries } = keyspace;
+  const target = entries.peekMeta(to);
+  if (isCareful && target && entries.peekMeta(key))
+    return { type: ReplyType.preconditionFailed, revision: target.revision };
+  const refusal = keyspace.room?.forMove(key, to, keeps === true);
+  if (refusal) return refusal;
+  const meta = entries.peekMeta(key);
+  if (!meta) return notFound;
+  if (equalBytes(key, to)) return { type: ReplyType.ok, revision: meta.revision };
+  keyspace.revision++;
+  const isRename = databaseOf(key) === databaseOf(to);
+  if (keeps) entries.copy(key, to, keyspace.revision);
+  else {
+    entries.move(key, to, keyspace.revision);
+    keyspace.tell('delete', key, keyspace.revision, { by: isRename ? 'rename_from' : 'move_from' });
+  }
+  keyspace.tell('set', to, keyspace.revision, { by: keeps ? 'copy_to' : isRename ? 'rename_to' : 'move_to' });
+  return { type: ReplyType.ok, revision: keyspace.revision };
+}
+
+/** Reports a change, in the order of Redis: an element is in its new list before it leaves the old one. */
+function tellChanged(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  { collection, event, operation }: ItemsUpdate,
+  isTargetChanged = true,
+): void {
+  const revision = ++keyspace.revision;
+  const isAdding = operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert;
+  if (isAdding) return keyspace.tell('set', key, revision, { by: event });
+  if (operation.type !== ItemsOperationType.transfer) return tellItems(keyspace, key, revision, event);
+  const { to, from, at } = operation;
+  // Moving an element within a list is one write.
+  if (!equalBytes(key, to) && isTargetChanged) keyspace.revision++;
+  if (collection !== CollectionType.list) {
+    tellItems(keyspace, key, revision, 'srem');
+    if (isTargetChanged) tellItems(keyspace, to, keyspace.revision, 'sadd');
+  } else {
+    tellItems(keyspace, to, keyspace.revision, at === 0 ? 'lpush' : 'rpush');
+    tellItems(keyspace, key, revision, from === 0 ? 'lpop' : 'rpop');
+  }
+}
+
+function tellItems(keyspace: Keyspace, key: Uint8Array, revision: number, by: ItemsEvent): void {
+  keyspace.tell('set', key, revision, { by });
+  if (!keyspace.entries.peekMeta(key)) keyspace.tell('delete', key, revision);
+}

@@ -1,0 +1,304 @@
+import {
+  ByteWriter,
+  type Collection,
+  type CollectionDraft,
+  CollectionType,
+  finish,
+  type Item,
+  item,
+  noBytes,
+  type Steps,
+  utf8,
+  writeItem,
+} from '@dcache/base';
+import {
+  type ItemRange,
+  type ItemsOperation,
+  ItemsOperationType,
+  isInteger64,
+  itemsValue,
+  PutRule,
+  parseInteger,
+  type Reply,
+  ReplyType,
+} from '@dcache/protocol/commands';
+import type { Said } from '../ok-with.js';
+import { drawingRanks } from './random-ranks.js';
+
+/** All operations that concern one key. */
+export type OwnOperation = Exclude<
+  ItemsOperation,
+  { readonly type: typeof ItemsOperationType.transfer | Derivation['type'] }
+>;
+/** The operations that create a collection from those of other keys: see `derived-items.ts`. */
+export type Derivation = Extract<
+  ItemsOperation,
+  {
+    readonly type:
+      | typeof ItemsOperationType.combine
+      | typeof ItemsOperationType.select
+      | typeof ItemsOperationType.sort;
+  }
+>;
+export type Transfer = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.transfer }>;
+type Put = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.put }>;
+type Drop = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.drop }>;
+export type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
+type Beside = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.beside }>;
+/** The operations that can visit all items of a large collection. */
+export type GradualOperation = Cut | Drop | Beside;
+
+/** Number of removed items that are read in one step, and of elements that are compared. */
+const partItems = 512;
+const comparedItems = 4_096;
+
+export interface Refusal {
+  readonly refusal: Reply;
+}
+
+/** What an operation has done. With a `refusal`, nothing has changed. */
+export type ItemsOutcome = Refusal | Applied;
+
+interface Applied {
+  readonly isChanged: boolean;
+  /** For a transfer: false if the other set already has the member. */
+  readonly isTargetChanged?: boolean;
+  readonly said: Said;
+}
+
+const notInteger: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0 } };
+/** `count` distinguishes an overflow of 64 bits, and a score that is not a number, from a value that is no integer. */
+const overflow: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0, count: 1 } };
+const notNumber: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0, count: 2 } };
+
+/** Applies an operation to the collection of a key, or to an empty one. The result depends only on the arguments. */
+export function applyItems(draft: CollectionDraft, operation: OwnOperation): ItemsOutcome {
+  switch (operation.type) {
+    case ItemsOperationType.put:
+      return (operation.rules & PutRule.add) === 0 ? put(draft, operation) : add(draft, operation);
+    case ItemsOperationType.remove: {
+      let count = 0;
+      for (const member of operation.members) if (draft.remove(member)) count++;
+      return { isChanged: count > 0, said: { count } };
+    }
+    case ItemsOperationType.insert: {
+      const { at, elements } = operation;
+      const rank = Math.min(Math.max(0, at < 0 ? draft.size + 1 + at : at), draft.size);
+      draft.insertAll(rank, elements);
+      return { isChanged: elements.length > 0, said: { count: draft.size } };
+    }
+    case ItemsOperationType.cut:
+      return cutOne(draft, operation) ?? finish(cut(draft, operation));
+    case ItemsOperationType.drop:
+      return operation.most === 1 ? dropOne(draft, operation) : finish(drop(draft, operation));
+    case ItemsOperationType.beside:
+      return finish(insertBeside(draft, operation));
+    case ItemsOperationType.replace: {
+      const rank = operation.at < 0 ? draft.size + operation.at : operation.at;
+      if (rank < 0 || rank >= draft.size)
+        return { refusal: { type: ReplyType.notFound, revision: 0, count: draft.size } };
+      draft.replace(rank, operation.element);
+      return { isChanged: true, said: { count: draft.size } };
+    }
+  }
+}
+
+/** The same in steps. The draft cannot be used until they have ended. */
+export function applyingItems(draft: CollectionDraft, operation: GradualOperation): Steps<ItemsOutcome> {
+  switch (operation.type) {
+    case ItemsOperationType.cut:
+      return cut(draft, operation);
+    case ItemsOperationType.drop:
+      return drop(draft, operation);
+    case ItemsOperationType.beside:
+      return insertBeside(draft, operation);
+  }
+}
+
+/** Moves an item. `source` and `target` can be the same object. */
+export function applyTransfer(source: CollectionDraft, target: CollectionDraft, operation: Transfer): ItemsOutcome {
+  const isList = source.type === CollectionType.list;
+  const rank = operation.from === 0 ? 0 : source.size - 1;
+  const moved = isList ? source.at(rank) : source.find(operation.member);
+  if (!moved) return { refusal: { type: ReplyType.notFound, revision: 0 } };
+  let isTargetChanged = isList;
+  if (isList) {
+    source.removeAt(rank, 1);
+    target.insert(operation.at === 0 ? 0 : target.size, moved.value);
+  } else if (source !== target) {
+    source.remove(moved.member);
+    isTargetChanged = !target.has(moved.member);
+    if (isTargetChanged) target.put(moved);
+  }
+  const said = { count: target.size, value: moved.value };
+  return { isChanged: isList || source !== target, isTargetChanged, said };
+}
+
+/** The ranks that a range selects: from the first one to the one after the last. */
+export function ranksOf(
+  collection: Collection,
+  range: Exclude<ItemRange, { by: 'random' }>,
+): [from: number, to: number] {
+  const { size } = collection;
+  switch (range.by) {
+    case 'rank': {
+      const from = Math.max(0, range.from < 0 ? size + range.from : range.from);
+      const to = Math.min(size, (range.to < 0 ? size + range.to : range.to) + 1);
+      return [Math.min(from, size), Math.max(Math.min(from, size), to)];
+    }
+    case 'score': {
+      const from = range.min ? collection.countBelow(range.min.value, range.min.isOpen) : 0;
+      return [from, Math.max(from, range.max ? collection.countBelow(range.max.value, !range.max.isOpen) : size)];
+    }
+    case 'member': {
+      const from = range.min ? collection.countBefore(range.min.value, range.min.isOpen) : 0;
+      return [from, Math.max(from, range.max ? collection.countBefore(range.max.value, !range.max.isOpen) : size)];
+    }
+  }
+}
+
+function put(draft: CollectionDraft, { items, rules }: Put): ItemsOutcome {
+  const isSorted = draft.type === CollectionType.sortedSet;
+  const isSet = draft.type === CollectionType.set;
+  let added = 0;
+  let changed = 0;
+  for (const one of items) {
+    // A set has nothing to replace.
+    const old = isSorted ? draft.find(one.member) : rules !== 0 || isSet ? draft.has(one.member) : false;
+    if (!allows(rules, old ? (isSorted ? (old as Item).score : undefined) : 'missing', one.score)) continue;
+    if (isSet && old) continue;
+    if (isSorted && old && (old as Item).score === one.score) continue;
+    if (draft.put(one)) added++;
+    else changed++;
+  }
+  const count = (rules & PutRule.countsChanged) === 0 ? added : added + changed;
+  return { isChanged: added + changed > 0, said: { count } };
+}
+
+/** Whether the rules of a `put` allow a new score. `old` is undefined if the type has no scores. */
+function allows(rules: number, old: number | 'missing' | undefined, score: number): boolean {
+  if (old === 'missing') return (rules & PutRule.present) === 0;
+  if ((rules & PutRule.absent) !== 0) return false;
+  if (old === undefined) return true;
+  return ((rules & PutRule.greater) === 0 || score > old) && ((rules & PutRule.less) === 0 || score < old);
+}
+
+function add(draft: CollectionDraft, { items, rules }: Put): ItemsOutcome {
+  const one = items[0];
+  if (!one) return { isChanged: false, said: { count: 0 } };
+  const old = draft.find(one.member);
+  const sum = draft.type === CollectionType.hash ? sumOf(old, one) : scoreSumOf(old, one);
+  if ('refusal' in sum) return sum;
+  const isHash = draft.type === CollectionType.hash;
+  if (!allows(rules, old ? (isHash ? undefined : old.score) : 'missing', sum.score))
+    return { isChanged: false, said: { count: 0 } };
+  const isChanged = isHash || old?.score !== sum.score;
+  if (isChanged) draft.put(sum);
+  return { isChanged, said: { count: old ? 0 : 1, value: isHash ? sum.value : itemsValue([sum], draft.type) } };
+}
+
+function sumOf(old: Item | undefined, { member, value }: Item): Item | Refusal {
+  const before = old ? parseInteger(old.value) : 0n;
+  const amount = parseInteger(value);
+  if (before === undefined || amount === undefined) return notInteger;
+  const sum = before + amount;
+  return isInteger64(sum) ? item(member, utf8(String(sum))) : overflow;
+}
+
+function scoreSumOf(old: Item | undefined, { member, score }: Item): Item | Refusal {
+  const sum = (old?.score ?? 0) + score;
+  return Number.isNaN(sum) ? notNumber : item(member, noBytes, sum);
+}
+
+/** The rank of the first equal element from `rank` on. */
+function* find(draft: CollectionDraft, element: Uint8Array, rank: number, step: 1 | -1): Steps<number | undefined> {
+  for (; rank >= 0 && rank < draft.size; rank += step * comparedItems) {
+    const found = draft.search(element, rank, step, comparedItems);
+    if (found !== undefined) return found;
+    yield;
+  }
+  return undefined;
+}
+
+function* insertBeside(draft: CollectionDraft, { element, pivot, isAfter }: Beside): Steps<ItemsOutcome> {
+  const rank = yield* find(draft, pivot, 0, 1);
+  if (rank === undefined) return { refusal: { type: ReplyType.notFound, revision: 0, count: draft.size } };
+  draft.insert(isAfter ? rank + 1 : rank, element);
+  return { isChanged: true, said: { count: draft.size } };
+}
+
+/** Queues remove one item at a time, and steps would cost more than that. */
+function dropOne(draft: CollectionDraft, { element, isReverse }: Drop): ItemsOutcome {
+  const rank = draft.search(element, isReverse ? draft.size - 1 : 0, isReverse ? -1 : 1);
+  if (rank !== undefined) draft.removeAt(rank, 1);
+  return { isChanged: rank !== undefined, said: { count: Number(rank !== undefined) } };
+}
+
+/** As `dropOne`. Undefined unless the operation removes exactly one item. */
+function cutOne(
+  draft: CollectionDraft,
+  { range, most, isOutside, isReverse, isReturned }: Cut,
+): ItemsOutcome | undefined {
+  if (most !== 1 || isOutside || range.by === 'random') return undefined;
+  const [from, to] = ranksOf(draft, range);
+  if (from === to) return undefined;
+  const rank = isReverse ? to - 1 : from;
+  const said = isReturned ? { count: 1, value: itemsValue(draft.range(rank, 1), draft.type) } : { count: 1 };
+  draft.removeAt(rank, 1);
+  return { isChanged: true, said };
+}
+
+function* drop(draft: CollectionDraft, { element, most, isReverse }: Drop): Steps<ItemsOutcome> {
+  const ranks: number[] = [];
+  const step = isReverse ? -1 : 1;
+  for (let from = isReverse ? draft.size - 1 : 0; ranks.length < most; from += step) {
+    const found = yield* find(draft, element, from, step);
+    if (found === undefined) break;
+    ranks.push(found);
+    from = found;
+    if (ranks.length % partItems === 0) yield;
+  }
+  yield* draft.removingEach(isReverse ? ranks.reverse() : ranks);
+  return { isChanged: ranks.length > 0, said: { count: ranks.length } };
+}
+
+function* cut(draft: CollectionDraft, operation: Cut): Steps<ItemsOutcome> {
+  const { range, most, isOutside, isReturned } = operation;
+  const writer = isReturned ? new ByteWriter(64) : undefined;
+  const give = writer && ((one: Item): void => writeItem(writer, draft.type, one));
+  let count: number;
+  if (range.by !== 'random') {
+    const [from, to] = ranksOf(draft, range);
+    if (isOutside) {
+      count = yield* cutRanks(draft, operation, to, draft.size, most, give);
+      count += yield* cutRanks(draft, operation, 0, from, most - count, give);
+    } else count = yield* cutRanks(draft, operation, from, to, most, give);
+  } else if (range.count >= draft.size) count = yield* cutRanks(draft, operation, 0, draft.size, most, give);
+  else {
+    const ranks = yield* drawingRanks(draft.size, Math.min(range.count, most), range.seed);
+    yield* draft.removingEach(ranks, give);
+    count = ranks.length;
+  }
+  return { isChanged: count > 0, said: writer ? { count, value: writer.copy() } : { count } };
+}
+
+/** Removes up to `most` items from one end of a range of ranks, and returns their number. */
+function* cutRanks(
+  draft: CollectionDraft,
+  { isReverse }: Cut,
+  from: number,
+  to: number,
+  most: number,
+  give: ((one: Item) => void) | undefined,
+): Steps<number> {
+  const length = Math.min(most, to - from);
+  if (length <= 0) return 0;
+  // In parts, so that few objects exist at the same time.
+  for (let done = 0; give && done < length; done += partItems) {
+    const count = Math.min(partItems, length - done);
+    for (const one of isReverse ? draft.range(to - 1 - done, count, -1) : draft.range(from + done, count)) give(one);
+    if (done + count < length) yield;
+  }
+  yield* draft.removingAt(isReverse ? to - length : from, length);
+  return length;
+}

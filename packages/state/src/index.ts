@@ -1,0 +1,38 @@
+/**
+ * The replicated state of the cache: a pure function of the log.
+ *
+ * ```ts
+ * import { CommandType, encodeLogEntry } from '@dcache/protocol/commands';
+ * import { CacheStateMachine } from '@dcache/state';
+ *
+ * const machine = new CacheStateMachine({ maxBytes: 1_048_576 });
+ * const set = { type: CommandType.set, key: Buffer.from('k'), value: Buffer.from('v'), ttlMs: 0, flags: 0 };
+ * machine.apply({ data: encodeLogEntry({ stampMs: Date.now(), commands: [set] }) });
+ * ```
+ *
+ * Read next: `state-machine.ts` (entries of the log, sessions, snapshots), `cache-content.ts` (the entries of the cache), `apply.ts` (the
+ * effect of each write), and `overlay/overlay.ts` (the same writes before they are in the log).
+ */
+export { holds } from './apply.js';
+export { CacheContent, type ContentCommand, renewedBy } from './cache-content.js';
+export { changedKeysOf, usedKeysOf } from './changed-keys.js';
+export type { Change, ChangeKind, ChangeListener } from './changes.js';
+export { asValue, mostJsonBytes } from './collections/collection-json.js';
+export { partOf, selectedRanks } from './collections/derived-items.js';
+export { ranksOf } from './collections/items.js';
+export { movedItems } from './collections/moved-items.js';
+export { Preparations } from './collections/preparations.js';
+export { randomRanks } from './collections/random-ranks.js';
+export { type Sorting, type SortRules, sortableTypes, sortingElements } from './collections/sorted-elements.js';
+export { describeKey } from './damage.js';
+export { keyCountOf, mostSwapped } from './database-content.js';
+export { Directory, type Identity, readIdentity, writeIdentity } from './directory.js';
+export { type Find, type FindView, foundOf } from './found.js';
+export { nameOf } from './key-name.js';
+export { Overlay, type ScannedPage } from './overlay/overlay.js';
+export { limited, mostReadBytes, tooManyBytes } from './read-limit.js';
+export { isRefused } from './refused.js';
+export { maxUnanswered, SessionTable } from './sessions/session-table.js';
+export { type Bounds, CacheStateMachine, type StampListener } from './state-machine.js';
+export { unlessExpired } from './unless-expired.js';
+export { hasNoRoom } from './whole-transaction.js';

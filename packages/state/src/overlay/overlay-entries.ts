@@ -1,0 +1,203 @@
+import { type CollectionDraft, type CollectionType, collectionFlags, noBytes, objectBytes } from '@dcache/base';
+import { type Check, type Condition, ConditionType, DcacheError, databaseOf } from '@dcache/protocol/commands';
+import { hasExpired, type SetMeta } from '@dcache/store';
+import { type Find, type Stored, storedOf } from '../found.js';
+import { nameOf } from '../key-name.js';
+import type { Drafts, EntryTable, Written } from '../keyspace.js';
+
+/** What the commands have done with one key. */
+export interface KeyState {
+  readonly key: Uint8Array;
+  readonly name: string;
+  /** Whether the key existed when it was first read. */
+  readonly wasThere: boolean;
+  /** Undefined if the key does not exist. */
+  held: Stored | undefined;
+  /** The collection of `held`, if it is a private copy. */
+  draft: CollectionDraft | undefined;
+  isWritten: boolean;
+}
+
+/** Counts the memory of an overlay, in bytes. Both functions throw at the limit. */
+export interface OverlayMeter {
+  /** `bytes` is negative if the overlay keeps less than before. */
+  keep(bytes: number): void;
+  /** Counts a copy that is dropped at once. */
+  copy(bytes: number): void;
+}
+
+/** Maximum number of keys in one transaction, unless a script raises it. All are checked at once. */
+const mostKeys = 100_000;
+
+/** The revision of an entry that is not in the log yet. */
+const pending = -1;
+
+const absent: Condition = { type: ConditionType.absent, revision: 0 };
+
+/**
+ * Entries that are read from `find` and changed in memory. The first read of a key adds a check of its revision. Collections are changed
+ * in private copies, which `Store.attempt` deletes.
+ */
+export class OverlayEntries implements EntryTable {
+  /** The conditions under which the changes are valid. */
+  readonly checks: Check[] = [];
+  /** By the names of the keys. */
+  readonly states: Map<string, KeyState> = new Map();
+  /** The number of `states`, and its limit. */
+  readonly usedKeys: { count: number; max: number } = { count: 0, max: mostKeys };
+  readonly cleared: Set<number> = new Set();
+  /** The number of changes. */
+  changes = 0;
+  /** Receives the name of a key for each of its changes. */
+  changedNames: string[] = [];
+  readonly #find: Find;
+  readonly #nowMs: number;
+  readonly #drafts: Drafts;
+  readonly #meter: OverlayMeter | undefined;
+  #lastKey: Uint8Array | undefined;
+  #last: KeyState | undefined;
+
+  constructor(find: Find, nowMs: number, drafts: Drafts, meter: OverlayMeter | undefined) {
+    this.#find = find;
+    this.#nowMs = nowMs;
+    this.#drafts = drafts;
+    this.#meter = meter;
+  }
+
+  stateOf(key: Uint8Array): KeyState {
+    // A command often uses its key several times.
+    if (key !== this.#lastKey) this.#last = this.#read(key);
+    this.#lastKey = key;
+    return this.#last!;
+  }
+
+  get(key: Uint8Array): Stored | undefined {
+    return this.stateOf(key).held;
+  }
+
+  peekMeta(key: Uint8Array): Stored | undefined {
+    return this.stateOf(key).held;
+  }
+
+  put(key: Uint8Array, written: Written): void {
+    this.#meter?.copy(written.value.length);
+    this.#hold(this.stateOf(key), written);
+  }
+
+  delete(key: Uint8Array): boolean {
+    const state = this.stateOf(key);
+    if (!state.held) return false;
+    this.#hold(state, undefined);
+    return true;
+  }
+
+  expire(key: Uint8Array, { expiresAtMs = 0 }: SetMeta): boolean {
+    const state = this.stateOf(key);
+    const { held, draft } = state;
+    if (held) this.#hold(state, { value: held.value, flags: held.flags, expiresAtMs }, held.collection, draft);
+    return held !== undefined;
+  }
+
+  edit(
+    key: Uint8Array,
+    type: CollectionType,
+    _revision: number,
+    change: (draft: CollectionDraft) => boolean,
+    newExpiresAtMs = 0,
+  ): void {
+    const state = this.stateOf(key);
+    const draft = state.draft ?? state.held?.collection?.draft() ?? this.newDraft(type);
+    if (change(draft)) this.#holdDraft(state, draft, state.held?.expiresAtMs ?? newExpiresAtMs);
+  }
+
+  assign(key: Uint8Array, draft: CollectionDraft, { expiresAtMs = 0 }: SetMeta): void {
+    this.#meter?.keep(draft.bytes + draft.size * objectBytes);
+    if (draft.size > 0) this.#holdDraft(this.stateOf(key), draft, expiresAtMs);
+  }
+
+  /** The end of the attempt deletes the collection. */
+  discard(): void {}
+
+  move(key: Uint8Array, to: Uint8Array): void {
+    const source = this.stateOf(key);
+    const { held, draft } = source;
+    this.#hold(source, undefined);
+    this.#hold(this.stateOf(to), held, held?.collection, draft);
+  }
+
+  copy(key: Uint8Array, to: Uint8Array): void {
+    const { held } = this.stateOf(key);
+    // Later changes of one copy must not change the other one.
+    const draft = held?.collection?.draft();
+    this.#hold(this.stateOf(to), held, draft, draft);
+  }
+
+  newDraft(type: CollectionType): CollectionDraft {
+    return this.#drafts.newDraft(type);
+  }
+
+  combining(...args: Parameters<Drafts['combining']>): ReturnType<Drafts['combining']> {
+    return this.#drafts.combining(...args);
+  }
+
+  parting(...args: Parameters<Drafts['parting']>): ReturnType<Drafts['parting']> {
+    return this.#drafts.parting(...args);
+  }
+
+  clear(database: number): void {
+    this.changes++;
+    this.cleared.add(database);
+    for (const state of this.states.values()) {
+      if (databaseOf(state.key) !== database) continue;
+      state.held = undefined;
+      state.draft = undefined;
+      state.isWritten = false;
+    }
+  }
+
+  /** A key of a cleared database needs no check. */
+  #read(key: Uint8Array): KeyState {
+    const name = nameOf(key);
+    const known = this.states.get(name);
+    if (known) return known;
+    const { usedKeys } = this;
+    // No reply of the command: an endless script that uses new keys must have no effect.
+    if (usedKeys.count >= usedKeys.max)
+      throw new DcacheError(
+        'too-large',
+        `this transaction or script reads and writes at most ${usedKeys.max} keys; nothing was done, so divide it`,
+      );
+    const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
+    const found = isCleared ? undefined : this.#find(key);
+    if (!isCleared)
+      this.checks.push({ key, condition: found ? { type: ConditionType.revision, revision: found.revision } : absent });
+    const held = found && storedOf(found);
+    this.#meter?.keep(key.length + (held?.value.length ?? 0));
+    const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };
+    usedKeys.count = this.states.set(name, state).size;
+    return state;
+  }
+
+  #holdDraft(state: KeyState, draft: CollectionDraft, expiresAtMs: number): void {
+    const written = draft.size === 0 ? undefined : { value: noBytes, flags: collectionFlags(draft.type), expiresAtMs };
+    this.#hold(state, written, draft, draft);
+  }
+
+  /** Changes what later commands see. */
+  #hold(
+    state: KeyState,
+    written: Written | undefined,
+    collection?: Stored['collection'],
+    draft?: CollectionDraft,
+  ): void {
+    const isThere = written !== undefined && !hasExpired(written.expiresAtMs, this.#nowMs);
+    this.#meter?.keep((isThere ? written.value.length : 0) - (state.held?.value.length ?? 0));
+    state.held = isThere
+      ? { value: written.value, flags: written.flags, expiresAtMs: written.expiresAtMs, revision: pending, collection }
+      : undefined;
+    state.draft = isThere ? draft : undefined;
+    state.isWritten = true;
+    this.changes++;
+    this.changedNames.push(state.name);
+  }
+}

@@ -1,0 +1,211 @@
+import {
+  type Check,
+  type Command,
+  CommandType,
+  databaseCount,
+  databaseOf,
+  ItemsOperationType,
+  type ItemsUpdate,
+  type Reply,
+  ReplyType,
+  RespError,
+  readItems,
+  type TransactionWrite,
+  type UpdateCommand,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import type { ScanEntry } from '@dcache/store';
+import { applyWrite, eventOf, type KeyWrite } from '../apply.js';
+import { usedKeysOf } from '../changed-keys.js';
+import { type Find, foundOf } from '../found.js';
+import { nameOf } from '../key-name.js';
+import type { Drafts, Keyspace, Written } from '../keyspace.js';
+import { popAndPush } from './merged-list-ends.js';
+import { type KeyState, OverlayEntries, type OverlayMeter } from './overlay-entries.js';
+import { PendingWrites } from './pending-writes.js';
+
+/** A page of keys. `next` is the position of the next page, or 0 after the last one. */
+export interface ScannedPage {
+  readonly entries: readonly Pick<ScanEntry, 'key' | 'flags'>[];
+  readonly next: number;
+}
+
+/** The changes since a call of `Overlay.begin`. */
+export interface OverlayPart {
+  /** The names of the keys that were written. They can occur several times. */
+  readonly names: string[];
+  /** Whether a database was cleared. */
+  isCleared?: boolean;
+}
+
+export interface OverlayOptions {
+  /** Whether each write keeps its own place in the log, so that Redis clients are notified of each. */
+  readonly tellsEach?: boolean;
+  readonly meter?: OverlayMeter | undefined;
+}
+
+const done: Reply = { type: ReplyType.ok, revision: 0 };
+
+/**
+ * Runs the commands of a transaction or script before they are in the log. Commands read from `find` and see the changes of earlier
+ * ones. Each key that they read becomes a check of the transaction, and each change a write. So they are applied atomically, or run
+ * again. The effect of a command is that of `applyWrite`, as in the log.
+ */
+export class Overlay implements Keyspace {
+  readonly entries: OverlayEntries;
+  readonly stampMs: number;
+  /** The log assigns the real ones. */
+  revision = 0;
+  /** The log decides whether the writes fit. */
+  readonly room: undefined = undefined;
+  readonly #log: PendingWrites;
+  #part: OverlayPart = { names: [] };
+
+  /** `nowMs` is log time. */
+  constructor(find: Find, nowMs: number, drafts: Drafts, { tellsEach = false, meter }: OverlayOptions = {}) {
+    this.entries = new OverlayEntries(find, nowMs, drafts, meter);
+    this.stampMs = nowMs;
+    this.#log = new PendingWrites(tellsEach);
+  }
+
+  /** The number of entries of a database that had `before` of them. */
+  size(database: number, before: number): number {
+    const isCleared = this.entries.cleared.has(database);
+    let size = isCleared ? 0 : before;
+    for (const { key, isWritten, held, wasThere } of this.entries.states.values())
+      if (isWritten && databaseOf(key) === database)
+        size += Number(held !== undefined) - Number(wasThere && !isCleared);
+    return size;
+  }
+
+  /** A page of the keys of a database, including the changes. New keys are in the first page. */
+  scan({ entries, next }: ScannedPage, place: number, database: number): ScannedPage {
+    const isCleared = this.entries.cleared.has(database);
+    if (!this.isChanged) return { entries, next };
+    const now = ({ key, flags }: ScannedPage['entries'][number]): ScannedPage['entries'] => {
+      const state = this.entries.states.get(nameOf(key));
+      if (!state?.isWritten) return [{ key, flags }];
+      return state.held ? [{ key, flags: state.held.flags }] : [];
+    };
+    const kept = isCleared ? [] : entries.flatMap(now);
+    const added: { readonly key: Uint8Array; readonly flags: number }[] = [];
+    for (const { key, held, wasThere } of place === 0 ? this.entries.states.values() : [])
+      if (held && (isCleared || !wasThere) && databaseOf(key) === database) added.push({ key, flags: held.flags });
+    return { entries: [...added, ...kept], next };
+  }
+
+  /** Begins to record changes for one of several jobs. The result contains those that follow, up to the next call. */
+  begin(): OverlayPart {
+    this.#part = { names: [] };
+    this.entries.changedNames = this.#part.names;
+    return this.#part;
+  }
+
+  get isChanged(): boolean {
+    return this.entries.changes > 0;
+  }
+
+  /** The conditions under which the writes are valid. */
+  get checks(): readonly Check[] {
+    return this.entries.checks;
+  }
+
+  get writes(): readonly TransactionWrite[] {
+    return this.#log.all;
+  }
+
+  readonly find: Find = (key) => {
+    const held = this.entries.get(key);
+    return held && foundOf(held);
+  };
+
+  /** Returns the reply that the log would give, except for its revision. */
+  apply(command: Command): Reply {
+    switch (command.type) {
+      case CommandType.set:
+      case CommandType.delete:
+      case CommandType.update:
+      case CommandType.setMany:
+        return this.#write(command);
+      case CommandType.transaction:
+        return { type: ReplyType.ok, revision: 0, results: command.writes.map((write) => this.apply(write)) };
+      case CommandType.clear:
+        return this.#clear(undefined);
+      case CommandType.flush:
+        return this.#clear(command.database);
+      case CommandType.swap:
+        throw new RespError('ERR SWAPDB is not supported in transactions and scripts');
+      default:
+        throw new Error(`a command of type ${command.type} cannot be part of a transaction`);
+    }
+  }
+
+  put(key: Uint8Array, written: Written): 'stored' {
+    this.entries.put(key, written);
+    return 'stored';
+  }
+
+  prepared(): undefined {
+    return undefined;
+  }
+
+  /** The log reports the changes when it applies the writes. */
+  tell(): void {}
+
+  #write(command: KeyWrite): Reply {
+    const { entries } = this;
+    const { changes } = entries;
+    const isNew = command.type === CommandType.update && !entries.get(command.key);
+    const reply = applyWrite(this, command);
+    if (entries.changes === changes) return reply;
+    if (command.type === CommandType.update) this.#recordUpdate(command, reply, isNew);
+    else if (command.type !== CommandType.setMany) this.#recordWhole(entries.stateOf(command.key));
+    else for (const { key } of command.sets) this.#recordWhole(entries.stateOf(key));
+    return reply;
+  }
+
+  /** Adds a write with the same effect to the log. It has no condition, and its times do not depend on the stamp of its entry. */
+  #recordUpdate(command: UpdateCommand, reply: Reply, isNew: boolean): void {
+    const { update } = command;
+    const state = this.entries.stateOf(command.key);
+    const { name, key, held } = state;
+    const log = this.#log;
+    if (update.type === UpdateType.move) log.updateSeveral([name, nameOf(update.to)], key, update);
+    else if (update.type === UpdateType.items) this.#recordItems(state, update, reply);
+    else if (!held || isNew || update.type === UpdateType.add || update.type === UpdateType.replace)
+      this.#recordWhole(state, eventOf(update));
+    else if (update.type === UpdateType.expire) log.expire(name, key, held);
+    else log.change(name, key, update, held);
+  }
+
+  #recordItems({ name, key, held }: KeyState, update: ItemsUpdate, reply: Reply): void {
+    const log = this.#log;
+    const keys = usedKeysOf({ key, update });
+    const parts = reply.value && popAndPush(key, update, reply.value);
+    if (parts) for (const [one, part] of parts) log.update(nameOf(one), one, part);
+    else if (keys.length > 1) log.updateSeveral(keys.map(nameOf), key, update);
+    else if (!update.replaces) log.update(name, key, withChosenItems(update, reply));
+    else if (held) log.renew(name, key, update);
+    else log.delete(name, key);
+  }
+
+  #recordWhole({ name, key, held }: KeyState, event?: ReturnType<typeof eventOf>): void {
+    if (held) this.#log.set(name, key, held, event);
+    else this.#log.delete(name, key);
+  }
+
+  #clear(database: number | undefined): Reply {
+    this.#part.isCleared = true;
+    for (let one = 0; one < databaseCount; one++) if (one === (database ?? one)) this.entries.clear(one);
+    this.#log.clear(database);
+    return done;
+  }
+}
+
+/** Names the members that a random choice has removed. The store can have them in another order than a private copy. */
+function withChosenItems(update: ItemsUpdate, { value }: Reply): ItemsUpdate {
+  const { operation, collection } = update;
+  if (operation.type !== ItemsOperationType.cut || operation.range.by !== 'random' || !value) return update;
+  const members = readItems(value, collection).map(({ member }) => member);
+  return { ...update, operation: { type: ItemsOperationType.remove, members } };
+}

@@ -1,0 +1,155 @@
+import {
+  atTime,
+  CommandType,
+  commandBytes,
+  databaseOf,
+  ExpireOnly,
+  isLibrariesKey,
+  noTtl,
+  type TransactionWrite,
+  type Update,
+  UpdateType,
+  type ValueEvent,
+} from '@dcache/protocol/commands';
+import { eventOf } from '../apply.js';
+import type { Stored } from '../found.js';
+import type { Written } from '../keyspace.js';
+import type { ValueUpdate } from '../updates.js';
+import { mergedAtEnd } from './merged-list-ends.js';
+import { MergedPuts } from './merged-puts.js';
+
+/** If a value has more partial changes, the log gets the whole value. */
+const mostParts = 16;
+/** Size of the replaced writes that stay for keyspace notifications, in bytes. */
+const mostTold = 65_536;
+
+/** The writes of one key. A later write of the whole key makes them superfluous. */
+interface KeyWrites {
+  places: number[];
+  /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
+  isWhole: boolean;
+  /** The last write, if later items can become a part of it. */
+  puts: MergedPuts | undefined;
+}
+
+/**
+ * The writes of a transaction that is not in the log yet, in their order. A write of a whole key replaces the earlier ones
+ * of this key.
+ */
+export class PendingWrites {
+  readonly #writes: (TransactionWrite | undefined)[] = [];
+  readonly #own = new Map<string, KeyWrites>();
+  readonly #tellsEach: boolean;
+  /** How many more bytes of replaced writes can stay. */
+  #toldBytes: number;
+
+  /** `tellsEach`: whether no write is replaced or merged with another one, so that Redis clients are notified of each. */
+  constructor(tellsEach = false) {
+    this.#tellsEach = tellsEach;
+    this.#toldBytes = tellsEach ? mostTold : 0;
+  }
+
+  get all(): readonly TransactionWrite[] {
+    return this.#writes.filter((write) => write !== undefined);
+  }
+
+  delete(name: string, key: Uint8Array): void {
+    this.#add(this.#renewed(name), { type: CommandType.delete, key });
+  }
+
+  /** `event` is the name of the command that has computed the value, if it is no SET. */
+  set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: Written, event?: ValueEvent): void {
+    if (event) {
+      const update = { type: UpdateType.replace, value, flags, expiry: atTime(expiresAtMs), event };
+      return this.#add(this.#renewed(name), { type: CommandType.update, key, update });
+    }
+    const own = this.#renewed(name);
+    this.#add(own, { type: CommandType.set, key, value, ttlMs: noTtl, flags });
+    if (expiresAtMs !== 0) this.#add(own, { type: CommandType.update, key, update: expiring(expiresAtMs) });
+  }
+
+  /** `result` is the entry with its new expiry time. */
+  expire(name: string, key: Uint8Array, result: Stored): void {
+    if (result.collection) this.update(name, key, expiring(result.expiresAtMs));
+    else this.change(name, key, expiring(result.expiresAtMs), result);
+  }
+
+  /** Adds a change of a part of a value. `result` is the whole value after it, which can need fewer writes. */
+  change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
+    const { places, isWhole } = this.#ownOf(name);
+    if ((isWhole && !this.#tellsEach) || places.length >= mostParts) this.set(name, key, result, eventOf(update));
+    else this.update(name, key, update);
+  }
+
+  /** Adds a change that has no shorter form. */
+  update(name: string, key: Uint8Array, update: Update): void {
+    const own = this.#ownOf(name);
+    if (own.puts?.takes(update) || (!this.#tellsEach && this.#mergesWithLast(own, update))) return;
+    own.puts = this.#tellsEach ? undefined : MergedPuts.of(update);
+    this.#add(own, { type: CommandType.update, key, update: own.puts?.update ?? update });
+  }
+
+  /** Adds a change that does not depend on the old content of the key. */
+  renew(name: string, key: Uint8Array, update: Update): void {
+    this.#add(this.#renewed(name), { type: CommandType.update, key, update });
+  }
+
+  /** Adds a change that uses several keys. It depends on their earlier writes, so later ones replace none of them. */
+  updateSeveral(names: readonly string[], key: Uint8Array, update: Update): void {
+    this.#writes.push({ type: CommandType.update, key, update });
+    for (const name of names) this.#own.delete(name);
+  }
+
+  /** Deletes all keys of a database, or of all databases. */
+  clear(database: number | undefined): void {
+    for (const name of this.#own.keys()) {
+      const key = Buffer.from(name, 'latin1');
+      if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#renewed(name);
+    }
+    this.#writes.push(database === undefined ? { type: CommandType.clear } : { type: CommandType.flush, database });
+  }
+
+  /** Makes an update a part of the last write of its key, if that is possible. */
+  #mergesWithLast({ places }: KeyWrites, next: Update): boolean {
+    const place = places.at(-1);
+    const last = place === undefined ? undefined : this.#writes[place];
+    if (last?.type !== CommandType.update) return false;
+    const update = mergedAtEnd(last.update, next);
+    if (update) this.#writes[place!] = { type: CommandType.update, key: last.key, update };
+    return update !== undefined;
+  }
+
+  #add(own: KeyWrites, write: TransactionWrite): void {
+    const place = this.#writes.push(write) - 1;
+    // An array that grows begins with room for 17 items, and most keys have one write.
+    if (own.places.length === 0) own.places = [place];
+    else own.places.push(place);
+  }
+
+  /** Removes the writes of a key, because the next one replaces it. */
+  #renewed(name: string): KeyWrites {
+    const own = this.#ownOf(name);
+    for (const place of own.places) {
+      const bytes = this.#toldBytes === 0 ? 0 : commandBytes(this.#writes[place]!);
+      if (bytes < this.#toldBytes) this.#toldBytes -= bytes;
+      else this.#writes[place] = undefined;
+    }
+    own.places = [];
+    own.isWhole = true;
+    own.puts = undefined;
+    return own;
+  }
+
+  #ownOf(name: string): KeyWrites {
+    let own = this.#own.get(name);
+    if (!own) {
+      own = { places: [], isWhole: false, puts: undefined };
+      this.#own.set(name, own);
+    }
+    return own;
+  }
+}
+
+function expiring(expiresAtMs: number): ValueUpdate {
+  return { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always };
+}

@@ -1,0 +1,98 @@
+import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import {
+  type IdempotencyStamp,
+  idempotencyBytes,
+  type Reply,
+  ReplyType,
+  readReply,
+  writeReply,
+} from '@dcache/protocol/commands';
+import { nameOf } from '../key-name.js';
+import { keptReply } from './kept-reply.js';
+
+/** Maximum number of keys. Each needs about 200 bytes. */
+export const maxIdempotencyKeys = 131_072;
+/** Time after which a key is deleted, in milliseconds of log time. */
+export const idempotencyWindowMs = 300_000;
+/**
+ * Minimum time for which a key is kept if the table is full, in milliseconds. Above 2,184 writes with keys per second,
+ * further ones fail with `busy`.
+ */
+export const idempotencyLeastMs = 60_000;
+
+interface Kept {
+  /** The hash of the request that used the key, as a Latin-1 string. */
+  readonly fingerprint: string;
+  readonly reply: Reply;
+  readonly atMs: number;
+}
+
+/**
+ * Replicated state: the reply for each `Idempotency-Key`. A retry through any node is applied once and gets the same
+ * reply. All times are log time, so every node deletes a key at the same log entry. If the table is full and no key has
+ * reached its minimum time, new keys are refused.
+ */
+export class IdempotencyTable {
+  /** By the hash of the key as a Latin-1 string, oldest first. A key has the time of its first write. */
+  readonly #keys = new Map<string, Kept>();
+
+  get size(): number {
+    return this.#keys.size;
+  }
+
+  /**
+   * Runs `apply` unless the key is known. For a known key, the same request gets the same reply, and a different one is
+   * refused. The replies `full` and `tooLarge` are not stored, because the write was not applied and may be tried
+   * again.
+   */
+  once(stamp: IdempotencyStamp, nowMs: number, apply: () => Reply): Reply {
+    this.expire(nowMs);
+    const key = nameOf(stamp.key);
+    const fingerprint = nameOf(stamp.fingerprint);
+    const known = this.#keys.get(key);
+    if (known) return known.fingerprint === fingerprint ? known.reply : { type: ReplyType.keyReused, revision: 0 };
+    if (this.#keys.size >= maxIdempotencyKeys && !this.#makeRoom(nowMs)) return { type: ReplyType.busy, revision: 0 };
+    const reply = apply();
+    if (reply.type !== ReplyType.full && reply.type !== ReplyType.tooLarge)
+      this.#keys.set(key, { fingerprint, reply: keptReply(reply), atMs: nowMs });
+    return reply;
+  }
+
+  /** Deletes the keys whose time has passed. */
+  expire(nowMs: number): void {
+    for (const [key, { atMs }] of this.#keys) {
+      if (nowMs - atMs <= idempotencyWindowMs) return;
+      this.#keys.delete(key);
+    }
+  }
+
+  /** count:varint | count x (key:16 | fingerprint:16 | atMs:varint | reply), oldest first. */
+  write(writer: ByteWriter): void {
+    writer.varint(this.#keys.size);
+    for (const [key, { fingerprint, reply, atMs }] of this.#keys) {
+      writer.raw(Buffer.from(key, 'latin1')).raw(Buffer.from(fingerprint, 'latin1')).varint(atMs);
+      writeReply(writer, reply);
+    }
+  }
+
+  /** Reads the result of `write`. Throws a `BytesError`. */
+  static read(reader: ByteReader): IdempotencyTable {
+    const table = new IdempotencyTable();
+    const count = reader.varint();
+    if (count > maxIdempotencyKeys)
+      throw new BytesError(`${count} idempotency keys; at most ${maxIdempotencyKeys} are kept`);
+    for (let i = 0; i < count; i++) {
+      const key = nameOf(reader.raw(idempotencyBytes));
+      const fingerprint = nameOf(reader.raw(idempotencyBytes));
+      const atMs = reader.varint();
+      table.#keys.set(key, { fingerprint, atMs, reply: readReply(reader) });
+    }
+    return table;
+  }
+
+  #makeRoom(nowMs: number): boolean {
+    const [oldest] = this.#keys;
+    if (!oldest || nowMs - oldest[1].atMs < idempotencyLeastMs) return false;
+    return this.#keys.delete(oldest[0]);
+  }
+}

@@ -1,0 +1,314 @@
+import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
+import {
+  type Command,
+  CommandType,
+  decodeLogEntry,
+  type Found,
+  latestLevel,
+  type Reply,
+  ReplyType,
+  takesSession,
+} from '@dcache/protocol/commands';
+import {
+  ConfChangeType,
+  type ConfChangeV2,
+  type ConfState,
+  type SnapshotMetadata,
+  type StateMachine,
+  type StateMachineSnapshot,
+} from '@dcache/raft';
+import {
+  type EvictionPolicy,
+  isEvictionPolicy,
+  type Store,
+  type StoreOptions,
+  type StoreRestorer,
+} from '@dcache/store';
+import { CacheContent } from './cache-content.js';
+import type { ChangeListener } from './changes.js';
+import type { Preparations } from './collections/preparations.js';
+import { damageMessage, leftOutMessage, type WarningListener } from './damage.js';
+import { keyCountOf } from './database-content.js';
+import { Directory } from './directory.js';
+import { foundOf } from './found.js';
+import { IdempotencyTable } from './sessions/idempotency-table.js';
+import { SessionTable } from './sessions/session-table.js';
+import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
+
+/**
+ * Format 2 added the idempotency keys, and format 3 the level. Format 3 is written only after the log has used a
+ * feature that needs it. So nodes of earlier versions can read snapshots during an upgrade.
+ */
+const snapshotFormat = 3;
+
+/** The limits of the cache. They are in the log, so they are the same on all nodes. */
+export interface Bounds {
+  readonly maxBytes: number;
+  readonly eviction: EvictionPolicy;
+}
+
+/** Called with log time when an entry changes it, and the term of this entry. A snapshot has no term. */
+export type StampListener = (stampMs: number, term?: number) => void;
+
+const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
+const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
+
+/**
+ * The replicated cache: bytes -> Command -> Store -> Reply. It is a pure function of the applied entries, so all nodes
+ * have the same state at the same log index. It uses no clock, no random numbers, and no option that could differ
+ * between nodes.
+ */
+export class CacheStateMachine implements StateMachine<readonly Reply[]> {
+  readonly #content: CacheContent;
+  directory: Directory = new Directory();
+  #sessions = new SessionTable();
+  #idempotency = new IdempotencyTable();
+  #onReceipt: (content: Uint8Array | undefined) => void = () => {};
+  readonly #onStamp: StampListener;
+  readonly #onBounds: (bounds: Bounds) => void;
+
+  constructor(options: StoreOptions, onStamp: StampListener = () => {}, onBounds: (bounds: Bounds) => void = () => {}) {
+    this.#content = new CacheContent(options);
+    this.#onStamp = onStamp;
+    this.#onBounds = onBounds;
+  }
+
+  /** Do not keep it: a snapshot or `configure` can replace it. */
+  get store(): Store {
+    return this.#content.store;
+  }
+
+  get preparations(): Preparations {
+    return this.#content.preparations;
+  }
+
+  /** Call it periodically. Frees memory that is no longer needed. Does not change the replicated state. Returns as `Store.tidy`. */
+  tidy(): boolean {
+    const hasMore = this.store.tidy();
+    this.preparations.tidy();
+    return hasMore;
+  }
+
+  get sizeBytes(): number {
+    return this.store.stats().liveBytes;
+  }
+
+  /** The number of entries that clients see. */
+  get keyCount(): number {
+    return keyCountOf(this.store);
+  }
+
+  get revision(): number {
+    return this.#content.revision;
+  }
+
+  /**
+   * The index of the last entry that is in the state, as in `Change.index`. Internal entries of Raft do not count.
+   */
+  get appliedIndex(): number {
+    return this.#content.index;
+  }
+
+  /** What is added to a log index to get that of a change or a position of a watch. */
+  get indexBase(): number {
+    return this.#content.indexBase;
+  }
+
+  get eviction(): EvictionPolicy {
+    return this.#content.eviction;
+  }
+
+  get level(): number {
+    return this.#content.level;
+  }
+
+  get stampMs(): number {
+    return this.#content.stampMs;
+  }
+
+  get sessionCount(): number {
+    return this.#sessions.size;
+  }
+
+  /** Called for each change while an entry is applied. The listener must not call this object. */
+  set onChange(listener: ChangeListener | undefined) {
+    this.#content.onChange = listener;
+  }
+
+  /**
+   * Called with the content of each receipt that is applied. Undefined means that some may be missing: after a snapshot,
+   * or if a write of the transaction was refused. The listener must not call this object.
+   */
+  set onReceipt(listener: (content: Uint8Array | undefined) => void) {
+    this.#onReceipt = listener;
+    this.#content.onReceipt = listener;
+  }
+
+  /** Called if an entry of the log or a snapshot is damaged, but can be used. */
+  set onWarning(listener: WarningListener) {
+    this.#content.onWarning = listener;
+  }
+
+  apply(entry: { readonly data: Uint8Array; readonly index?: number; readonly term?: number }): readonly Reply[] {
+    const { data, index = 0 } = entry;
+    const { stampMs, commands } = decodeLogEntry(data, (command, fault) =>
+      this.#content.onWarning(leftOutMessage(index, command, fault)),
+    );
+    if (this.#content.begin(index, stampMs)) {
+      this.#idempotency.expire(stampMs);
+      this.#onStamp(stampMs, entry.term);
+    }
+    const replies = new Array<Reply>(commands.length);
+    for (let i = 0; i < commands.length; i++) replies[i] = this.#applyOne(commands[i]!);
+    return replies;
+  }
+
+  applyMembership(change: ConfChangeV2, confState: ConfState): void {
+    for (const single of change.changes) {
+      if (single.type !== ConfChangeType.removeNode && change.context)
+        this.directory.learn(single.nodeId, change.context);
+    }
+    this.directory.retain(
+      new Set([...confState.voters, ...confState.learners, ...confState.votersOutgoing, ...confState.learnersNext]),
+    );
+  }
+
+  /** The entry of a key in the current state. */
+  read(key: Uint8Array): Found | undefined {
+    const entry = this.store.get(key);
+    return entry && foundOf(entry);
+  }
+
+  snapshot(): StateMachineSnapshot {
+    const header = new ByteWriter();
+    header
+      .u8(this.#content.level === 1 ? 2 : snapshotFormat)
+      .u64(this.#content.revision)
+      .u64(this.#content.stampMs)
+      .text(this.#content.eviction);
+    this.directory.write(header);
+    this.#sessions.write(header);
+    this.#idempotency.write(header);
+    if (this.#content.level > 1) header.u8(this.#content.level);
+    const stored = this.store.snapshot();
+    const bytes = header.copy();
+    return {
+      chunks: () => writeSnapshotStream(bytes, stored.chunks()),
+      close: () => stored.close(),
+    };
+  }
+
+  /**
+   * Replaces the whole state. Changes nothing if the chunks are invalid. `metadata` contains the log index of the
+   * snapshot.
+   */
+  async restore(chunks: AsyncIterable<Uint8Array>, metadata?: Pick<SnapshotMetadata, 'index'>): Promise<void> {
+    const restorer = this.store.restore((damage) => this.#content.onWarning(damageMessage(damage)));
+    let header: Uint8Array | undefined;
+    try {
+      await readSnapshotStream(
+        chunks,
+        (bytes) => {
+          header = bytes.slice();
+        },
+        (bytes) => restorer.write(bytes),
+      );
+      this.#restoreFrom(new ByteReader(header!), restorer, metadata?.index ?? 0);
+    } catch (error) {
+      restorer.abort();
+      throw error;
+    }
+  }
+
+  #restoreFrom(reader: ByteReader, restorer: StoreRestorer, index: number): void {
+    const format = reader.u8();
+    if (format < 1 || format > snapshotFormat)
+      throw new BytesError(
+        `snapshot of format ${format}; this version reads formats 1 to ${snapshotFormat}, so a newer version wrote it: start that version`,
+      );
+    const revision = reader.u64();
+    const stampMs = reader.u64();
+    const eviction = reader.text();
+    if (!isEvictionPolicy(eviction)) throw new BytesError(`the snapshot's eviction policy is ${eviction}`);
+    const directory = Directory.read(reader);
+    const sessions = SessionTable.read(reader);
+    const idempotency = format >= 2 ? IdempotencyTable.read(reader) : new IdempotencyTable();
+    const level = format >= 3 ? reader.u8() : 1;
+    if (level > latestLevel)
+      throw new BytesError(
+        `snapshot of level ${level}; this version knows ${latestLevel}, so a newer version wrote it: start that version`,
+      );
+    reader.end();
+    restorer.finish();
+    const content = this.#content;
+    content.level = level;
+    content.revision = revision;
+    content.stampMs = stampMs;
+    content.eviction = eviction;
+    this.directory = directory;
+    this.#sessions = sessions;
+    this.#idempotency = idempotency;
+    this.#onStamp(stampMs);
+    this.#onBounds({ maxBytes: this.store.stats().maxBytes, eviction });
+    content.replaced(index);
+    this.#onReceipt(undefined);
+  }
+
+  /** Equal on nodes that have applied the same entries. It covers the whole replicated state. */
+  stateHash(): string {
+    const rest = new ByteWriter();
+    rest.u64(this.#content.revision).u64(this.#content.stampMs);
+    this.directory.write(rest);
+    this.#sessions.write(rest);
+    this.#idempotency.write(rest);
+    if (this.#content.level > 1) rest.u8(this.#content.level);
+    return `${this.store.stateHash()}-${fnv1a(rest.finish()).toString(16).padStart(8, '0')}`;
+  }
+
+  #applyOne(command: Command): Reply {
+    const session = takesSession(command) ? command.session : undefined;
+    if (session) return this.#sessions.once(session, this.#content.stampMs, () => this.#applyKeyed(command));
+    return this.#applyKeyed(command);
+  }
+
+  #applyKeyed(command: Command): Reply {
+    const idempotency = 'idempotency' in command ? command.idempotency : undefined;
+    if (!idempotency) return this.#change(command);
+    return this.#idempotency.once(idempotency, this.#content.stampMs, () => this.#change(command));
+  }
+
+  #change(command: Command): Reply {
+    const content = this.#content;
+    switch (command.type) {
+      case CommandType.touch:
+        for (const key of command.keys) this.store.touch(key);
+        return ok(content.revision);
+      case CommandType.openSession:
+        this.#sessions.open(++content.revision, command.ttlMs, content.stampMs);
+        return ok(content.revision);
+      case CommandType.closeSession:
+        return this.#sessions.close(command.id) ? ok(++content.revision) : notFound;
+      case CommandType.renew:
+        this.#sessions = new SessionTable();
+        this.#idempotency = new IdempotencyTable();
+        return content.apply(command);
+      case CommandType.raise:
+        content.level = Math.max(content.level, command.level);
+        return ok(content.revision);
+      case CommandType.configure: {
+        const reply = content.apply(command);
+        if (reply.type === ReplyType.ok) this.#onBounds({ maxBytes: command.maxBytes, eviction: content.eviction });
+        return reply;
+      }
+      default:
+        return content.apply(command);
+    }
+  }
+}
+
+/** FNV-1a with 32 bits. It detects differences, but not manipulation. */
+function fnv1a(bytes: Uint8Array): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
+  return hash >>> 0;
+}
