@@ -70,6 +70,6 @@ export const changeBugs = [
     name: 'keeps-a-late-answer',
     story: 'a near cache keeps a response that was in flight when the key was invalidated',
     file: 'client/dist/near.js',
-    edits: [['entry.revision < fill.leastRevision', 'false']],
+    edits: [['entry.revision < fill.minRevision', 'false']],
   },
 ].map((bug) => ({ ...bug, simulation: bug.isSlow ? 'long' : 'driver' }));

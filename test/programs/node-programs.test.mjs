@@ -26,7 +26,7 @@ import { io } from 'socket.io-client';
 const [one, other] = process.env.PORTS.split(',').map(Number);
 
 /** Runs jobs, and returns the highest number of them that ran at the same time. */
-async function mostAtOnce(count, run) {
+async function maxAtOnce(count, run) {
   let [running, most] = [0, 0];
   const job = async () => {
     most = Math.max(most, ++running);
@@ -114,13 +114,13 @@ test('Bottleneck limits jobs across nodes', async () => {
   const options = { id: 'limit', datastore: 'ioredis', maxConcurrent: 2, minTime: 10 };
   const limiters = [one, other].map((port) => new Bottleneck({ ...options, clientOptions: { port } }));
   await Promise.all(limiters.map((limiter) => limiter.ready()));
-  assert.ok((await mostAtOnce(12, (at, job) => limiters[at % 2].schedule(job))) <= 2);
+  assert.ok((await maxAtOnce(12, (at, job) => limiters[at % 2].schedule(job))) <= 2);
   await Promise.all(limiters.map((limiter) => limiter.disconnect()));
 });
 
 test('redis-semaphore admits a limited number of clients', async () => {
   const clients = [one, other].map((port) => new Redis(port));
-  const most = await mostAtOnce(10, async (at, job) => {
+  const most = await maxAtOnce(10, async (at, job) => {
     const semaphore = new Semaphore(clients[at % 2], 'room', 3, { acquireTimeout: 20_000 });
     await semaphore.acquire();
     await job();

@@ -26,7 +26,7 @@ export interface Beat {
 }
 
 /** The delay of a timer that `callAt` accepts, in milliseconds. */
-const mostLateMs = 1;
+const maxLateMs = 1;
 
 /** Resolves after `delayMs`, or when one of the signals aborts. Never rejects. */
 export function pause(
@@ -76,7 +76,7 @@ export function callAt(clock: Pick<Clock, 'after' | 'monotonicMs'>, atMs: number
   for (;;) {
     const nowMs = clock.monotonicMs();
     const cancel = clock.after(Math.max(0, atMs - nowMs), run);
-    if (clock.monotonicMs() - nowMs < mostLateMs) return cancel;
+    if (clock.monotonicMs() - nowMs < maxLateMs) return cancel;
     cancel();
   }
 }

@@ -1,7 +1,7 @@
 import type { Clock } from './clock.js';
 
 /** Smaller numbers are not worth waiting for. */
-const leastCrowd = 8;
+const minCrowd = 8;
 /** The share of the recent number that is enough. */
 const enough = 0.8;
 /** Factor by which the expected number decreases with each smaller one. */
@@ -10,8 +10,8 @@ const decay = 0.95;
  * A small batch waits at most for so many turns of the event loop, and for this time in milliseconds. On an idle node, ten turns
  * take about 50 µs.
  */
-const mostTurns = 10;
-const mostWaitMs = 0.5;
+const maxTurns = 10;
+const maxWaitMs = 0.5;
 
 /**
  * How many requests come together under load: the clients that have just received their answers ask again in a moment. A round of the
@@ -23,7 +23,7 @@ export class Crowd {
 
   /** Whether `count` is much less than recent numbers. */
   isMoreThan(count: number): boolean {
-    return this.#size >= leastCrowd && count < enough * this.#size;
+    return this.#size >= minCrowd && count < enough * this.#size;
   }
 
   /** Call it when `count` requests have been sent on together. */
@@ -46,10 +46,10 @@ export class Gathering {
 
   /** Whether a batch of `count` requests waits. If so, ask again in the next turn. Otherwise it counts as sent. */
   expectsMore(count: number): boolean {
-    if (this.#crowd.isMoreThan(count) && this.#turns < mostTurns) {
+    if (this.#crowd.isMoreThan(count) && this.#turns < maxTurns) {
       const nowMs = this.#clock.monotonicMs();
       if (this.#turns++ === 0) this.#sinceMs = nowMs;
-      if (nowMs - this.#sinceMs < mostWaitMs) return true;
+      if (nowMs - this.#sinceMs < maxWaitMs) return true;
     }
     this.#turns = 0;
     this.#crowd.note(count);

@@ -5,7 +5,7 @@ import { SeededRandom } from './random.js';
 
 test('the frames do not depend on how the stream was split, and at most one is buffered', () => {
   const random = new SeededRandom(1);
-  const below = (most: number): number => Math.floor(random.next() * most);
+  const below = (max: number): number => Math.floor(random.next() * max);
   for (let run = 0; run < 200; run++) {
     const frames = Array.from({ length: below(8) }, () => Buffer.alloc(below(40), below(256)));
     const stream = Buffer.concat(

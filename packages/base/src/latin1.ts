@@ -1,14 +1,14 @@
 /** Up to this length, a loop is faster than a call of Node.js. */
-const mostShortBytes = 64;
+const maxShortBytes = 64;
 /** The arguments for `String.fromCharCode`, by their number. */
-const codes: readonly number[][] = Array.from({ length: mostShortBytes + 1 }, (_, length) =>
+const codes: readonly number[][] = Array.from({ length: maxShortBytes + 1 }, (_, length) =>
   Array.from({ length }, () => 0),
 );
 
 /** A string with one character for each byte. */
 export function fromLatin1(bytes: Uint8Array): string {
   const { length } = bytes;
-  if (length > mostShortBytes) return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString('latin1');
+  if (length > maxShortBytes) return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString('latin1');
   const all = codes[length]!;
   for (let at = 0; at < length; at++) all[at] = bytes[at]!;
   return String.fromCharCode.apply(null, all);
@@ -16,7 +16,7 @@ export function fromLatin1(bytes: Uint8Array): string {
 
 /** The text of a few bytes of ASCII. Undefined for anything else, which needs a decoder. */
 export function fromShortAscii(bytes: Uint8Array): string | undefined {
-  if (bytes.length > mostShortBytes) return undefined;
+  if (bytes.length > maxShortBytes) return undefined;
   for (let at = 0; at < bytes.length; at++) if (bytes[at]! >= 0x80) return undefined;
   return fromLatin1(bytes);
 }

@@ -13,15 +13,15 @@ export const maxDroppedBytes: number = 16 * 1_048_576;
 export const lingerMs = 5_000;
 
 /**
- * Sends `text` as the last data on a connection that no parser reads any more. `mostBytes` limits what the client may still
+ * Sends `text` as the last data on a connection that no parser reads any more. `maxBytes` limits what the client may still
  * send.
  */
-export function endWith(socket: Duplex, text: string, mostBytes: number = maxDroppedBytes): void {
+export function endWith(socket: Duplex, text: string, maxBytes: number = maxDroppedBytes): void {
   socket.removeAllListeners('data');
   let droppedBytes = 0;
   socket.on('data', (part: Buffer) => {
     droppedBytes += part.length;
-    if (droppedBytes > mostBytes) socket.destroy();
+    if (droppedBytes > maxBytes) socket.destroy();
   });
   socket.once('end', () => (socket as Socket).destroySoon());
   socket.on('error', () => socket.destroy());

@@ -29,9 +29,9 @@ export function checkMethods(option: string, value: unknown, methods: readonly s
     );
 }
 
-export function checkInteger(option: string, value: unknown, least: number, most: number): number {
-  if (!Number.isInteger(value) || (value as number) < least || (value as number) > most)
-    throw new ArgumentError(`${option} takes an integer from ${least} to ${most}, got ${show(value)}`);
+export function checkInteger(option: string, value: unknown, min: number, max: number): number {
+  if (!Number.isInteger(value) || (value as number) < min || (value as number) > max)
+    throw new ArgumentError(`${option} takes an integer from ${min} to ${max}, got ${show(value)}`);
   return value as number;
 }
 

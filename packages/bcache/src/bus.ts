@@ -41,7 +41,7 @@ export interface BusMember {
  * members of this version.
  */
 export const busProtocol = 4;
-export const leastProtocol = 3;
+export const minProtocol = 3;
 export const waitProtocol = 4;
 
 export interface BusStats {

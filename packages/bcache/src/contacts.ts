@@ -22,7 +22,7 @@ interface Contact {
 
 /** By this time, a new member has answered, or gossip has noticed that it has failed. */
 const silentMs = 10_000;
-const mostSilent = 1_000;
+const maxSilent = 1_000;
 
 /**
  * Finds members that gossip reports and that never answer. Gossip needs only UDP and one direction, so such a member
@@ -44,7 +44,7 @@ export class Contacts {
       if (fault !== undefined) this.#options.onSilent(fault);
     });
     this.#silent.set(member.id, { member, cancel, isReached: false, fault: undefined });
-    if (this.#silent.size > mostSilent) this.#forget(this.#silent.keys().next().value!);
+    if (this.#silent.size > maxSilent) this.#forget(this.#silent.keys().next().value!);
   }
 
   /** A stream to the member is open. */

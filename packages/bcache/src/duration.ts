@@ -33,19 +33,19 @@ export function toTtlMs(duration: Duration, option: string): number {
   return ms > longestMs ? Number.POSITIVE_INFINITY : ms;
 }
 
-/** Converts a duration of at least `leastMs`. Longer ones than thousands of years are shortened. */
-export function toSpanMs(duration: Duration, option: string, leastMs = 0): number {
+/** Converts a duration of at least `minMs`. Longer ones than thousands of years are shortened. */
+export function toSpanMs(duration: Duration, option: string, minMs = 0): number {
   const ms = toMs(duration, option);
-  if (ms < leastMs) throw new ArgumentError(`${option} takes ${leastMs} ms or more, got ${show(duration)}`);
+  if (ms < minMs) throw new ArgumentError(`${option} takes ${minMs} ms or more, got ${show(duration)}`);
   return Math.min(ms, longestMs);
 }
 
-/** Converts a duration for a timer: `leastMs` to 24.8 days, or Infinity if that is allowed. */
-export function toTimerMs(duration: Duration, option: string, leastMs: number, mayBeInfinite: boolean): number {
+/** Converts a duration for a timer: `minMs` to 24.8 days, or Infinity if that is allowed. */
+export function toTimerMs(duration: Duration, option: string, minMs: number, mayBeInfinite: boolean): number {
   const ms = toMs(duration, option);
-  if ((ms >= leastMs && ms <= longestTimerMs) || (mayBeInfinite && ms === Number.POSITIVE_INFINITY)) return ms;
+  if ((ms >= minMs && ms <= longestTimerMs) || (mayBeInfinite && ms === Number.POSITIVE_INFINITY)) return ms;
   const end = `${longestTimerMs} ms (24 days)${mayBeInfinite ? ', or Infinity' : ''}`;
-  throw new ArgumentError(`${option} takes ${leastMs} to ${end}, got ${show(duration)}`);
+  throw new ArgumentError(`${option} takes ${minMs} to ${end}, got ${show(duration)}`);
 }
 
 const unitBytes: Readonly<Record<string, number>> = { b: 1, kb: 1024, mb: 1024 ** 2, gb: 1024 ** 3 };

@@ -56,11 +56,11 @@ export const eventNames: Known<CacheEvents> = {
 };
 
 /**
- * Limit for the events that listeners cause by changing the cache: `mostCaused`, plus `mostCausedByEach` for each event
+ * Limit for the events that listeners cause by changing the cache: `maxCaused`, plus `maxCausedByEach` for each event
  * with another cause.
  */
-const mostCaused = 1_000;
-const mostCausedByEach = 16;
+const maxCaused = 1_000;
+const maxCausedByEach = 16;
 
 interface Happening {
   readonly type: keyof CacheEvents;
@@ -103,7 +103,7 @@ export class Events extends EventEmitter<CacheEvents> {
   settle(): void {
     if (this.#isTelling || this.#waiting.length === 0) return;
     this.#isTelling = true;
-    this.#mayCause = this.#waiting.length * mostCausedByEach + mostCaused;
+    this.#mayCause = this.#waiting.length * maxCausedByEach + maxCaused;
     let last: Happening | undefined;
     while (this.#waiting.length > 0) {
       const told = this.#waiting;

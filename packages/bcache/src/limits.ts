@@ -1,6 +1,6 @@
 import { checkInteger } from './argument.js';
 import type { Limits } from './core/budget.js';
-import { mostSlots } from './core/slots.js';
+import { maxSlots } from './core/slots.js';
 import { toBytes } from './duration.js';
 
 /** Limits as a program gives them. */
@@ -9,8 +9,8 @@ export interface LimitOptions {
   readonly maxBytes?: number | string | undefined;
 }
 
-const mostKeys = mostSlots - 1;
-export const noLimits: Limits = { maxKeys: mostKeys, maxBytes: Number.POSITIVE_INFINITY };
+const maxPossibleKeys = maxSlots - 1;
+export const noLimits: Limits = { maxKeys: maxPossibleKeys, maxBytes: Number.POSITIVE_INFINITY };
 
 /** Checks the limits of a cache or namespace. With `maxBytes` alone there is no limit on keys. */
 export function resolveLimits({ maxKeys, maxBytes }: LimitOptions, defaults: Limits): Limits {
@@ -19,8 +19,8 @@ export function resolveLimits({ maxKeys, maxBytes }: LimitOptions, defaults: Lim
       maxKeys === undefined
         ? maxBytes === undefined
           ? defaults.maxKeys
-          : mostKeys
-        : checkInteger('maxKeys', maxKeys, 1, mostKeys),
+          : maxPossibleKeys
+        : checkInteger('maxKeys', maxKeys, 1, maxPossibleKeys),
     maxBytes: maxBytes === undefined ? defaults.maxBytes : toBytes(maxBytes, 'maxBytes'),
   };
 }

@@ -1,5 +1,5 @@
 import { show } from '@dcache/base';
-import { leastProtocol, waitProtocol } from './bus.js';
+import { minProtocol, waitProtocol } from './bus.js';
 import { CacheError } from './errors.js';
 import { decodeLease } from './fill/lease.js';
 import { LeaseDesk } from './fill/lease-desk.js';
@@ -97,7 +97,7 @@ export class Parts {
       node,
       send: (to, message) => {
         const member = network.members().find(({ id }) => id === to);
-        if ((member?.protocol ?? leastProtocol) >= waitProtocol) send(to, encodeWait(message));
+        if ((member?.protocol ?? minProtocol) >= waitProtocol) send(to, encodeWait(message));
       },
       holderOf: ({ isFill, space, key }) => (isFill ? this.#desk : this.coordinator).holderOf(space, key),
     });

@@ -28,12 +28,12 @@ export interface ReadySource {
 }
 
 const names: Known<ReadyOptions> = { members: true, timeout: true, signal: true };
-const mostMembers = 100_000;
+const maxMembers = 100_000;
 
 export async function waitUntilReady(source: ReadySource, options: ReadyOptions): Promise<void> {
   checkKnown(options, names, 'ready');
   const { members, timeout, signal } = options;
-  const wanted = members === undefined ? 1 : checkInteger('members', members, 1, mostMembers);
+  const wanted = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
   const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
   if (signal !== undefined) checkSignal(signal);
   if (wanted > 1 && !source.network.isShared)

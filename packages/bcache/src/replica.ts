@@ -55,7 +55,7 @@ export interface Held extends Stored {
 }
 
 /** Maximum number of parts of a counter. A record has space for 1,024 tags. */
-const mostParts = 500;
+const maxParts = 500;
 
 /** A node writes its counts to the second tier within this time. Before that, a counter read there may lack some of them. */
 const writtenMs = 10_000;
@@ -193,7 +193,7 @@ export class Replica {
     const ownEndMs = ttlMs === Infinity ? 0 : Math.max(1, Math.ceil(replicator.nowMs + ttlMs));
     const endMs = isNew ? ownEndMs : endsOf(known.counter).lastMs;
     const rank = rankOf(replicator.origin);
-    const isSummed = known.counter.parts.size >= mostParts;
+    const isSummed = known.counter.parts.size >= maxParts;
     const counter = isSummed ? { floor: { stamp, rank }, parts: new Map() } : known.counter;
     const sum = isSummed ? totalOf(known.counter) : 0;
     const isBegun = !isSummed && known.counter.parts.has(partId(known.begun, rank));

@@ -59,9 +59,9 @@ export function checkBoolean(name: string, value: unknown): void {
 }
 
 /** Checks an integer option. It may be undefined. */
-export function checkInteger(name: string, value: unknown, least: number, most: number): void {
-  if (value !== undefined && !(Number.isSafeInteger(value) && (value as number) >= least && (value as number) <= most))
-    throw new ArgumentError(`${name} is ${show(value)}; it takes an integer from ${least} to ${most}`);
+export function checkInteger(name: string, value: unknown, min: number, max: number): void {
+  if (value !== undefined && !(Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max))
+    throw new ArgumentError(`${name} is ${show(value)}; it takes an integer from ${min} to ${max}`);
 }
 
 export function checkText(name: string, value: unknown, takes: string): void {

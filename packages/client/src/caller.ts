@@ -37,7 +37,7 @@ const refreshTimeoutMs = 2_000;
  * With less time left than this, in milliseconds, a call is not sent again. The outcome of a write would probably be
  * unknown, while now it is certain that nothing was done.
  */
-const leastMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
+const minMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 /** Additional time in which a call can receive the reason for its failure, in milliseconds. */
 const lastWordsMs = 500;
 /** If no leader is known, the list of servers is requested at this interval. */
@@ -113,7 +113,7 @@ export class Caller {
     let mayBeApplied = false;
     let waitMs = firstWaitMs;
     // Timers can be early by less than a millisecond, in which no response can arrive.
-    const isLate = (): boolean => deadlineMs - performance.now() < (mayBeApplied ? 1 : leastMs[repeat]);
+    const isLate = (): boolean => deadlineMs - performance.now() < (mayBeApplied ? 1 : minMs[repeat]);
     let last: Failure;
     const startMs = performance.now();
     if (repeat === 'prepare') this.#whyNoSession = undefined;

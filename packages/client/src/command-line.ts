@@ -79,7 +79,7 @@ export const ExitCode = {
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /** In a shorter time, a benchmark would mostly measure its own start. */
-const leastBenchMs = 100;
+const minBenchMs = 100;
 
 const epilogue = `
 Two flags work without a command: --get-servers prints the servers, and --key K writes standard input to the key K.
@@ -236,7 +236,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       action = { kind: 'snapshot-restore', file, replace: replace ?? false };
     });
   command('bench', 'measure throughput and latency; writes keys with the prefix dcache-bench-, which expire')
-    .addOption(durationOption('--duration <time>', 'duration, at least 100ms', leastBenchMs).default(5_000, '5s'))
+    .addOption(durationOption('--duration <time>', 'duration, at least 100ms', minBenchMs).default(5_000, '5s'))
     .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
     .option('--keys <count>', 'number of keys', count(10_000_000), 1_000)
     .option('--value-bytes <bytes>', 'size of a value', count(33_554_432), 100)

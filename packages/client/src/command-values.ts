@@ -9,25 +9,25 @@ export function levelOption(): Option {
   );
 }
 
-export function durationOption(flags: string, description: string, leastMs?: number): Option {
-  return new Option(flags, description).argParser(duration(leastMs));
+export function durationOption(flags: string, description: string, minMs?: number): Option {
+  return new Option(flags, description).argParser(duration(minMs));
 }
 
 export function timeToLive(text: string): number {
   return text === 'none' ? Number.POSITIVE_INFINITY : duration()(text);
 }
 
-export function duration(leastMs = 1): (text: string) => number {
-  const least = leastMs === 1 ? 'above 0' : `from ${leastMs}ms`;
+export function duration(minMs = 1): (text: string) => number {
+  const min = minMs === 1 ? 'above 0' : `from ${minMs}ms`;
   return (text) => {
     try {
       const ms = parseDuration(text, 'it');
-      if (ms >= leastMs) return ms;
+      if (ms >= minMs) return ms;
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
     }
     throw new InvalidArgumentError(
-      `it takes a number with ms, s, m, h, d or w, such as 30s, ${least} and up to ${maxDurationMs / 86_400_000}d; without a unit it counts milliseconds.`,
+      `it takes a number with ms, s, m, h, d or w, such as 30s, ${min} and up to ${maxDurationMs / 86_400_000}d; without a unit it counts milliseconds.`,
     );
   };
 }
@@ -38,10 +38,10 @@ export function revision(text: string): number {
   return Number(text);
 }
 
-export function count(most: number, least = 1): (text: string) => number {
+export function count(max: number, min = 1): (text: string) => number {
   return (text) => {
     const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
-    if (!(value >= least && value <= most)) throw new InvalidArgumentError(`it takes ${least} to ${most}.`);
+    if (!(value >= min && value <= max)) throw new InvalidArgumentError(`it takes ${min} to ${max}.`);
     return value;
   };
 }

@@ -194,7 +194,7 @@ test('after a pause of the process or machine, the next hit detects it; in a bur
     },
   };
   for (const [gap, pass] of Object.entries(gaps))
-    for (const [level, most] of [
+    for (const [level, max] of [
       ['lease', 0],
       ['local', 63],
     ] as const) {
@@ -211,8 +211,8 @@ test('after a pause of the process or machine, the next hit detects it; in a bur
       for (let i = 0; i < 1_000; i++) assert.ok(near.answer('a'));
       pass(clock);
       let hits = 0;
-      while (hits <= most && near.answer('a')) hits++;
-      assert.ok(hits <= most, `${hits} at the level ${level}, ${gap}`);
+      while (hits <= max && near.answer('a')) hits++;
+      assert.ok(hits <= max, `${hits} at the level ${level}, ${gap}`);
       near.stop();
     }
 });

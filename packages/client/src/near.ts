@@ -26,10 +26,10 @@ export interface Read {
   readonly keep: boolean;
 }
 
-/** A read in progress. Its result is cached if the revision is at least `leastRevision`. Infinity means never. */
+/** A read in progress. Its result is cached if the revision is at least `minRevision`. Infinity means never. */
 interface Fill {
   readonly name: string;
-  leastRevision: number;
+  minRevision: number;
 }
 
 /**
@@ -106,7 +106,7 @@ export class Near {
     const sentMs = this.#clock.monotonicMs();
     try {
       const { entry, keep } = await read();
-      if (!keep || !entry || entry.revision < fill.leastRevision) return entry;
+      if (!keep || !entry || entry.revision < fill.minRevision) return entry;
       // The time to live starts before the request, so that the entry never expires later here than on the server.
       const held = toHeld(entry, sentMs);
       this.#store.put(fill.name, held);
@@ -172,15 +172,15 @@ export class Near {
    * Removes values that are older than a revision, also from reads in progress. Values that were read after the change
    * remain.
    */
-  forget(name: string, leastRevision: number = Number.POSITIVE_INFINITY): void {
+  forget(name: string, minRevision: number = Number.POSITIVE_INFINITY): void {
     const held = this.#store.find(name);
-    if (held && held.revision < leastRevision) this.#store.drop(name);
-    for (const fill of this.#fills.get(name) ?? []) fill.leastRevision = Math.max(fill.leastRevision, leastRevision);
+    if (held && held.revision < minRevision) this.#store.drop(name);
+    for (const fill of this.#fills.get(name) ?? []) fill.minRevision = Math.max(fill.minRevision, minRevision);
   }
 
   forgetAll(): void {
     this.#store.clear();
-    for (const fills of this.#fills.values()) for (const fill of fills) fill.leastRevision = Number.POSITIVE_INFINITY;
+    for (const fills of this.#fills.values()) for (const fill of fills) fill.minRevision = Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -225,7 +225,7 @@ export class Near {
     const name = nameOf(key);
     // Before all changes are reported, a value may change without notice.
     const isVoid = !this.#isTold || this.#writing.has(name);
-    const fill = { name, leastRevision: isVoid ? Number.POSITIVE_INFINITY : 0 };
+    const fill = { name, minRevision: isVoid ? Number.POSITIVE_INFINITY : 0 };
     const fills = this.#fills.get(name) ?? new Set();
     this.#fills.set(name, fills.add(fill));
     return fill;

@@ -155,7 +155,7 @@ function milliseconds(name: string, value: number): number {
   return integer(name, value, 1, maxTimeoutMs);
 }
 
-function integer(name: string, value: number, least: number, most: number): number {
-  checkInteger(name, value, least, most);
+function integer(name: string, value: number, min: number, max: number): number {
+  checkInteger(name, value, min, max);
   return value;
 }

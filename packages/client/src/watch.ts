@@ -50,7 +50,7 @@ const silenceMs = 10_000;
 const firstWaitMs = 50;
 const lastWaitMs = 1_000;
 /** How often servers may report that they do not support watches. During an upgrade of the cluster, others do. */
-const mostUnsupported = 10;
+const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
 const passing: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
 
@@ -125,7 +125,7 @@ export async function* watchNews(
         const { code } = failure.error;
         // The position belongs to an earlier cluster. Another one answers at these addresses now.
         const isOfBefore = hasBegun && code === 'bad-argument';
-        const isUpgrading = code === 'unsupported' && ++unsupported < mostUnsupported;
+        const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
         const isPassing = hasBegun && passing.has(code);
         if (isOver || (failure.kind === 'final' && !isOfBefore && !isUpgrading && !isPassing))
           throw finalError(failure, 'read', false, link!.address);

@@ -50,9 +50,9 @@ test('a request does not depend on how its bytes were split', () => {
   for (let round = 0; round < 200; round++) {
     const events = new Recorder();
     const connection = new Connection<undefined>(events);
-    const most = round === 0 ? 1 : 1 + random.below(round * 100);
+    const max = round === 0 ? 1 : 1 + random.below(round * 100);
     for (let at = 0; at < request.length; ) {
-      const length = 1 + random.below(most);
+      const length = 1 + random.below(max);
       connection.receive(Buffer.from(request.subarray(at, at + length)));
       at += length;
     }

@@ -302,7 +302,7 @@ test('a response is created only when all clients together have memory for it, a
   const path = '/test.Echo/Hold';
   const calls = Array.from({ length: 60 }, () => unary(client(port), path, Buffer.from('x')));
   await until('all have begun', () => held.length === 60);
-  let most = 0;
+  let max = 0;
   let count = 0;
   while (count < 60) {
     const created = held.splice(0).filter(({ call, answer }) => {
@@ -314,12 +314,12 @@ test('a response is created only when all clients together have memory for it, a
         return false;
       }
     });
-    most = Math.max(most, created.length);
+    max = Math.max(max, created.length);
     for (const { answer } of created) answer(null, large);
     count += created.length;
     clock.pass(1);
     await turn(1);
   }
-  assert.ok(most > 0 && most <= 20, `${most} responses at once`);
+  assert.ok(max > 0 && max <= 20, `${max} responses at once`);
   for (const answer of await Promise.all(calls)) assert.equal(answer.length, large.length);
 });

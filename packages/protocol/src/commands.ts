@@ -187,4 +187,9 @@ export {
   type ValueEvent,
 } from './update.js';
 export { type WatchedChange, type WatchedKind, type WatchedNews, type WatchFilter, watchFilter } from './watch.js';
-export { mostUnanswered, WriteSequence } from './write-sequence.js';
+export {
+  maxUnanswered,
+  /** @deprecated Use `maxUnanswered`. */
+  maxUnanswered as mostUnanswered,
+  WriteSequence,
+} from './write-sequence.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { mostUnanswered, WriteSequence } from './write-sequence.js';
+import { maxUnanswered, WriteSequence } from './write-sequence.js';
 
 test('each stamp has the next number and that of the oldest unanswered write', () => {
   fc.assert(
@@ -29,13 +29,13 @@ test('each stamp has the next number and that of the oldest unanswered write', (
 test('a write without an answer stops the sequence after 4,000 numbers', () => {
   const writes = new WriteSequence(7);
   const first = writes.next()!;
-  for (let i = 1; i < mostUnanswered; i++) writes.end(writes.next()!);
+  for (let i = 1; i < maxUnanswered; i++) writes.end(writes.next()!);
   assert.equal(writes.next(), undefined);
   assert.equal(writes.unanswered, 1);
   writes.end(first);
-  for (let i = 0; i < 3 * mostUnanswered; i++) {
+  for (let i = 0; i < 3 * maxUnanswered; i++) {
     const stamp = writes.next()!;
-    assert.deepEqual(stamp, { session: 7, sequence: mostUnanswered + 1 + i, lowestUnanswered: stamp.sequence });
+    assert.deepEqual(stamp, { session: 7, sequence: maxUnanswered + 1 + i, lowestUnanswered: stamp.sequence });
     writes.end(stamp);
     // Its number has the same place in the ring as a later one.
     writes.end(first);

@@ -4,9 +4,9 @@ import type { SessionStamp } from './command.js';
  * The cluster stores the last 4,096 replies of a session. A write without a response prevents the removal of all later
  * ones.
  */
-export const mostUnanswered = 4_000;
+export const maxUnanswered = 4_000;
 
-/** A power of two above `mostUnanswered`. */
+/** A power of two above `maxUnanswered`. */
 const ringLength = 4_096;
 
 /**
@@ -39,7 +39,7 @@ export class WriteSequence {
   next(): SessionStamp | undefined {
     while (this.#lowest <= this.#last && this.#ring[this.#lowest % ringLength] === 0) this.#lowest++;
     const sequence = this.#last + 1;
-    if (sequence - this.#lowest >= mostUnanswered) return undefined;
+    if (sequence - this.#lowest >= maxUnanswered) return undefined;
     this.#last = sequence;
     this.#ring[sequence % ringLength] = 1;
     this.#unanswered++;

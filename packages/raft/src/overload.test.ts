@@ -115,12 +115,12 @@ test('the log of a follower that applies slowly stays within its limit, and the 
     for (const endMs = performance.now() + (isSlow ? 10 : 0); performance.now() < endMs; );
     return apply(entry);
   };
-  let most = 0;
+  let max = 0;
   for (let i = 0; i < 20; i++) {
     await Promise.all(Array.from({ length: 5 }, (_, at) => codeOf(leader.propose(utf8(`k${i}-${at}=${value}`)))));
-    most = Math.max(most, cluster.node(3).stats().logBytes);
+    max = Math.max(max, cluster.node(3).stats().logBytes);
   }
-  assert.ok(most < 50_000 + 2 * 20_000, `${most} bytes were in the log`);
+  assert.ok(max < 50_000 + 2 * 20_000, `${max} bytes were in the log`);
   isSlow = false;
   await until('the slow one has everything', () => map.values.size === cluster.map(1).values.size);
 });

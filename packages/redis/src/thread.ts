@@ -1,10 +1,10 @@
 /** The parts that an I/O thread uses. They do not load the other commands. */
 export type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from './command/command.js';
 export { type Claim, claimOf } from './connection/key-claims.js';
-export { type EndCommand, mostAheadBytes, Pipeline } from './connection/pipeline.js';
+export { type EndCommand, maxAheadBytes, Pipeline } from './connection/pipeline.js';
 export type { Slot } from './connection/reply-queue.js';
 export { UnreadReplies } from './connection/unread-replies.js';
-export { mostNow } from './execution/run.js';
+export { maxNow } from './execution/run.js';
 export { singleWrite } from './execution/single-write.js';
 export { Accounting } from './shared/accounting.js';
 export { beginsWithGet, GetFastPath } from './shared/get-fast-path.js';

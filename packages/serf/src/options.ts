@@ -184,9 +184,9 @@ function resolveTiming(options: SerfOptions): Timing {
   const timing: Record<string, number> = {};
   for (const key of Object.keys(defaults) as (keyof Timing)[]) {
     const value = options[key] ?? defaults[key];
-    const least = minimum[key] ?? 1;
-    if (typeof value !== 'number' || !Number.isFinite(value) || value < least)
-      throw new TypeError(`${key} takes a number from ${least}, got ${String(value)}`);
+    const min = minimum[key] ?? 1;
+    if (typeof value !== 'number' || !Number.isFinite(value) || value < min)
+      throw new TypeError(`${key} takes a number from ${min}, got ${String(value)}`);
     timing[key] = value;
   }
   const resolved = timing as unknown as Timing;

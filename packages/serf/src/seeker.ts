@@ -173,8 +173,8 @@ export class Seeker {
     const { clock, random, lastWaitMs, repeatMs } = this.#options;
     place.state = 'waiting';
     // Nodes often have their own address in the list.
-    const mostMs = place.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
-    const waitMs = Math.min(mostMs, place.waitMs);
+    const maxMs = place.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
+    const waitMs = Math.min(maxMs, place.waitMs);
     place.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#try(place));
     place.waitMs = waitMs * 2;
   }

@@ -16,7 +16,7 @@ import { damageMessage, type WarningListener } from './damage.js';
 import { keepLibraries } from './kept-libraries.js';
 
 /** Maximum number of entries in two databases that are exchanged, because this blocks all nodes. Part of the format. */
-export const mostSwapped = 100_000;
+export const maxSwapped = 100_000;
 
 /** The parts of `CacheContent` that changes of whole databases use. */
 interface DatabaseHost {
@@ -55,7 +55,7 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   const [one, other] = databases;
   if (one === other) return ok(host);
   const counts = [one, other].map((database) => store.countOf(database).entries);
-  if (counts[0]! + counts[1]! > mostSwapped) return { type: ReplyType.tooLarge, revision: 0 };
+  if (counts[0]! + counts[1]! > maxSwapped) return { type: ReplyType.tooLarge, revision: 0 };
   if (host.eviction === 'none') {
     // The keys of all databases but 0 have a prefix, so an exchange with database 0 changes their size.
     const growth = one === 0 ? counts[0]! - counts[1]! : other === 0 ? counts[1]! - counts[0]! : 0;

@@ -2,21 +2,21 @@ import { DcacheError, type Found } from '@dcache/protocol/commands';
 import type { Find } from './found.js';
 
 /** Limit for the values that one request reads, in bytes. */
-export const mostReadBytes = 134_217_728;
+export const maxReadBytes = 134_217_728;
 
 /** Limits the values that a request for many keys reads. Otherwise a few requests could use all memory of the node. */
-export function limited(find: Find, mostBytes: number = mostReadBytes): Find {
+export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
   let bytes = 0;
   return (key): Found | undefined => {
     const found = find(key);
     // Commands copy only parts of a collection.
     bytes += found && !found.collection ? found.value.length : 0;
-    if (bytes <= mostBytes) return found;
-    throw tooManyBytes(mostBytes);
+    if (bytes <= maxBytes) return found;
+    throw tooManyBytes(maxBytes);
   };
 }
 
-export function tooManyBytes(maxBytes: number = mostReadBytes): DcacheError {
+export function tooManyBytes(maxBytes: number = maxReadBytes): DcacheError {
   return new DcacheError(
     'too-large',
     `the values that this request reads take more than ${maxBytes} bytes; ask for fewer keys at once`,

@@ -1,4 +1,4 @@
-import { mostSegments } from './entry-row.js';
+import { maxSegments } from './entry-row.js';
 import type { Epochs } from './epochs.js';
 import { mappedBytes, unmap } from './mapped-bytes.js';
 import { markDead } from './record.js';
@@ -200,7 +200,7 @@ export class Arena implements SegmentOwner {
   /** The number that the next segment gets. Throws a RangeError if there is none. */
   #nextNumber(): number {
     const segment = this.#freeNumbers.at(-1) ?? this.bytes.length;
-    if (segment >= mostSegments(this.segmentBytes))
+    if (segment >= maxSegments(this.segmentBytes))
       throw new RangeError(`a store has at most ${segment} segments of ${this.segmentBytes} bytes`);
     return segment;
   }

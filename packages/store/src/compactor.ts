@@ -13,7 +13,7 @@ const FULL = 1.5;
 /** Number of bytes that are visited or moved for each byte written or freed, at full speed. */
 const FULL_PACE = 32;
 /** Maximum size of one step, in bytes. It limits the pause after a large write. */
-const MOST_STEP_BYTES = 1 << 20;
+const MAX_STEP_BYTES = 1 << 20;
 /** A step of an idle store does as much work as a write of this size, in bytes. */
 const IDLE_BYTES = 32_768;
 /** The cost of skipping a dead record, in moved bytes. */
@@ -88,7 +88,7 @@ export class Compactor {
   run(): void {
     const urgency = Math.min(1, Math.max(0, (this.#arena.spread - BEGIN) / (FULL - BEGIN)));
     const pace = FULL_PACE * urgency ** 2;
-    const budget = Math.min(MOST_STEP_BYTES, this.#debtBytes * pace);
+    const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
     let left = budget;
     while (left > 0 && this.#hasVictim()) left -= this.#step();
     this.#debtBytes = left > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;

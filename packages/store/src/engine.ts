@@ -205,16 +205,16 @@ export class Engine {
 
   /** Notes that other threads have read keys with these hashes. */
   noteReads(hashes: Uint32Array): void {
-    if (this.eviction.mostTouches === 0) return;
+    if (this.eviction.maxTouches === 0) return;
     for (const hash of hashes)
       for (let id = this.table.first(hash); id !== 0; id = this.table.next())
-        if (this.entries.touches(id) < this.eviction.mostTouches) this.sample.note(id);
+        if (this.entries.touches(id) < this.eviction.maxTouches) this.sample.note(id);
   }
 
   /** Records an access. */
   touch(id: number): void {
     const touches = this.entries.touches(id);
-    if (touches < this.eviction.mostTouches) this.entries.setTouches(id, touches + 1);
+    if (touches < this.eviction.maxTouches) this.entries.setTouches(id, touches + 1);
   }
 
   /** Frees some memory of removed records, if there were no writes since the last call. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Entries, type Queue } from './entries.js';
-import { mostSegments } from './entry-row.js';
+import { maxSegments } from './entry-row.js';
 import { Epochs } from './epochs.js';
 
 /** Creates entries with the revisions 1, 2, … in the given queues. */
@@ -51,7 +51,7 @@ test('revision, bits and position share a row and do not affect each other, up t
   for (const segmentBytes of [4096, 5000, 2 ** 20, 2 ** 26]) {
     const entries = new Entries(segmentBytes, new Epochs());
     entries.start(entries.take(), 1, 1);
-    const last = mostSegments(segmentBytes) - 1;
+    const last = maxSegments(segmentBytes) - 1;
     for (const revision of revisions)
       for (const segment of [0, 1, last >>> 1, last])
         for (const offset of [0, 1, segmentBytes - 1])

@@ -52,7 +52,7 @@ export class RowLayout {
 }
 
 /** The limit for the numbers of segments of this size. */
-export function mostSegments(segmentBytes: number): number {
+export function maxSegments(segmentBytes: number): number {
   return 2 ** (PLACE_BITS - Math.ceil(Math.log2(segmentBytes)));
 }
 

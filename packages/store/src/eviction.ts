@@ -6,7 +6,7 @@ import type { EvictionPolicy } from './options.js';
  * the whole queue if all entries were accessed. 4,096 steps take less than a millisecond, and the limit is rarely
  * reached.
  */
-const MOST_STEPS = 4096;
+const MAX_STEPS = 4096;
 
 /**
  * Chooses the entries to evict. The choice depends only on the entries, their order and their bits, which are
@@ -14,7 +14,7 @@ const MOST_STEPS = 4096;
  */
 export interface Eviction {
   /** Maximum number of accesses that an entry counts. */
-  readonly mostTouches: number;
+  readonly maxTouches: number;
   /** The next entry that SIEVE checks, or 0 for the oldest. Replicated state. */
   hand: number;
   /** Returns the entry to evict. There must be at least one. May move other entries and reset their access counts. */
@@ -40,7 +40,7 @@ export function createEviction(policy: EvictionPolicy, host: EvictionHost): Evic
 
 /** Evicts the oldest entry. Also used for `none`, which evicts nothing. */
 class Fifo implements Eviction {
-  readonly mostTouches = 0;
+  readonly maxTouches = 0;
   hand = 0;
   readonly #entries: Entries;
 
@@ -62,7 +62,7 @@ class Fifo implements Eviction {
  * starts after this entry. Entries never move.
  */
 class Sieve implements Eviction {
-  readonly mostTouches = 1;
+  readonly maxTouches = 1;
   hand = 0;
   readonly #entries: Entries;
 
@@ -73,7 +73,7 @@ class Sieve implements Eviction {
   victim(): number {
     const entries = this.#entries;
     let id = this.hand === 0 ? entries.oldest[Queue.main] : this.hand;
-    for (let step = 0; step < MOST_STEPS && entries.touches(id) !== 0; step++) {
+    for (let step = 0; step < MAX_STEPS && entries.touches(id) !== 0; step++) {
       entries.setTouches(id, 0);
       const newer = entries.newer(id);
       id = newer === 0 ? entries.oldest[Queue.main] : newer;
@@ -96,7 +96,7 @@ class Sieve implements Eviction {
  * the main queue. In the main queue, each access keeps an entry for another round.
  */
 class S3Fifo implements Eviction {
-  readonly mostTouches = 3;
+  readonly maxTouches = 3;
   hand = 0;
   readonly #host: EvictionHost;
   #smallBytes = 0;
@@ -110,7 +110,7 @@ class S3Fifo implements Eviction {
     let step = 0;
     if (entries.counts[Queue.main] === 0 || this.#smallBytes * 10 >= maxBytes) {
       for (let id = entries.oldest[Queue.small]; id !== 0; id = entries.oldest[Queue.small]) {
-        if (entries.touches(id) < 2 || step++ >= MOST_STEPS) return id;
+        if (entries.touches(id) < 2 || step++ >= MAX_STEPS) return id;
         this.#smallBytes -= this.#host.sizeOf(id);
         entries.unlink(id);
         entries.push(id, Queue.main);
@@ -120,7 +120,7 @@ class S3Fifo implements Eviction {
     for (;;) {
       const id = entries.oldest[Queue.main];
       const touches = entries.touches(id);
-      if (touches === 0 || step++ >= MOST_STEPS) return id;
+      if (touches === 0 || step++ >= MAX_STEPS) return id;
       entries.setTouches(id, touches - 1);
       entries.unlink(id);
       entries.push(id, Queue.main);

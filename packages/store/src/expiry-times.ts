@@ -5,7 +5,7 @@ const PAGE_IDS = 1 << PAGE_SHIFT;
 /** Marks an id without an expiry time in a compact page. */
 const NO_OFFSET = 0xffff_ffff;
 /** Maximum difference between the times in a compact page, in milliseconds: 24.8 days. */
-const MOST_SPAN_MS = 2 ** 31;
+const MAX_SPAN_MS = 2 ** 31;
 
 /** The times of 1,024 ids: either `offsets` from `baseMs`, or `whole` times if they differ too much. */
 interface Page {
@@ -91,21 +91,21 @@ export class ExpiryTimes {
   /** Changes the page so that it can store a time outside of its range. */
   #widen(page: Page, timeMs: number): void {
     const whole = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
-    let [least, most] = [timeMs, timeMs];
+    let [min, max] = [timeMs, timeMs];
     for (let at = 0; at < PAGE_IDS; at++) {
       const time = timeOf(page, at);
       whole[at] = time;
       if (time === Number.POSITIVE_INFINITY) continue;
-      least = Math.min(least, time);
-      most = Math.max(most, time);
+      min = Math.min(min, time);
+      max = Math.max(max, time);
     }
-    if (most - least > MOST_SPAN_MS) {
+    if (max - min > MAX_SPAN_MS) {
       page.offsets = undefined;
       page.whole = whole;
       this.#allocatedBytes += PAGE_IDS * 4;
       return;
     }
-    page.baseMs = baseFor(least, most);
+    page.baseMs = baseFor(min, max);
     const offsets = page.offsets!;
     for (let at = 0; at < PAGE_IDS; at++)
       offsets[at] = whole[at] === Number.POSITIVE_INFINITY ? NO_OFFSET : whole[at]! - page.baseMs;
@@ -113,9 +113,9 @@ export class ExpiryTimes {
 }
 
 /** The base that leaves equal space below and above the times. */
-function baseFor(leastMs: number, mostMs: number): number {
-  if (leastMs === Number.POSITIVE_INFINITY) return 0;
-  return Math.max(0, leastMs - Math.floor((NO_OFFSET - (mostMs - leastMs)) / 2));
+function baseFor(minMs: number, maxMs: number): number {
+  if (minMs === Number.POSITIVE_INFINITY) return 0;
+  return Math.max(0, minMs - Math.floor((NO_OFFSET - (maxMs - minMs)) / 2));
 }
 
 function newOffsets(): Uint32Array {

@@ -127,12 +127,12 @@ test('a change compares at most 32 entries with the same time on each level', ()
   });
   const ids = 100_000;
   for (let id = ids; id >= 1; id--) tree.set(id, 5);
-  let most = 0;
+  let max = 0;
   for (let left = ids; left > 0; left--) {
     compared = 0;
     tree.set(tree.first, never);
-    most = Math.max(most, compared);
+    max = Math.max(max, compared);
   }
   assert.equal(tree.first, 0);
-  assert.ok(most <= 4 * 32, `${most} comparisons for one of ${ids}`);
+  assert.ok(max <= 4 * 32, `${max} comparisons for one of ${ids}`);
 });

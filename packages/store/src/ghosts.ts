@@ -50,12 +50,12 @@ export class Ghosts {
   }
 
   /**
-   * Remembers the key of `length` bytes at `at`, and then forgets the oldest ones until at most `most` places are left.
+   * Remembers the key of `length` bytes at `at`, and then forgets the oldest ones until at most `max` places are left.
    */
-  push(view: DataView, at: number, length: number, most: number): void {
+  push(view: DataView, at: number, length: number, max: number): void {
     const [a, b] = this.#fingerprint.ofBytes(view, at, length, 0, 0).term;
     this.append(a === 0 && b === 0 ? 1 : a, b);
-    while (this.size > most) this.#shift();
+    while (this.size > max) this.#shift();
   }
 
   /** Adds a place from a snapshot. 0, 0 is an empty one. */

@@ -7,12 +7,12 @@ import { keyOf, valueFor } from './testing/operation.js';
 
 const segmentBytes = 16_384;
 
-/** Checks the memory limit: 1.5 bytes for each live byte, a few half-empty segments, and the rows for `mostEntries`. */
-function assertCompact(store: Store, mostEntries: number, what: string): void {
+/** Checks the memory limit: 1.5 bytes for each live byte, a few half-empty segments, and the rows for `maxEntries`. */
+function assertCompact(store: Store, maxEntries: number, what: string): void {
   const { allocatedBytes, liveBytes, entries } = store.stats();
-  const most =
-    1.5 * (liveBytes - entries * ENTRY_OVERHEAD_BYTES) + mostEntries * 26 + entries * 15 + 8 * segmentBytes + 60_000;
-  assert.ok(allocatedBytes < most, `${what}: ${allocatedBytes} bytes are allocated for ${liveBytes}, at most ${most}`);
+  const max =
+    1.5 * (liveBytes - entries * ENTRY_OVERHEAD_BYTES) + maxEntries * 26 + entries * 15 + 8 * segmentBytes + 60_000;
+  assert.ok(allocatedBytes < max, `${what}: ${allocatedBytes} bytes are allocated for ${liveBytes}, at most ${max}`);
 }
 
 test('many writes with different sizes need little more memory than the live entries, and all values stay correct', () => {

@@ -70,8 +70,8 @@ export type ResolvedOptions = Readonly<Settings> & Local;
  */
 export const ENTRY_OVERHEAD_BYTES = 40;
 
-export const MOST_KEY_BYTES = 65_536;
-export const MOST_VALUE_BYTES: number = 2 ** 31 - 1;
+export const MAX_KEY_BYTES = 65_536;
+export const MAX_VALUE_BYTES: number = 2 ** 31 - 1;
 
 /** Validates the options and adds the defaults. Throws a `TypeError` that names the option, its value and the allowed ones. */
 export function resolveOptions(options: StoreOptions): ResolvedOptions {
@@ -90,8 +90,8 @@ export function resolveOptions(options: StoreOptions): ResolvedOptions {
   return {
     maxBytes: integer('maxBytes', options.maxBytes ?? 2 ** 30, 0, Number.MAX_SAFE_INTEGER),
     eviction,
-    maxKeyBytes: integer('maxKeyBytes', options.maxKeyBytes ?? MOST_KEY_BYTES, 0, MOST_KEY_BYTES),
-    maxValueBytes: integer('maxValueBytes', options.maxValueBytes ?? 512 * 2 ** 20, 0, MOST_VALUE_BYTES),
+    maxKeyBytes: integer('maxKeyBytes', options.maxKeyBytes ?? MAX_KEY_BYTES, 0, MAX_KEY_BYTES),
+    maxValueBytes: integer('maxValueBytes', options.maxValueBytes ?? 512 * 2 ** 20, 0, MAX_VALUE_BYTES),
     seed,
     hash: options.hash ?? seededHash(seed),
     groupOf: options.groupOf ?? (() => 0),
@@ -101,8 +101,8 @@ export function resolveOptions(options: StoreOptions): ResolvedOptions {
 }
 
 /** Returns `value` if it is an integer in the range. Throws a `TypeError` otherwise. */
-export function integer(name: string, value: number, least: number, most: number): number {
-  if (!Number.isSafeInteger(value) || value < least || value > most)
-    throw new TypeError(`${name} is an integer from ${least} to ${most}, got ${String(value)}`);
+export function integer(name: string, value: number, min: number, max: number): number {
+  if (!Number.isSafeInteger(value) || value < min || value > max)
+    throw new TypeError(`${name} is an integer from ${min} to ${max}, got ${String(value)}`);
   return value;
 }

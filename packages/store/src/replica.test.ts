@@ -18,13 +18,13 @@ for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const satisfies re
     const straight = newStore(1, 4096);
     let healed = newStore(2, 16_384);
     let behind: { chunks: Uint8Array[]; since: number } | undefined;
-    let most = 0;
+    let max = 0;
     const log: Parameters<typeof applyToStore>[1][] = [];
     for (let at = 1; at <= 15_000; at++) {
       log.push(randomOperation(random, 1200, maxBytes));
       const answer = applyToStore(straight, log[at - 1]!, at);
       if (at % 3000 === 1000) behind = { chunks: [...straight.snapshot().chunks()], since: at };
-      most = Math.max(most, straight.stats().entries);
+      max = Math.max(max, straight.stats().entries);
       if (behind === undefined) {
         assert.equal(applyToStore(healed, log[at - 1]!, at), answer);
         assert.equal(healed.stateHash(), straight.stateHash(), `after operation ${at}`);
@@ -40,7 +40,7 @@ for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const satisfies re
       }
     }
     assert.deepEqual(bytesOf(healed.snapshot().chunks()), bytesOf(straight.snapshot().chunks()));
-    assert.ok(most > 400, `never more than ${most} entries`);
+    assert.ok(max > 400, `never more than ${max} entries`);
   });
 }
 

@@ -5,7 +5,7 @@ import { equalAt } from './record.js';
 import type { EntryMeta, ScanEntry, ScanOptions, ScanPage } from './types.js';
 
 /** Maximum number of entries that one page of a scan visits, matching or not. This takes a few milliseconds. */
-const MOST_SCANNED = 10_000;
+const MAX_SCANNED = 10_000;
 
 /** See `Store.scan`. `engines` is the number of engines that the store has had. */
 export function scan(engine: Engine, options: ScanOptions, engines: number): ScanPage {
@@ -16,7 +16,7 @@ export function scan(engine: Engine, options: ScanOptions, engines: number): Sca
   let looked = 0;
   let last = 0;
   const visit = (_: number, id: number): boolean => {
-    if (entries.length === limit || looked === MOST_SCANNED) {
+    if (entries.length === limit || looked === MAX_SCANNED) {
       last = id;
       return false;
     }
@@ -48,7 +48,7 @@ export function scanFrom(
   let next = 0;
   let looked = 0;
   const visit = (hash: number, id: number): boolean => {
-    if (hash !== last && (entries.length >= limit || looked >= MOST_SCANNED)) {
+    if (hash !== last && (entries.length >= limit || looked >= MAX_SCANNED)) {
       next = hash;
       return false;
     }

@@ -6,7 +6,7 @@ import {
   HEAD_WORDS,
   Head,
   homeOf,
-  MOST_NUMBER,
+  MAX_NUMBER,
   NO_NUMBERS,
   PRIVATE,
   SHARD_WORDS,
@@ -17,9 +17,9 @@ import {
 } from './shared-layout.js';
 
 /** Number of used slots above which a shard is divided. */
-const MOST_USED = 820;
+const MAX_USED = 820;
 /** The limit for a shard that cannot be divided. Searches need some empty slots. */
-const MOST_FULL = 960;
+const MAX_FULL = 960;
 
 /** The readers of an index must know of its memory before they find a reference to it. */
 export interface IndexListener {
@@ -87,9 +87,9 @@ export class SharedIndex {
 
   add(hash: number, segment: number, offset: number, revision: number, expiresAtMs: number): void {
     this.#select(hash);
-    while (this.#words[this.#base + Head.slots]! >= MOST_USED && this.#split(hash)) this.#select(hash);
+    while (this.#words[this.#base + Head.slots]! >= MAX_USED && this.#split(hash)) this.#select(hash);
     this.#begin();
-    if (this.#words[this.#base + Head.slots]! >= MOST_FULL) this.#words[this.#base + Head.omitted]!++;
+    if (this.#words[this.#base + Head.slots]! >= MAX_FULL) this.#words[this.#base + Head.omitted]!++;
     else {
       const at = this.#place(hash, segment, offset);
       this.#setNumbers(at, revision, expiresAtMs);
@@ -177,7 +177,7 @@ export class SharedIndex {
 
   #setNumbers(at: number, revision: number, expiresAtMs: number): void {
     const words = this.#words;
-    if (revision >= MOST_NUMBER || expiresAtMs >= MOST_NUMBER) {
+    if (revision >= MAX_NUMBER || expiresAtMs >= MAX_NUMBER) {
       words[at + Slot.high] = NO_NUMBERS;
       return;
     }

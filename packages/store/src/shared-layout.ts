@@ -16,7 +16,7 @@ export const HEAD_WORDS = 8;
 export const SHARD_WORDS: number = HEAD_WORDS + SLOTS * SLOT_WORDS;
 
 /** Size of an index with one shard. */
-export const LEAST_INDEX_BYTES: number = 4 * (2 ** DIRECTORY_BITS + SHARDS_OF_SLAB * SHARD_WORDS);
+export const MIN_INDEX_BYTES: number = 4 * (2 ** DIRECTORY_BITS + SHARDS_OF_SLAB * SHARD_WORDS);
 
 /** The words at the start of a shard. */
 export const Head = { sequence: 0, slots: 1, omitted: 2 } as const;
@@ -30,7 +30,7 @@ export const EMPTY = 0;
 export const PRIVATE = 1;
 
 /** Larger revisions and expiry times do not fit into a slot. The high 16 bits of smaller ones are never all set. */
-export const MOST_NUMBER: number = 2 ** 48 - 2 ** 32;
+export const MAX_NUMBER: number = 2 ** 48 - 2 ** 32;
 /** The last word of a slot whose numbers do not fit. Only the writer can read this entry. */
 export const NO_NUMBERS = -1;
 

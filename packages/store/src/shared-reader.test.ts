@@ -14,11 +14,11 @@ import type { ReadReport } from './testing/read-worker.js';
 const segmentBytes = 16_384;
 
 /** Checks that the reader returns the same as the store, or leaves a large value to the store. */
-function assertSame(reader: SharedReader, store: Store, key: Uint8Array, most: number): void {
+function assertSame(reader: SharedReader, store: Store, key: Uint8Array, max: number): void {
   const entry = store.get(key);
   const found = reader.view(key);
   if (found === 'ask') {
-    assert.ok(entry && entry.valueBytes > most, 'the reader must read small values itself');
+    assert.ok(entry && entry.valueBytes > max, 'the reader must read small values itself');
     return;
   }
   const seen = found && {

@@ -23,7 +23,7 @@ import type { SharingMessage, SharingStart } from './sharing.js';
 import type { StoredValue } from './types.js';
 
 /** Maximum number of attempts while the writer changes the same shard. */
-const MOST_TRIES = 8;
+const MAX_TRIES = 8;
 /** Larger values are copied to new memory. */
 const COPY_BYTES = 65_536;
 /** Number of reads that are remembered between two calls of `takeReads`. */
@@ -87,7 +87,7 @@ export class SharedReader {
   /** As `Store.view`. The value is a copy that is valid until the next call. */
   view(key: Uint8Array): SharedRead {
     const hash = this.#hash(key, 0, key.length);
-    for (let tries = 0; tries < MOST_TRIES; tries++) {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
       const read = this.#read(key, hash);
       if (read === 'changed') continue;
       if (read !== undefined && read !== 'ask') {

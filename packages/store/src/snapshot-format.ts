@@ -7,7 +7,7 @@ import type { EvictionPolicy } from './options.js';
  * A snapshot is a sequence of frames. It can be divided into chunks at any position.
  *
  * ```
- * u32 length of the payload, at most MOST_PAYLOAD_BYTES
+ * u32 length of the payload, at most MAX_PAYLOAD_BYTES
  * u8 kind
  * bytes payload
  * u32 CRC-32 of kind and payload
@@ -51,9 +51,9 @@ export const EntryBit = {
 export const POLICIES: readonly EvictionPolicy[] = ['none', 'fifo', 'sieve', 's3fifo'];
 
 /** Maximum size of a payload, in bytes. Writers stay far below it, unless a key exceeds its limit: see `Damage`. */
-const MOST_PAYLOAD_BYTES = 65 << 20;
+const MAX_PAYLOAD_BYTES = 65 << 20;
 /** Values up to this size are in the payload of their entry. Larger ones follow in parts. */
-export const MOST_WHOLE_VALUE_BYTES: number = 64 * 1024;
+export const MAX_WHOLE_VALUE_BYTES: number = 64 * 1024;
 /**
  * Approximate size of a chunk, in bytes. A chunk is written and read without interruption, so a larger one with
  * thousands of small entries would block the event loop for milliseconds.
@@ -109,10 +109,10 @@ export class FrameReader {
 
   #reserve(): void {
     const bytes = this.#frameBytes();
-    if (bytes > HEAD_BYTES + MOST_PAYLOAD_BYTES + TAIL_BYTES)
+    if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
       throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes, at most 65 MiB are allowed`);
     if (bytes <= this.#held.length) return;
-    const grown = new Uint8Array(Math.min(MOST_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
+    const grown = new Uint8Array(Math.min(MAX_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
     grown.set(this.#held.subarray(0, HEAD_BYTES));
     this.#held = grown;
   }

@@ -7,7 +7,7 @@ import { TreeItems } from './collection/tree-items.js';
 import { Engine } from './engine.js';
 import { Queue } from './entries.js';
 import { StoreError } from './errors.js';
-import { type Local, MOST_KEY_BYTES, MOST_VALUE_BYTES } from './options.js';
+import { type Local, MAX_KEY_BYTES, MAX_VALUE_BYTES } from './options.js';
 import { deleteDuplicates } from './rewrite.js';
 import {
   COLLECTIONS_VERSION,
@@ -137,7 +137,7 @@ export class SnapshotReader implements StoreRestorer {
       maxKeyBytes: reader.varint(),
       maxValueBytes: reader.varint(),
     };
-    if (settings.maxKeyBytes > MOST_KEY_BYTES || settings.maxValueBytes > MOST_VALUE_BYTES)
+    if (settings.maxKeyBytes > MAX_KEY_BYTES || settings.maxValueBytes > MAX_VALUE_BYTES)
       throw corrupt(`its limits are ${settings.maxKeyBytes} bytes a key and ${settings.maxValueBytes} a value`);
     const nowMs = reader.varint();
     this.#entriesLeft = reader.varint();
@@ -185,7 +185,7 @@ export class SnapshotReader implements StoreRestorer {
       const done = (value: Uint8Array): void =>
         readPayload(value, false, (whole) => append(items, readItem(whole, items.type)));
       const length = reader.varint();
-      if (length > MOST_VALUE_BYTES) throw corrupt(`an item has ${length} bytes`);
+      if (length > MAX_VALUE_BYTES) throw corrupt(`an item has ${length} bytes`);
       this.#partial = { value: new Uint8Array(length), received: 0, done };
     });
   }
@@ -208,7 +208,7 @@ export class SnapshotReader implements StoreRestorer {
     const touches = bits & EntryBit.touches;
     if (this.#entriesLeft-- === 0) throw corrupt('it has more entries than its header says');
     this.#hasDuplicates ||= engine.has(key, hash);
-    if (touches > engine.eviction.mostTouches) throw corrupt(`an entry counts ${touches} touches`);
+    if (touches > engine.eviction.maxTouches) throw corrupt(`an entry counts ${touches} touches`);
     const queue = (bits & EntryBit.small) === 0 ? Queue.main : Queue.small;
     if (queue === Queue.small && engine.settings.eviction !== 's3fifo') throw corrupt('an entry is in no queue');
     this.#checkCollection(value, flags);

@@ -13,14 +13,14 @@ import {
   encodeFrame,
   FrameKind,
   MAGIC,
-  MOST_WHOLE_VALUE_BYTES,
+  MAX_WHOLE_VALUE_BYTES,
   POLICIES,
   VERSION,
 } from './snapshot-format.js';
 import type { StoreSnapshot } from './types.js';
 
 /** Maximum number of items that are read at once. */
-const MOST_SLICE_ITEMS = 128;
+const MAX_SLICE_ITEMS = 128;
 
 /**
  * Writes a view as a snapshot, one chunk for each `next()`. Later writes do not change the view (see `Epochs`), so it
@@ -29,7 +29,7 @@ const MOST_SLICE_ITEMS = 128;
  */
 export class SnapshotWriter implements StoreSnapshot {
   readonly #view: EngineView;
-  readonly #writer: ByteWriter = new ByteWriter(CHUNK_BYTES + MOST_WHOLE_VALUE_BYTES);
+  readonly #writer: ByteWriter = new ByteWriter(CHUNK_BYTES + MAX_WHOLE_VALUE_BYTES);
   /** Whether the items of the last entry are in trees. Then `#collection` has its type and value. */
   #isInTrees = false;
   #collection: { readonly type: CollectionType; readonly value: Uint8Array } = { type: 1, value: noBytes };
@@ -96,10 +96,10 @@ export class SnapshotWriter implements StoreSnapshot {
     const { type, value } = this.#collection;
     const items = new TreeItems(trees.tree, type, CollectionHeader.read(value, 0), rootsOf(id));
     const writer = this.#writer;
-    const slice = Math.ceil(Math.min(MOST_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
+    const slice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
     for (let rank = 0; rank < items.size; rank += slice) {
       for (const one of items.range(rank, slice)) {
-        if (one.member.length + one.value.length > MOST_WHOLE_VALUE_BYTES) {
+        if (one.member.length + one.value.length > MAX_WHOLE_VALUE_BYTES) {
           if (writer.length > 0) yield this.#frame(FrameKind.items);
           writeItem(writer, type, one);
           const large = writer.copy();
@@ -143,7 +143,7 @@ export class SnapshotWriter implements StoreSnapshot {
     record.read(bytes, entries.offset(id));
     const bits = entries.bits(id);
     const expires = (bits & Bit.expires) !== 0;
-    const inParts = record.valueBytes > MOST_WHOLE_VALUE_BYTES;
+    const inParts = record.valueBytes > MAX_WHOLE_VALUE_BYTES;
     this.#writer
       .u8(
         (bits & Bit.touches) |

@@ -80,11 +80,11 @@ test('a snapshot can be restored from chunks of any size', () => {
   const store = filled(2000);
   const bytes = bytesOf(store.snapshot().chunks());
   const random = new SeededRandom(8);
-  for (const most of [1, 7, 5000]) {
+  for (const max of [1, 7, 5000]) {
     const copy = new Store();
     const restorer = copy.restore();
     for (let at = 0; at < bytes.length; ) {
-      const length = 1 + random.below(most);
+      const length = 1 + random.below(max);
       restorer.write(bytes.subarray(at, at + length));
       at += length;
     }

@@ -7,7 +7,7 @@ import { advance, makeRoom, set, setMaxBytes } from './limits.js';
 import { integer, type Local, resolveOptions, type StoreOptions } from './options.js';
 import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './rewrite.js';
 import { metaOf, scan, scanFrom } from './scan.js';
-import { LEAST_INDEX_BYTES } from './shared-layout.js';
+import { MIN_INDEX_BYTES } from './shared-layout.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { SnapshotWriter } from './snapshot-writer.js';
 import type {
@@ -28,8 +28,8 @@ import type {
 } from './types.js';
 
 /** Maximum number of entries that `tidy` moves at once, and the minimum memory that this must free. */
-const MOST_MOVED = 1_000;
-const LEAST_SPARED_BYTES = 1 << 20;
+const MAX_MOVED = 1_000;
+const MIN_SPARED_BYTES = 1 << 20;
 
 const noValue = new Uint8Array();
 
@@ -235,9 +235,9 @@ export class Store extends CollectionStore {
     this.engine.tidy();
     const { entries, allocatedBytes, liveBytes } = this.stats();
     // Rows never shrink. If few entries are left, copy them to a new engine, as a snapshot does for another replica.
-    const leastBytes = 4 * this.#local.segmentBytes + (this.#local.sharing ? LEAST_INDEX_BYTES : 0);
-    const hasFewItems = this.engine.collections.memory.usedPages <= MOST_MOVED;
-    if (entries <= MOST_MOVED && hasFewItems && allocatedBytes > 2 * liveBytes + LEAST_SPARED_BYTES + leastBytes)
+    const minBytes = 4 * this.#local.segmentBytes + (this.#local.sharing ? MIN_INDEX_BYTES : 0);
+    const hasFewItems = this.engine.collections.memory.usedPages <= MAX_MOVED;
+    if (entries <= MAX_MOVED && hasFewItems && allocatedBytes > 2 * liveBytes + MIN_SPARED_BYTES + minBytes)
       this.#moveAll();
     // It would keep a whole slab.
     this.#view.bytes = noValue;
@@ -357,7 +357,7 @@ export class Store extends CollectionStore {
   #read(key: Uint8Array): number {
     const engine = this.engine;
     const id = engine.find(key);
-    if (id !== 0 && engine.entries.touches(id) < engine.eviction.mostTouches) engine.sample.note(id);
+    if (id !== 0 && engine.entries.touches(id) < engine.eviction.maxTouches) engine.sample.note(id);
     return id;
   }
 

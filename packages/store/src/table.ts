@@ -1,8 +1,8 @@
 /** Maximum number of slots in a shard before it is split: 32 KiB. Rehashing it takes about ten microseconds. */
-const MOST_SLOTS = 4096;
-const LEAST_SLOTS = 16;
+const MAX_SLOTS = 4096;
+const MIN_SLOTS = 16;
 /** Maximum load of a shard. At this load, linear probing visits about 4 adjacent slots for a hit and 23 for a miss. */
-const MOST_LOAD = 0.85;
+const MAX_LOAD = 0.85;
 /** Load after a rehash. Growing by a quarter keeps the average load near 0.76. Doubling would result in 0.6. */
 const FRESH_LOAD = 0.68;
 
@@ -20,16 +20,16 @@ interface Shard {
  * A multimap from 32-bit hashes to 32-bit ids that grows in small steps: extendible hashing (Fagin et al., TODS 1979)
  * with small shards. The high bits of the hash select the shard in a directory, and its low 16 bits the position in the
  * shard. A full shard is rehashed alone: it grows by a quarter or is split in two. So no operation moves more than
- * `MOST_SLOTS` pairs, and none reads a key. An id needs 9.4 to 11.8 bytes.
+ * `MAX_SLOTS` pairs, and none reads a key. An id needs 9.4 to 11.8 bytes.
  *
  * Rejected: one table that is copied step by step (Redis), which needs twice the memory during the copy and two
  * lookups. Storing the hashes in the entries instead of here, which costs a cache miss for each visited slot.
  */
 export class Table {
-  #directory: Shard[] = [newShard(LEAST_SLOTS, 0)];
+  #directory: Shard[] = [newShard(MIN_SLOTS, 0)];
   /** The directory has 2^depth elements. */
   #depth = 0;
-  #allocatedBytes = LEAST_SLOTS * 8;
+  #allocatedBytes = MIN_SLOTS * 8;
   /** The position of the last result, for `next`. */
   #slots: Uint32Array = this.#directory[0]!.slots;
   #hash = 0;
@@ -72,7 +72,7 @@ export class Table {
   /** Adds a pair, which must not exist. */
   add(hash: number, id: number): void {
     let shard = this.#shardOf(hash);
-    while (shard.count + 1 > shard.size * MOST_LOAD) {
+    while (shard.count + 1 > shard.size * MAX_LOAD) {
       this.#makeRoom(shard);
       shard = this.#shardOf(hash);
     }
@@ -103,7 +103,7 @@ export class Table {
     }
     slots[hole * 2 + 1] = 0;
     shard.count--;
-    if (shard.count * 4 < size && size > LEAST_SLOTS * 2) this.#resize(shard, shard.count / FRESH_LOAD);
+    if (shard.count * 4 < size && size > MIN_SLOTS * 2) this.#resize(shard, shard.count / FRESH_LOAD);
     return true;
   }
 
@@ -136,12 +136,12 @@ export class Table {
   }
 
   #makeRoom(shard: Shard): void {
-    const larger = Math.max(LEAST_SLOTS, Math.ceil(shard.size * 1.25));
-    if (larger <= MOST_SLOTS || !this.#split(shard)) this.#resize(shard, larger);
+    const larger = Math.max(MIN_SLOTS, Math.ceil(shard.size * 1.25));
+    if (larger <= MAX_SLOTS || !this.#split(shard)) this.#resize(shard, larger);
   }
 
   #resize(shard: Shard, slots: number): void {
-    const size = Math.max(LEAST_SLOTS, Math.ceil(slots));
+    const size = Math.max(MIN_SLOTS, Math.ceil(slots));
     const resized = newShard(size, shard.depth);
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) place(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
@@ -163,7 +163,7 @@ export class Table {
       this.#depth++;
     }
     const halves = [shard.count - ones, ones].map((count) =>
-      newShard(Math.max(LEAST_SLOTS, Math.ceil(count / FRESH_LOAD)), shard.depth + 1),
+      newShard(Math.max(MIN_SLOTS, Math.ceil(count / FRESH_LOAD)), shard.depth + 1),
     );
     for (let i = 0; i < shard.slots.length; i += 2) {
       if (shard.slots[i + 1] === 0) continue;

@@ -225,9 +225,9 @@ export class Entries {
     return (this.slots.marks[slot]! & partialBit) !== 0;
   }
 
-  /** The counter in a slot now has all parts that the second tier had, unless the entry is younger than `leastAgeMs`. */
-  complete(slot: number, leastAgeMs: number): void {
-    if (this.#now() - this.#extras.createdAt(slot) >= leastAgeMs) this.slots.marks[slot]! &= ~partialBit;
+  /** The counter in a slot now has all parts that the second tier had, unless the entry is younger than `minAgeMs`. */
+  complete(slot: number, minAgeMs: number): void {
+    if (this.#now() - this.#extras.createdAt(slot) >= minAgeMs) this.slots.marks[slot]! &= ~partialBit;
   }
 
   /** Slots of all entries, or of those of one namespace. Entries may be added and removed meanwhile. */

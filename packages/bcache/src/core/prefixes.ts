@@ -6,7 +6,7 @@
 import type { Tombstone } from './version.js';
 
 /** Number of old deletions of prefixes that are kept. */
-const mostRetired = 1_024;
+const maxRetired = 1_024;
 
 /** Deleted prefixes. A key finds its prefixes with one lookup for each length that occurs. */
 export class Prefixes {
@@ -25,7 +25,7 @@ export class Prefixes {
   /** The deletion of the prefix is old. It is dropped when there are many others. */
   retire(prefix: string, tombstone: Tombstone): void {
     this.retired.set(prefix, tombstone);
-    if (this.retired.size > mostRetired) this.delete(this.retired.keys().next().value!);
+    if (this.retired.size > maxRetired) this.delete(this.retired.keys().next().value!);
   }
 
   delete(prefix: string): void {

@@ -56,7 +56,7 @@ export function sendPositions(state: ReplicatorState, to: string, wantsAnswer: b
 }
 
 /** Last positions in one message. */
-const mostLast = 64;
+const maxLast = 64;
 
 /**
  * Origins that are gone. Their updates are in no log any more, so a node that missed some takes a full state. If there
@@ -64,8 +64,8 @@ const mostLast = 64;
  */
 function someLastPositions({ positions, random }: ReplicatorState): PositionEntry[] {
   const all = [...positions.last()].filter(([, { seen }]) => seen > 0);
-  const start = all.length > mostLast ? random.below(all.length) : 0;
-  return [...all.slice(start), ...all.slice(0, start)].slice(0, mostLast).map(([origin, { seen, dot }]) =>
+  const start = all.length > maxLast ? random.below(all.length) : 0;
+  return [...all.slice(start), ...all.slice(0, start)].slice(0, maxLast).map(([origin, { seen, dot }]) =>
     // `seen` is 0, and `reach` contains the number after the last one.
     ({ origin, seen: 0, dot, reach: seen + 1 }),
   );

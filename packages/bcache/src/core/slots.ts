@@ -51,7 +51,7 @@ export class Slots {
 
   /** From now on, only the memory limits the number of slots. */
   unlimit(): void {
-    this.#limit = mostSlots;
+    this.#limit = maxSlots;
   }
 
   take(): number {
@@ -108,7 +108,7 @@ export function copyInto<T extends Float64Array | Int32Array | Uint32Array | Uin
 }
 
 /** Greatest number of slots: an index has 24 bits for one, and V8 keeps arrays of twice this length fast. */
-export const mostSlots: number = 2 ** 24 - 1;
+export const maxSlots: number = 2 ** 24 - 1;
 
 /**
  * Bits of a mark: those of the policy, whether the second tier may have more parts of a counter, whether each `get`

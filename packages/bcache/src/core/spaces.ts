@@ -11,7 +11,7 @@ import { type Figures, Space } from './space.js';
 import { rankOf } from './version.js';
 
 /** An entry has 12 bits for the number of its namespace. */
-const mostNumbers = 4096;
+const maxNumbers = 4096;
 /** The tag under which the deletions of a namespace that was freed are remembered. No tag of a user begins so. */
 const freedTag = '\0freed';
 
@@ -67,7 +67,7 @@ export class Spaces {
 
   /** Whether a namespace can hold values. */
   hasRoom(space: Space): boolean {
-    return space.id >= 0 || this.#free.length > 0 || this.#numbered.length < mostNumbers;
+    return space.id >= 0 || this.#free.length > 0 || this.#numbered.length < maxNumbers;
   }
 
   /** Gives a namespace its number, for its first value. */
@@ -75,7 +75,7 @@ export class Spaces {
     if (space.id >= 0) return;
     if (!this.hasRoom(space))
       throw new ArgumentError(
-        `${mostNumbers} namespaces hold values, and no more can; close those that are not needed, or clear them`,
+        `${maxNumbers} namespaces hold values, and no more can; close those that are not needed, or clear them`,
       );
     space.id = this.#free.pop() ?? this.#numbered.length;
     this.#numbered[space.id] = space;

@@ -12,7 +12,7 @@ import { Entries, type EntriesOptions, type Removal } from './entries.js';
 import { type EvictReason, type Put, type RemoveReason, type Stored, sizeOf } from './entry.js';
 import { tombstoneTag } from './hashed-tombstones.js';
 import { KeyIndex } from './key-index.js';
-import { mostSlots } from './slots.js';
+import { maxSlots } from './slots.js';
 import type { Space } from './space.js';
 import { Spaces } from './spaces.js';
 import { compareVersions, type Version } from './version.js';
@@ -66,7 +66,7 @@ export class LocalStore {
     );
     this.entries = new Entries({
       ...options,
-      maxKeys: Math.min(maxKeys, mostSlots - 1),
+      maxKeys: Math.min(maxKeys, maxSlots - 1),
       spaceOf: (id) => this.spaces.numbered(id),
       onFirst: (space) => this.spaces.number(space),
       onLast: (space) => this.spaces.emptied(space),

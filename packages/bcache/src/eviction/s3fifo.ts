@@ -74,9 +74,9 @@ export class S3FifoPolicy implements Policy {
     this.#main.pushTail(slot);
   }
 
-  #remember(hash: number, most: number): void {
+  #remember(hash: number, max: number): void {
     this.#ghosts.delete(hash);
     this.#ghosts.add(hash);
-    while (this.#ghosts.size > Math.max(1, most)) this.#ghosts.delete(this.#ghosts.values().next().value!);
+    while (this.#ghosts.size > Math.max(1, max)) this.#ghosts.delete(this.#ghosts.values().next().value!);
   }
 }

@@ -34,12 +34,12 @@ export class FrequencySketch {
   /** 0 to 15. */
   frequency(hash: number): number {
     const block = (hash & this.#blockMask) * 4;
-    let least = 15;
+    let min = 15;
     for (let i = 0; i < 4; i++) {
       const count = (this.#table[block + i]! >>> shiftOf(hash, i)) & 15;
-      if (count < least) least = count;
+      if (count < min) min = count;
     }
-    return least;
+    return min;
   }
 
   increment(hash: number): void {

@@ -29,8 +29,8 @@ interface LeaseClaim extends Claim {
   readonly isRefresh: boolean;
 }
 
-const mostLeases = 100_000;
-const mostAsked = 1_000;
+const maxLeases = 100_000;
+const maxAsked = 1_000;
 /** How much longer than the lease a node waits for the coordinator's answer. */
 const graceMs = 1_000;
 
@@ -104,7 +104,7 @@ export class LeaseDesk {
     });
     if (answer === 'granted') this.#held.set(fullKey(space, key), owner);
     this.#asked.set(id, { space, key });
-    if (this.#asked.size > mostAsked) this.#asked.delete(this.#asked.keys().next().value!);
+    if (this.#asked.size > maxAsked) this.#asked.delete(this.#asked.keys().next().value!);
     return answer ?? 'alone';
   }
 
@@ -180,7 +180,7 @@ export class LeaseDesk {
     // The asking node may have missed or evicted the value. A refresh needs a new one.
     const record = isRefresh || from === node ? undefined : recordOf(space, key);
     if (record !== undefined) answer(LeaseOutcome.stored, record);
-    else if (this.#leases.size < mostLeases) this.#leases.claim(claim);
+    else if (this.#leases.size < maxLeases) this.#leases.claim(claim);
     else this.#send(from, { type: LeaseType.grant, id });
   }
 

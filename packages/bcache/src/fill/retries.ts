@@ -19,7 +19,7 @@ interface Failure {
 /** The first delay, or an eighth of the grace if that is less. Each further one is twice as long. */
 const firstDelayMs = 1_000;
 const longestDelayMs = 60_000;
-const mostFailures = 10_000;
+const maxFailures = 10_000;
 
 export interface RetriesOptions {
   readonly clock: Clock;
@@ -88,6 +88,6 @@ export class Retries {
     const name = fullKey(space, key);
     this.#failures.delete(name);
     this.#failures.set(name, failure);
-    if (this.#failures.size > mostFailures) this.#failures.delete(this.#failures.keys().next().value!);
+    if (this.#failures.size > maxFailures) this.#failures.delete(this.#failures.keys().next().value!);
   }
 }

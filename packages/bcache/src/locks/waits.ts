@@ -21,7 +21,7 @@ interface Request extends Blocked {
   round: number;
 }
 
-const mostSeen = 10_000;
+const maxSeen = 10_000;
 
 /**
  * Finds functions on several nodes that wait for each other, and ends one of the waits. Example:
@@ -111,7 +111,7 @@ export class Waits {
   #isNew({ from, round }: Probe, id: number): boolean {
     const name = `${id} ${round} ${from.id} ${from.node}`;
     if (this.#seen.has(name)) return false;
-    if (this.#seen.size >= mostSeen) this.#seen.clear();
+    if (this.#seen.size >= maxSeen) this.#seen.clear();
     this.#seen.add(name);
     return true;
   }

@@ -1,6 +1,6 @@
 import { type Clock, type Logger, pause, type Random } from '@dcache/base';
 import { lan, listenAddresses, type Member, type Seeker, Serf } from '@dcache/serf';
-import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, leastProtocol } from '../bus.js';
+import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol, minProtocol } from '../bus.js';
 import { CacheError } from '../errors.js';
 import { endpointOf, readHostPort } from './endpoint.js';
 import { frame } from './frame.js';
@@ -200,7 +200,7 @@ export class GossipBus implements Bus {
     const held = this.#links.get(member.name);
     if (held?.place === place) return;
     const protocol = Number(member.tags.get(protocolTag) ?? 1);
-    if (protocol < leastProtocol) {
+    if (protocol < minProtocol) {
       this.#refuse(member);
       return;
     }

@@ -59,7 +59,7 @@ export interface ResolvedNetwork {
 const needListen = ['advertise', 'streamPort', 'peers', 'keyring', 'tls'] as const;
 const longestCluster = 128;
 /** Maximum size of the name in Serf's label, which begins with `bcache/`. */
-const mostClusterBytes = 248;
+const maxClusterBytes = 248;
 
 /**
  * Checks the options. Throws an `ArgumentError` that names the option, its value and what is allowed. `hasBus`: the
@@ -127,9 +127,9 @@ function checkAddress(option: string, value: unknown, mayLackPort: boolean): str
 
 function checkCluster(cluster: unknown): string {
   const isText = typeof cluster === 'string' && cluster.length >= 1 && cluster.length <= longestCluster;
-  if (!isText || Buffer.byteLength(cluster) > mostClusterBytes)
+  if (!isText || Buffer.byteLength(cluster) > maxClusterBytes)
     throw new ArgumentError(
-      `cluster takes 1 to ${longestCluster} characters in at most ${mostClusterBytes} bytes, got ${show(cluster)}`,
+      `cluster takes 1 to ${longestCluster} characters in at most ${maxClusterBytes} bytes, got ${show(cluster)}`,
     );
   checkWellFormed('cluster', cluster);
   return cluster;

@@ -4,7 +4,7 @@ import type { Namespace } from '../namespace.js';
 import type { Counted } from '../update/count.js';
 
 /** Clients choose some keys. A longer one is stored as its hash. */
-const mostCharacters = 100;
+const maxCharacters = 100;
 
 /**
  * The counters behind `RateLimiter` and the stores for other libraries. One node counts all requests of a key, so that no
@@ -22,9 +22,9 @@ export class RateCounters {
     this.#cache = cache.namespace<number>('rate-limit');
   }
 
-  /** Adds `by`, unless the total would exceed `most`. `windowMs` begins with the first request. */
-  async take(key: string | number, windowMs: number, most: number = Number.MAX_SAFE_INTEGER, by = 1): Promise<Counted> {
-    return this.#cache.count(this.#nameOf(key), { by, ttlMs: windowMs, most });
+  /** Adds `by`, unless the total would exceed `max`. `windowMs` begins with the first request. */
+  async take(key: string | number, windowMs: number, max: number = Number.MAX_SAFE_INTEGER, by = 1): Promise<Counted> {
+    return this.#cache.count(this.#nameOf(key), { by, ttlMs: windowMs, max });
   }
 
   /** Takes one request back. */
@@ -54,7 +54,7 @@ export class RateCounters {
         `the rate limit '${this.name}' takes a text or a number as the key of a client, got ${show(key)}`,
       );
     const text = String(key);
-    const isPlain = text.length <= mostCharacters && text.isWellFormed();
+    const isPlain = text.length <= maxCharacters && text.isWellFormed();
     return `${this.name}:${isPlain ? text : `#${createHash('sha256').update(JSON.stringify(text)).digest('base64url')}`}`;
   }
 }

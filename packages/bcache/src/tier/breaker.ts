@@ -7,7 +7,7 @@ export interface BreakerOptions {
 }
 
 /** Number of consecutive failures that open the breaker. */
-const mostFailures = 5;
+const maxFailures = 5;
 const firstPauseMs = 500;
 const lastPauseMs = 10_000;
 
@@ -62,7 +62,7 @@ export class Breaker {
     if (as === 'call' && this.isOpen) return;
     this.#isTrying = false;
     this.#failures += count;
-    if (!this.isOpen && this.#failures < mostFailures) return;
+    if (!this.isOpen && this.#failures < maxFailures) return;
     const wasOpen = this.isOpen;
     this.#pauseMs = wasOpen ? Math.min(lastPauseMs, this.#pauseMs * 2) : firstPauseMs;
     this.#openUntilMs = this.#options.clock.monotonicMs() + this.#pauseMs;

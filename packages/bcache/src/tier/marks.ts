@@ -2,7 +2,7 @@ import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/change.js'
 import { Prefixes } from '../core/prefixes.js';
 import { fullKey } from '../core/space.js';
 
-const mostMarks = 4_096;
+const maxMarks = 4_096;
 
 /**
  * Remembers which namespaces were cleared, and which tags and prefixes were invalidated. A store cannot find the
@@ -24,7 +24,7 @@ export class Marks {
     this.#marks.set(name, change);
     const prefix = prefixOf(change.key);
     if (prefix !== undefined) this.#prefixesOf(change.space).add(prefix);
-    if (this.#marks.size > mostMarks) this.#forgetOldest();
+    if (this.#marks.size > maxMarks) this.#forgetOldest();
     return true;
   }
 

@@ -51,7 +51,7 @@ interface Asking {
 }
 
 /** Maximum number of keys in one call. */
-const mostKeys = 1_000;
+const maxKeys = 1_000;
 /** The key that is written to test whether the store works. Its value is also valid JSON. */
 const testKey = 'bcache';
 const testValue = '1';
@@ -183,8 +183,8 @@ export class GuardedStore {
     }
     const names = [...asked.keys()];
     const waiting = [...asked.values()];
-    for (let at = 0; at < names.length; at += mostKeys)
-      this.#askMany(names.slice(at, at + mostKeys), waiting.slice(at, at + mostKeys));
+    for (let at = 0; at < names.length; at += maxKeys)
+      this.#askMany(names.slice(at, at + maxKeys), waiting.slice(at, at + maxKeys));
   }
 
   #askMany(names: string[], waiting: readonly Asking[][]): void {

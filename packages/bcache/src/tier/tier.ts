@@ -14,7 +14,7 @@ import { writeAlone } from './write-alone.js';
 import { StoreWriter } from './writer.js';
 
 /** Lost keys that an error names. */
-const mostLostKeys = 1_000;
+const maxLostKeys = 1_000;
 /** Delay before clears and invalidated tags are saved, to collect those of other nodes. */
 const gatherMs = 500;
 
@@ -157,7 +157,7 @@ export class Tier {
 
   #lost(change: Change): void {
     this.#lostCount++;
-    if (this.#lostKeys.length < mostLostKeys) this.#lostKeys.push({ namespace: change.space, key: change.key });
+    if (this.#lostKeys.length < maxLostKeys) this.#lostKeys.push({ namespace: change.space, key: change.key });
     if (this.#isReporting) return;
     this.#isReporting = true;
     // One event for a burst.

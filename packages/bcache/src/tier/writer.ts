@@ -17,14 +17,14 @@ export interface WriterOptions extends QueueOptions {
   readonly onRefused: (change: Change, cause: Error) => void;
 }
 
-const mostCalls = 32;
+const maxCalls = 32;
 /** Values in one call, and their size in characters. */
-const mostTogether = 500;
-const mostCharacters = 1024 * 1024;
+const maxTogether = 500;
+const maxCharacters = 1024 * 1024;
 /** A call that takes longer than this counts as lost, in milliseconds. */
 const lostMs = 30_000;
 /** Number of refusals after which a value is dropped. */
-const mostRefusals = 3;
+const maxRefusals = 3;
 
 type Named = readonly [name: string, waiting: Waiting];
 
@@ -101,9 +101,9 @@ export class StoreWriter {
       return;
     }
     // While the breaker is open, a single write tries.
-    const most = breaker.isOpen ? 1 : mostCalls;
+    const max = breaker.isOpen ? 1 : maxCalls;
     for (const [name, { isAlone }] of this.queue.all()) {
-      if (this.#calls >= (isAlone ? 1 : most) || this.#isAlone) return;
+      if (this.#calls >= (isAlone ? 1 : max) || this.#isAlone) return;
       if (this.#underWay.has(name)) continue;
       this.#isAlone = isAlone;
       void this.#send(isAlone || breaker.isOpen ? [this.#take(name)] : this.#takeSome(name));
@@ -122,7 +122,7 @@ export class StoreWriter {
     if (!this.#options.store.takesMany || !this.#isPlain(taken[0]![1])) return taken;
     let characters = 0;
     for (const [name, waiting] of this.queue.all()) {
-      if (taken.length === mostTogether || characters > mostCharacters) break;
+      if (taken.length === maxTogether || characters > maxCharacters) break;
       if (waiting.isAlone || !this.#isPlain(waiting) || this.#underWay.has(name)) continue;
       const next = this.#take(name);
       taken.push(next);
@@ -211,7 +211,7 @@ export class StoreWriter {
 
   /** The store works, but does not take this value. After some attempts it gets a deletion in its place. */
   #refused(name: string, change: Change, refusals: number, cause: WriteError): void {
-    if (refusals < mostRefusals) this.queue.add(name, change, { refusals, isAlone: cause.isUncertain });
+    if (refusals < maxRefusals) this.queue.add(name, change, { refusals, isAlone: cause.isUncertain });
     else if (change.kind !== ChangeKind.set) this.#options.onDropped(change.stamp);
     else {
       this.queue.add(name, deletionOf(change));

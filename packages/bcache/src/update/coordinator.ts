@@ -47,7 +47,7 @@ const countMs = 1_000;
 /** A message can be lost. A node repeats a request after this time. */
 const repeatMs = 1_000;
 /** Writes that this node remembers, to recognize a repeated request. */
-const mostWritten = 10_000;
+const maxWritten = 10_000;
 
 /**
  * Lets one node at a time change a key. Each key has a coordinator that grants the lock and writes the new value itself.
@@ -262,7 +262,7 @@ export class Coordinator {
       // The next node that gets the lock must have this record before.
       this.#host.flush();
       this.#written.add(name);
-      if (this.#written.size > mostWritten) this.#written.delete(this.#written.values().next().value!);
+      if (this.#written.size > maxWritten) this.#written.delete(this.#written.values().next().value!);
     }
     if (record !== undefined) this.#send(from, { type: UpdateType.written, id, isWritten: this.#written.has(name) });
     this.#locks.release(space, key, from, id);

@@ -8,7 +8,7 @@ export interface Count {
   /** Time to live of a new counter. */
   readonly ttlMs: number;
   /** Greatest total. A change above it is refused. */
-  readonly most: number;
+  readonly max: number;
 }
 
 /** A counter after a change, or after a refused one. */
@@ -32,7 +32,7 @@ export function peekCount(
   { store }: Replica,
   space: Space,
   key: string,
-  { by, ttlMs, most }: Count,
+  { by, ttlMs, max }: Count,
   nowMs: number,
 ): Counted | undefined {
   const known = store.counters.read(space, key);
@@ -40,6 +40,6 @@ export function peekCount(
   const slot = store.entries.findFresh(space, key);
   const total = totalOf(known.counter);
   // An expired counter has nothing that can be taken back.
-  const isCounted = by < 0 ? slot >= 0 : total + by <= most;
+  const isCounted = by < 0 ? slot >= 0 : total + by <= max;
   return { total, leftMs: slot < 0 ? ttlMs : store.entries.deadlineAt(slot) - nowMs, isCounted };
 }

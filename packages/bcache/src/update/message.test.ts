@@ -23,7 +23,7 @@ const messages: readonly (readonly [UpdateMessage, string])[] = [
   [{ type: UpdateType.write, ...at, record }, ''],
   [{ type: UpdateType.write, ...at, record: undefined }, '3201017301 6b00'],
   [{ type: UpdateType.written, id: 1, isWritten: true }, '330101'],
-  [{ type: UpdateType.count, ...at, by: -0.5, ttlMs: 60, most: 9 }, '3401017301 6b042d302e353c09'],
+  [{ type: UpdateType.count, ...at, by: -0.5, ttlMs: 60, max: 9 }, '3401017301 6b042d302e353c09'],
   [{ type: UpdateType.counted, id: 1, total: 12, leftMs: 60, isCounted: true }, '35010231323c01'],
 ];
 
@@ -44,6 +44,6 @@ test('a damaged message about updates is refused', () => {
   assert.throws(() => decodeUpdate(new Uint8Array([99, 1])), /unknown message type 99/);
   const late = encodeUpdate({ type: UpdateType.lock, ...at, known: 2 ** 53 - 1, leaseMs: 1 });
   assert.throws(() => decodeUpdate(late), /is no stamp/);
-  const text = encodeUpdate({ type: UpdateType.count, ...at, by: Number.NaN, ttlMs: 1, most: 1 });
+  const text = encodeUpdate({ type: UpdateType.count, ...at, by: Number.NaN, ttlMs: 1, max: 1 });
   assert.throws(() => decodeUpdate(text), /'NaN' is no number/);
 });

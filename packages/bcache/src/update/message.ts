@@ -64,7 +64,7 @@ const formats: Formats<UpdateMessage> = {
   [UpdateType.locked]: { ...key, stamp, floor: stamp, record },
   [UpdateType.write]: { ...key, record },
   [UpdateType.written]: { id: varint, isWritten: flag },
-  [UpdateType.count]: { ...key, by: decimal, ttlMs: span, most: varint },
+  [UpdateType.count]: { ...key, by: decimal, ttlMs: span, max: varint },
   [UpdateType.counted]: { id: varint, total: decimal, leftMs: span, isCounted: flag },
 };
 

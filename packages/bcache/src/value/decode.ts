@@ -240,10 +240,10 @@ class Decoder {
     return this.#buffer.subarray(this.#at - length, this.#at);
   }
 
-  /** Reads the number of parts, which take at least `least` bytes each. A wrong number cannot allocate memory. */
-  #count(least: number): number {
+  /** Reads the number of parts, which take at least `min` bytes each. A wrong number cannot allocate memory. */
+  #count(min: number): number {
     const count = this.#varint();
-    this.#need(count * least);
+    this.#need(count * min);
     return count;
   }
 

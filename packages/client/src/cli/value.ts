@@ -5,7 +5,7 @@ import { FileError, isOfDisk } from './file-error.js';
 import { openFor, unlessAborted } from './files.js';
 
 /** Maximum value size that a server can be configured for. */
-const mostValueBytes = 32 * 1_048_576;
+const maxValueBytes = 32 * 1_048_576;
 
 /** The default source of values. */
 export type Input = AsyncIterable<Buffer> & { readonly isTTY?: boolean };
@@ -33,10 +33,10 @@ export async function readValue(
     const reading = (async () => {
       for await (const part of source as AsyncIterable<Buffer>) {
         bytes += part.length;
-        if (bytes > mostValueBytes)
+        if (bytes > maxValueBytes)
           throw new ClientError(
             'too-large',
-            `the value in ${name} has more than ${mostValueBytes} bytes; no server takes more, by default 1048576 (--max-value-bytes)`,
+            `the value in ${name} has more than ${maxValueBytes} bytes; no server takes more, by default 1048576 (--max-value-bytes)`,
           );
         parts.push(part);
       }

@@ -136,13 +136,13 @@ function string(out: number[], text: string): void {
 
 /** Encodes an integer (RFC 7541 §5.1). `first` contains the bits before the prefix. */
 function integer(out: number[], first: number, prefixBits: number, value: number): void {
-  const most = (1 << prefixBits) - 1;
-  if (value < most) {
+  const max = (1 << prefixBits) - 1;
+  if (value < max) {
     out.push(first | value);
     return;
   }
-  out.push(first | most);
-  let rest = value - most;
+  out.push(first | max);
+  let rest = value - max;
   for (; rest >= 128; rest = Math.floor(rest / 128)) out.push(128 | (rest & 127));
   out.push(rest);
 }

@@ -21,12 +21,12 @@ end
 
 -- Floating-point numbers of IEEE 754, the lowest byte first. 'fraction' is the number of bits behind the point.
 local function floatBytes(value, size, fraction)
-  local most = 2 ^ (size * 8 - 1 - fraction) - 1
-  local bias = (most - 1) / 2
+  local max = 2 ^ (size * 8 - 1 - fraction) - 1
+  local bias = (max - 1) / 2
   local sign = (value < 0 or 1 / value < 0) and 1 or 0
   local exponent, digits = 0, 0
-  if value ~= value then exponent, digits = most, 2 ^ (fraction - 1)
-  elseif value == huge or value == -huge then exponent = most
+  if value ~= value then exponent, digits = max, 2 ^ (fraction - 1)
+  elseif value == huge or value == -huge then exponent = max
   elseif value ~= 0 then
     local part, power = frexp(math.abs(value))
     exponent = power - 1 + bias
@@ -36,7 +36,7 @@ local function floatBytes(value, size, fraction)
     local rest = digits - whole
     digits = (rest > 0.5 or (rest == 0.5 and whole % 2 == 1)) and whole + 1 or whole
     if digits == 2 ^ fraction then exponent, digits = exponent + 1, 0 end
-    if exponent >= most then exponent, digits = most, 0 end
+    if exponent >= most then exponent, digits = max, 0 end
   end
   -- The highest two bytes have the sign and the exponent. The others would lose bits in one number.
   local low = fraction - (size * 8 - 16)
@@ -45,22 +45,22 @@ local function floatBytes(value, size, fraction)
 end
 local function floatFrom(bytes, fraction)
   local size = #bytes
-  local most = 2 ^ (size * 8 - 1 - fraction) - 1
+  local max = 2 ^ (size * 8 - 1 - fraction) - 1
   local low = fraction - (size * 8 - 16)
   local top = integerFrom(sub(bytes, -2))
   local sign = top >= 32768 and -1 or 1
   local exponent = floor(top % 32768 / 2 ^ low)
   local digits = top % 2 ^ low * 2 ^ (fraction - low) + integerFrom(sub(bytes, 1, -3))
   if exponent == most then return digits == 0 and sign * huge or 0 / 0 end
-  if exponent == 0 then return sign * ldexp(digits, 2 - (most + 1) / 2 - fraction) end
-  return sign * ldexp(1 + digits / 2 ^ fraction, exponent - (most - 1) / 2)
+  if exponent == 0 then return sign * ldexp(digits, 2 - (max + 1) / 2 - fraction) end
+  return sign * ldexp(1 + digits / 2 ^ fraction, exponent - (max - 1) / 2)
 end
 
 do -- struct
   local sizes = { b = 1, B = 1, h = 2, H = 2, l = 8, L = 8, T = 8, f = 4, d = 8 }
   -- Calls 'each' with the kind, the size, the padding before it and the byte order of each item.
   local function parse(form, position, each)
-    local at, isLittle, most = 1, true, 1
+    local at, isLittle, max = 1, true, 1
     local function number(default)
       local digits = string.match(form, '^%d+', at)
       if not digits then return default end
@@ -73,8 +73,8 @@ do -- struct
       if kind == '<' then isLittle = true
       elseif kind == '>' then isLittle = false
       elseif kind == '!' then
-        most = number(8)
-        if most == 0 or most % 1 ~= 0 or 2 ^ select(2, frexp(most)) / 2 ~= most then error('alignment is not a power of 2', 3) end
+        max = number(8)
+        if max == 0 or max % 1 ~= 0 or 2 ^ select(2, frexp(max)) / 2 ~= most then error('alignment is not a power of 2', 3) end
       elseif kind ~= ' ' then
         local size = sizes[kind]
         if kind == 'i' or kind == 'I' then
@@ -84,7 +84,7 @@ do -- struct
         elseif kind == 'x' then size = 1
         elseif kind == 's' then size = 0
         elseif not size then error("invalid format option '" .. kind .. "'", 3) end
-        local align = (kind == 'c' or kind == 'x' or kind == 's') and 1 or math.min(size, most)
+        local align = (kind == 'c' or kind == 'x' or kind == 's') and 1 or math.min(size, max)
         local padding = align > 1 and (align - position % align) % align or 0
         position = position + padding + each(kind, size, padding, isLittle)
       end

@@ -86,8 +86,8 @@ export class SnapshotSender {
         return;
       default: {
         // The last piece is sent again until the receiver reports the result.
-        const most = this.#unacked.length - (this.#isMade ? 1 : 0);
-        const taken = Math.min(ack.next - this.#base, most);
+        const max = this.#unacked.length - (this.#isMade ? 1 : 0);
+        const taken = Math.min(ack.next - this.#base, max);
         if (taken <= 0) return;
         this.#unacked.splice(0, taken);
         this.#base += taken;

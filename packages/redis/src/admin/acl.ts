@@ -12,7 +12,7 @@ type Table = ReadonlyMap<string, RespCommand>;
 /** The user of all clients, as in `CLIENT LIST`. What a client may do follows from its token. */
 const onlyUser = 'default';
 /** Maximum length of a generated password, in bits. */
-const mostBits = 4_096;
+const maxBits = 4_096;
 
 const fixed = (): RespError =>
   new RespError(
@@ -63,9 +63,9 @@ function dryRun([, , name, asked, ...rest]: Arguments, { access }: RespClient, t
 
 function password(bits: Uint8Array | undefined): string {
   const count = bits ? integer(bits) : 256n;
-  if (count <= 0n || count > mostBits)
+  if (count <= 0n || count > maxBits)
     throw new RespError(
-      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${mostBits}`,
+      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${maxBits}`,
     );
   const digits = Math.ceil(Number(count) / 4);
   return randomBytes(Math.ceil(digits / 2))

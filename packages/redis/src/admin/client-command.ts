@@ -5,7 +5,7 @@ import { misused } from '../syntax/subcommands.js';
 import { setCaching, track, trackingInfo } from './tracking-commands.js';
 
 /** Limit for CLIENT PAUSE: a day, in milliseconds. */
-const mostPauseMs = 86_400_000;
+const maxPauseMs = 86_400_000;
 
 /** As `Definition.subcommands`. */
 export const clientSubcommands: Readonly<Record<string, string>> = {
@@ -163,7 +163,7 @@ function kill(args: Arguments, self: RespClient): RespReply {
 function pause(args: Arguments, { server }: RespClient): RespReply {
   const mode = args.length === 4 ? word(args[3]) : 'ALL';
   if (mode !== 'WRITE' && mode !== 'ALL') throw new RespError('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  server.pause.begin(Math.min(timeoutOf(args[2]), mostPauseMs), mode === 'ALL');
+  server.pause.begin(Math.min(timeoutOf(args[2]), maxPauseMs), mode === 'ALL');
   return ok;
 }
 

@@ -167,11 +167,11 @@ function changeLimit(name: keyof EncodingLimits, text: string): Change {
   };
 }
 
-const leastBytes = 1_048_576;
+const minBytes = 1_048_576;
 
 function bytesOf(text: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined) throw new RespError('argument must be a memory value');
-  if (bytes < leastBytes) throw new RespError(`argument must be ${leastBytes} or more: a cache has a limit`);
+  if (bytes < minBytes) throw new RespError(`argument must be ${minBytes} or more: a cache has a limit`);
   return bytes;
 }

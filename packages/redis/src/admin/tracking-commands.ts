@@ -5,7 +5,7 @@ import type { TrackingOptions } from '../shared/tracking.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
 
 /** Maximum number of prefixes of a client. Each is compared with all others, and with each changed key. */
-const mostPrefixes = 1_000;
+const maxPrefixes = 1_000;
 
 /** `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]` */
 export function track(args: Arguments, client: RespClient): RespReply {
@@ -57,8 +57,8 @@ export function track(args: Arguments, client: RespClient): RespReply {
 }
 
 function checkPrefixes(prefixes: readonly string[], held: readonly string[]): void {
-  if (prefixes.length + held.length > mostPrefixes)
-    throw new RespError(`ERR a client can track at most ${mostPrefixes} prefixes`);
+  if (prefixes.length + held.length > maxPrefixes)
+    throw new RespError(`ERR a client can track at most ${maxPrefixes} prefixes`);
   const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
   const refuse = (one: string, what: string, other: string): never => {
     throw new RespError(

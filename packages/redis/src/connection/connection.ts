@@ -22,7 +22,7 @@ import { checked } from './admission.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { fromEngine } from './engine-replies.js';
 import { type Claim, claimOf } from './key-claims.js';
-import { type EndCommand, mostAheadBytes, Pipeline } from './pipeline.js';
+import { type EndCommand, maxAheadBytes, Pipeline } from './pipeline.js';
 import { PipelinedJobs } from './pipelined-jobs.js';
 import { PipelinedWrites } from './pipelined-writes.js';
 import { isPlain, QuickCommands, type QuickConnection } from './quick-commands.js';
@@ -33,11 +33,11 @@ import { addToTransaction, refusedIn } from './transaction-queue.js';
 import { runWithFaults } from './with-faults.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
-const mostUnreadBytes = 1_048_576;
+const maxUnreadBytes = 1_048_576;
 /** A client with more bytes of unread messages is disconnected. */
-const mostPushedBytes = 33_554_432;
+const maxPushedBytes = 33_554_432;
 /** After the last reply, a client may send this number of bytes until it notices the end. */
-const mostDroppedBytes = 1_048_576;
+const maxDroppedBytes = 1_048_576;
 /** The approximate memory of a key that WATCH remembers, in bytes. */
 const watchBytes = 256;
 /** Input of this size can contain thousands of arguments, so other clients are served after it. In bytes. */
@@ -236,7 +236,7 @@ export class RespConnection implements QuickConnection {
     this.#hold();
     // Stop reading from a client that does not read. A little more is read, because only reading shows that a client has
     // disconnected. Otherwise it would keep its place while others wait for memory.
-    const isFull = this.#reader.heldBytes >= mostAheadBytes && (this.#next || !this.#hasRoom());
+    const isFull = this.#reader.heldBytes >= maxAheadBytes && (this.#next || !this.#hasRoom());
     if (isFull || this.#givesWay || this.#memory.waitsForRequests) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#flush();
@@ -261,8 +261,8 @@ export class RespConnection implements QuickConnection {
     if (this.#isGone) return true;
     const unreadBytes = this.#output.waitingBytes + this.#writer.length;
     return (
-      unreadBytes < mostUnreadBytes &&
-      unreadBytes + this.#replies.expectedBytes <= mostUnreadBytes &&
+      unreadBytes < maxUnreadBytes &&
+      unreadBytes + this.#replies.expectedBytes <= maxUnreadBytes &&
       (!this.client.server.engine || this.#memory.fitsReply(this.#replies.lastBytes))
     );
   }
@@ -431,13 +431,13 @@ export class RespConnection implements QuickConnection {
     if (!this.#isEnding || this.#replies.length > 0 || this.#socket.writableEnded) return;
     this.#output.flush(Number.POSITIVE_INFINITY);
     if (this.#isHeard) this.#socket.end();
-    else endWith(this.#socket, '', mostDroppedBytes);
+    else endWith(this.#socket, '', maxDroppedBytes);
   }
 
   #push(reply: RespReply): boolean {
     if (this.#socket.destroyed) return false;
     const unreadBytes = this.#output.waitingBytes + this.#writer.length + this.#replies.pushedBytes;
-    if (unreadBytes > mostPushedBytes || this.#memory.unread.isOverdrawn) {
+    if (unreadBytes > maxPushedBytes || this.#memory.unread.isOverdrawn) {
       const { id, address, server } = this.client;
       server.logger.warn({ client: id, address, unreadBytes }, 'disconnected a client that does not read its messages');
       this.#socket.destroy();

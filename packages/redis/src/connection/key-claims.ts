@@ -9,14 +9,14 @@ export interface Claim {
 }
 
 /** A command with more arguments runs alone, because comparing its keys with those of others takes too long. */
-const mostClaimed = 1_024;
+const maxClaimed = 1_024;
 
 const nothing: Claim = { keys: [], writes: false };
 
 /** Undefined if the keys of a command are unknown. Then no other command may run at the same time. */
 export function claimOf(command: RespCommand | undefined, args: Arguments): Claim | undefined {
   if (!command) return nothing;
-  if (command.kind === 'session' || args.length > mostClaimed || command.canWait) return undefined;
+  if (command.kind === 'session' || args.length > maxClaimed || command.canWait) return undefined;
   return hasKnownKeys(command, args) && !command.readsOtherKeys?.(args) ? new LateClaim(command, args) : undefined;
 }
 

@@ -2,8 +2,8 @@ import type { Arguments, RespCommand } from '../command/command.js';
 import type { Claim } from './key-claims.js';
 
 /** Limits for the commands that are joined: their number for each key, and their size in bytes. */
-const mostMembers = 256;
-const mostBytes = 1_048_576;
+const maxMembers = 256;
+const maxBytes = 1_048_576;
 
 const none: readonly never[] = [];
 
@@ -23,7 +23,7 @@ export class KeyGroups<Member> {
   /** Whether a command may start although an earlier one of this turn changes the same key. */
   takes(command: RespCommand | undefined, args: Arguments, { keys }: Claim): boolean {
     const group = keys.length === 1 ? this.#groups.get(keys[0]!) : undefined;
-    if (!group || group.length >= mostMembers || this.#bytes >= mostBytes) return false;
+    if (!group || group.length >= maxMembers || this.#bytes >= maxBytes) return false;
     return this.#isJoined(command, args);
   }
 

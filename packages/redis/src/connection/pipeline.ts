@@ -7,9 +7,9 @@ import { type Claim, KeyClaims } from './key-claims.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
 
 /** Limit for the concurrent commands of one connection. */
-const mostRunning = 1_024;
+const maxRunning = 1_024;
 /** Commands that are read before earlier ones can run, in bytes. */
-export const mostAheadBytes = 16_384;
+export const maxAheadBytes = 16_384;
 
 /** Ends a running command with its reply. `error` is the cause of an error reply. */
 export type EndCommand = (reply: RespReply, error?: unknown) => void;
@@ -60,7 +60,7 @@ export class Pipeline {
 
   /** Whether as many commands run as one connection may have. */
   get isFull(): boolean {
-    return this.#running >= mostRunning;
+    return this.#running >= maxRunning;
   }
 
   /**

@@ -2,8 +2,8 @@ import type { RespCommand } from '../command/command.js';
 import type { Claim } from './key-claims.js';
 
 /** Limits for the scripts that are joined: their number, and the size of their arguments in bytes. */
-const mostMembers = 128;
-const mostBytes = 131_072;
+const maxMembers = 128;
+const maxBytes = 131_072;
 
 /**
  * The pipelined scripts of one turn. Queues send many scripts for the same keys on one connection, and each would have to wait
@@ -59,6 +59,6 @@ export class PipelinedScripts<Member> {
 
   #fits(command: RespCommand | undefined, claim: Claim | undefined): boolean {
     if (!claim || command?.kind !== 'change' || command.group !== 'scripting' || command.subcommands) return false;
-    return this.#members.length < mostMembers && this.#bytes < mostBytes && this.#isAllowed();
+    return this.#members.length < maxMembers && this.#bytes < maxBytes && this.#isAllowed();
   }
 }

@@ -7,7 +7,7 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import type { RespCache } from '../node/cache.js';
 import { beginsWithGet } from '../shared/get-fast-path.js';
 import { toError } from '../syntax/errors.js';
-import { type EndCommand, mostAheadBytes } from './pipeline.js';
+import { type EndCommand, maxAheadBytes } from './pipeline.js';
 import { plainSet } from './set-fast-path.js';
 import { commands } from './table.js';
 
@@ -126,7 +126,7 @@ export class QuickCommands {
     const views = client.server.cache.views();
     if (!(views instanceof Promise)) return views ? this.#answerGets(chunk, views, performance.now()) : 0;
     // The general path counts the memory of more bytes.
-    if (chunk.length > mostAheadBytes) return 0;
+    if (chunk.length > maxAheadBytes) return 0;
     this.#held = chunk;
     const startMs = performance.now();
     const end = (find?: FindView): void =>

@@ -4,7 +4,7 @@ import { toError } from '../syntax/errors.js';
 import { selectedBy } from '../types/databases.js';
 
 /** Limit for the commands between MULTI and EXEC, in bytes. */
-const mostQueuedBytes = 67_108_864;
+const maxQueuedBytes = 67_108_864;
 /** The approximate memory of an argument in addition to its bytes. */
 const argumentOverheadBytes = 160;
 
@@ -16,7 +16,7 @@ export function addToTransaction(transaction: Transaction, queued: Queued, serve
     throw new RespError(`ERR ${name} is not allowed in a transaction`);
   }
   transaction.bytes += queued.given.reduce((sum, one) => sum + one.length + argumentOverheadBytes, 0);
-  if (transaction.bytes > mostQueuedBytes) {
+  if (transaction.bytes > maxQueuedBytes) {
     transaction.isBroken = true;
     throw new RespError('ERR the commands since MULTI take too much memory');
   }

@@ -8,7 +8,7 @@ import {
   smallBytes,
   toDcacheError,
 } from '@dcache/protocol/commands';
-import { mostReadBytes, nameOf } from '@dcache/state';
+import { maxReadBytes, nameOf } from '@dcache/state';
 import type {
   Arguments,
   Entries,
@@ -29,7 +29,7 @@ import { tellMonitors } from '../types/databases.js';
 import { fromEngine } from './engine-replies.js';
 
 /** Maximum number of keys that a client watches. EXEC checks all of them at once. */
-const mostWatched = 10_000;
+const maxWatched = 10_000;
 
 /** Runs a queued command. Returns its result, or a function to call when the writes are in the log. */
 function runQueued({ command, args, database }: Queued, entries: Entries): RespReply {
@@ -64,7 +64,7 @@ function sessionsOf(client: RespClient): (command: SessionCommand, args: Argumen
     const bytes = bytesOf(reply);
     if (bytes <= tinyBytes) return reply;
     if (heldBytes > smallBytes && !slices.hasTime) await slices.next();
-    if (heldBytes + bytes > mostReadBytes || (heldBytes > 0 && !room.fits(heldBytes + bytes))) return dropped;
+    if (heldBytes + bytes > maxReadBytes || (heldBytes > 0 && !room.fits(heldBytes + bytes))) return dropped;
     heldBytes += bytes;
     return reply;
   };
@@ -217,8 +217,8 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     isImmediate: true,
     session: async ([, ...keys], client) => {
       if (client.transaction) throw new RespError('ERR WATCH inside MULTI is not allowed');
-      if (client.watched.size + keys.length > mostWatched)
-        throw new RespError(`ERR a client can watch at most ${mostWatched} keys`);
+      if (client.watched.size + keys.length > maxWatched)
+        throw new RespError(`ERR a client can watch at most ${maxWatched} keys`);
       const { engine, cache } = client.server;
       const revisions = engine
         ? await engine.revisionsOf(keys)

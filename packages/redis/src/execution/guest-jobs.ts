@@ -20,7 +20,7 @@ import { runPipelinePart } from './pipeline-part.js';
 import { runOn } from './run.js';
 
 /** Requests that their senders have ended, and that may still arrive on another connection. */
-const mostEnded = 10_000;
+const maxEnded = 10_000;
 
 /** Ends a job that must run on the node that has sent it. */
 export class Declined extends Error {}
@@ -48,7 +48,7 @@ export class GuestJobs {
       const known = this.#requests.get(id);
       if (known) known.isEnded = true;
       this.#ended.add(id);
-      for (const oldest of this.#ended) if (this.#ended.size > mostEnded) this.#ended.delete(oldest);
+      for (const oldest of this.#ended) if (this.#ended.size > maxEnded) this.#ended.delete(oldest);
       if (known) void known.settled.then((outcomes) => end(outcomes));
       else end([]);
       return;

@@ -6,8 +6,8 @@ import type { RespData } from '../node/cache.js';
 import { forPart } from './entries.js';
 
 /** Limits for the jobs of one log entry: the time for which they block the event loop, and the bytes that they write. */
-const mostMs = 20;
-const mostBytes = 1_048_576;
+const maxMs = 20;
+const maxWrittenBytes = 1_048_576;
 
 /** The result of one job that is not in the log yet. */
 export interface Outcome {
@@ -49,7 +49,7 @@ export function runBatch(
 ): readonly Outcome[] {
   // Without other jobs, nothing must be undone: if it throws, nothing is written.
   if (jobs.length === 1) return [{ result: jobs[0]!.run(entries) }];
-  const untilMs = clock.monotonicMs() + mostMs;
+  const untilMs = clock.monotonicMs() + maxMs;
   const outcomes: Outcome[] = [];
   let later: (() => void)[] = [];
   // If a script may exceed the limit of the cache, it does so alone, after a refusal of all.
@@ -67,7 +67,7 @@ export function runBatch(
       if (outcomes.length > 0 && toDcacheError(error).code === 'too-large') break;
       outcomes.push({ names: [], error });
     }
-    if (entries.written.bytes > mostBytes || clock.monotonicMs() > untilMs) break;
+    if (entries.written.bytes > maxWrittenBytes || clock.monotonicMs() > untilMs) break;
   }
   return outcomes;
 }

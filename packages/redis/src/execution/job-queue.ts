@@ -13,7 +13,7 @@ import { SentJobs } from './sent-jobs.js';
 import { transact } from './transact.js';
 
 /** Maximum number of jobs in one log entry. */
-const mostTogether = 256;
+const maxTogether = 256;
 
 /** Time for which jobs go to the leader after a failure here, in milliseconds. */
 const busyMs = 2_000;
@@ -105,7 +105,7 @@ export class JobQueue {
       // The log sees these jobs as one command, so it cannot wait for more of them. Jobs that only read do not use it.
       while (this.#hasWritten && this.#sizes.length === 0 && this.#gathering.expectsMore(this.#jobs.length))
         await nextTurn();
-      const most = this.#sizes.shift() ?? mostTogether;
+      const most = this.#sizes.shift() ?? maxTogether;
       const jobs = this.#jobs.splice(0, this.#jobs.length > 1 && isOverfull(cache) ? 1 : most);
       const hasGuests = jobs.some(({ guest }) => guest);
       let outcomes: readonly Outcome[] = [];

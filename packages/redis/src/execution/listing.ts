@@ -20,7 +20,7 @@ import {
   type RespShape,
   type RespVersion,
 } from '@dcache/protocol/commands';
-import { mostReadBytes, randomRanks } from '@dcache/state';
+import { maxReadBytes, randomRanks } from '@dcache/state';
 import type { Listing, ReadCommand, Removal } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import { type Allowance, briefly } from '../node/allowance.js';
@@ -28,7 +28,7 @@ import { type Allowance, briefly } from '../node/allowance.js';
 /** More items are returned in steps of this size. */
 const stepItems = 1_000;
 /** Maximum number of random items that are read at once. */
-const mostRandom = 100_000;
+const maxRandom = 100_000;
 /** The approximate size of the protocol's overhead for an item, in bytes. */
 const itemOverheadBytes = 16;
 
@@ -68,8 +68,8 @@ export function itemsOf({ collection, at, step, rankOf }: Listing, from: number,
 
 export function replyOf(listing: Listing): RespReply {
   const { shape, toElements, count, rankOf } = listing;
-  if (rankOf && count > mostRandom)
-    throw new RespError(`ERR transactions and scripts get at most ${mostRandom} random items at once`);
+  if (rankOf && count > maxRandom)
+    throw new RespError(`ERR transactions and scripts get at most ${maxRandom} random items at once`);
   const items = count > 0 ? itemsOf(listing, 0, count).map(toElements) : [];
   if (shape === 'map') return new RespMap(items as [RespReply, RespReply][]);
   if (shape === 'pairs') return new RespPairs(items as [RespReply, RespReply][]);
@@ -91,8 +91,8 @@ export function randomListing(
   const ranks = wanted > 0 ? randomRanks(size, wanted, Math.floor(Math.random() * 2 ** 32)) : undefined;
   const rankOf = (position: number): number => ranks?.[position] ?? Math.floor(Math.random() * size);
   const listing = { ...listed(collection, shape, toElements, { count: Math.abs(wanted) }), rankOf };
-  if (listingBytes(listing) > mostReadBytes)
-    throw new RespError(`ERR value is out of range: the reply would take more than ${mostReadBytes} bytes`);
+  if (listingBytes(listing) > maxReadBytes)
+    throw new RespError(`ERR value is out of range: the reply would take more than ${maxReadBytes} bytes`);
   return listing;
 }
 

@@ -6,15 +6,15 @@ import { forPart } from './entries.js';
 import { isOverfull } from './job-batch.js';
 
 /** Time after which no further command begins, in milliseconds. */
-const mostMs = 10;
+const maxMs = 10;
 /** The same for the size of the replies, so that they rarely need a reservation of memory. In bytes. */
-const mostBytes = smallBytes * 0.75;
+const maxBytes = smallBytes * 0.75;
 /** The same for the size of the writes. */
-const mostWritten = 131_072;
+const maxWritten = 131_072;
 /** The same with keyspace notifications. It is below the limit of `PendingWrites`, so that each write has its notification. */
-const mostTold = 32_768;
+const maxTold = 32_768;
 /** Larger writes can exceed the smallest cache. Its refusal must concern one command, and not all that share the transaction. */
-const mostShared = 524_288;
+const maxShared = 524_288;
 
 /**
  * Runs pipelined commands one after the other, each on the result of the earlier ones. Returns the replies of those that ran,
@@ -27,9 +27,9 @@ export function runPipelinePart<One, Reply extends RespReply>(
   run: (one: One, entries: Entries) => Reply,
 ): readonly (Reply | RespError)[] {
   const { cache, clock, notifications } = entries.server;
-  const endMs = clock.monotonicMs() + mostMs;
+  const endMs = clock.monotonicMs() + maxMs;
   const replies: (Reply | RespError)[] = [];
-  const lastWritten = notifications.isOn ? mostTold : mostWritten;
+  const lastWritten = notifications.isOn ? maxTold : maxWritten;
   const isAlone = all.length === 1 || isOverfull(cache);
   let bytes = 0;
   const firstWritten = entries.written.bytes;
@@ -51,10 +51,10 @@ export function runPipelinePart<One, Reply extends RespReply>(
       replies.push(failureOf(error));
     }
     const written = entries.written.bytes - firstWritten;
-    if (written > mostShared && all.length > 1)
+    if (written > maxShared && all.length > 1)
       throw new DcacheError('too-large', 'the command needs a transaction of its own');
     bytes += bytesOf(replies.at(-1));
-    if (isAlone || bytes > mostBytes || written > lastWritten || clock.monotonicMs() >= endMs) break;
+    if (isAlone || bytes > maxBytes || written > lastWritten || clock.monotonicMs() >= endMs) break;
   }
   return replies;
 }

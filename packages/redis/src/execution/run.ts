@@ -24,15 +24,15 @@ import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { change } from './transact.js';
 
 /** A command with more arguments always waits for a later turn. */
-export const mostNow = 128;
+export const maxNow = 128;
 /** A command with more arguments runs in steps, or becomes several entries of the log. */
-const mostAtOnce = 10_000;
+const maxAtOnce = 10_000;
 /** The same limit for commands that read all keys. */
-const mostEntries = 10_000;
+const maxEntries = 10_000;
 /** Time for the steps of a command in one turn of the event loop, in milliseconds. */
 const stepsMs = 5;
 /** Maximum number of steps in one turn. */
-const mostSteps = 50;
+const maxSteps = 50;
 
 const later: unique symbol = Symbol('the reply is created in steps');
 
@@ -106,7 +106,7 @@ export function runCommand(asked: RespCommand, args: Arguments, client: RespClie
   // The most frequent writes, without the promises of `runLater`.
   if (command.kind === 'write' && !command.insteadFor?.(args)) return write(command, args, client);
   if (command.kind === 'change' && !command.toPlan && !command.runPart) return runChange(command, args, client);
-  const find = command.kind === 'read' && args.length <= mostNow ? server.cache.findNow() : undefined;
+  const find = command.kind === 'read' && args.length <= maxNow ? server.cache.findNow() : undefined;
   if (command.kind !== 'read' || !find || isLong(command) || takesLong(command, args, client) || command.toPlan?.(args))
     return runLater(command, args, client);
   if (client.tracking) server.tracking.reader(client)(keyNamesOf(command, args) ?? []);
@@ -252,7 +252,7 @@ function isLong({ isLong = false, group }: ReadCommand): boolean {
 
 function takesLong(command: ReadCommand, args: Arguments, { server }: RespClient): command is LongCommand {
   if (!command.runInSteps) return false;
-  return command.keys ? args.length > mostAtOnce : server.cache.usage.stats().entries > mostEntries;
+  return command.keys ? args.length > maxAtOnce : server.cache.usage.stats().entries > maxEntries;
 }
 
 /**
@@ -274,7 +274,7 @@ function runInSteps(command: LongCommand, args: Arguments, client: RespClient): 
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {
         const step = steps.next();
-        if (step.done || count === mostSteps || performance.now() >= untilMs) return step;
+        if (step.done || count === maxSteps || performance.now() >= untilMs) return step;
       }
     };
     for (;;) {
@@ -294,13 +294,13 @@ function runInSteps(command: LongCommand, args: Arguments, client: RespClient): 
 async function write(command: WriteCommand, args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
   const { cache, limits } = server;
-  if (args.length > mostAtOnce) {
+  if (args.length > maxAtOnce) {
     if (command.isDivisible) return writeInParts(command, args, client);
     const bytes = args.reduce((sum, one) => sum + one.length, 0);
-    const mostBytes = maxEntryBytes(limits.maxValueBytes, []);
-    if (bytes > mostBytes)
+    const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
+    if (bytes > maxBytes)
       throw new RespError(
-        `ERR the command has ${bytes} bytes, and at most ${mostBytes} are written at once; divide it, or raise --max-value-bytes`,
+        `ERR the command has ${bytes} bytes, and at most ${maxBytes} are written at once; divide it, or raise --max-value-bytes`,
       );
   }
   const log = command.toCommand(args, { nowMs: cache.nowMs(), maxValueBytes: limits.maxValueBytes }, client.database);
@@ -340,8 +340,8 @@ async function writeInParts(command: WriteCommand, args: Arguments, client: Resp
   const [name, ...keys] = args as [Uint8Array, ...Uint8Array[]];
   const { slices } = client.server.resources;
   let count = 0;
-  for (let at = 0; at < keys.length; at += mostAtOnce - 1) {
-    count += Number(await write(command, [name, ...keys.slice(at, at + mostAtOnce - 1)], client));
+  for (let at = 0; at < keys.length; at += maxAtOnce - 1) {
+    count += Number(await write(command, [name, ...keys.slice(at, at + maxAtOnce - 1)], client));
     // Continues even if the client disconnects, so that the command is applied completely.
     await slices.next();
   }

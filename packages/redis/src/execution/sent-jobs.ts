@@ -11,12 +11,12 @@ import {
 import type { JobLink } from '../node/peers.js';
 
 /** Limits for one request: the number of its jobs, and the size of their arguments in bytes. */
-const mostJobs = 256;
-const mostBytes = 262_144;
+const maxJobs = 256;
+const maxBytes = 262_144;
 /** Pause before the leader is asked again, in milliseconds. */
 const retryMs = 50;
 /** Maximum time for which the result of a job may stay unknown after a failure, in milliseconds. */
-const mostUnknownMs = 10_000;
+const maxUnknownMs = 10_000;
 /** A leader that runs no jobs is not asked again for this time, in milliseconds. */
 const restMs = 5_000;
 
@@ -78,9 +78,9 @@ export class SentJobs<Job extends Sendable> {
     const remote: RemoteJob[] = [];
     let bytes = 0;
     for (const job of jobs) {
-      if (!job.remote || sent.length === mostJobs) break;
+      if (!job.remote || sent.length === maxJobs) break;
       bytes += job.remote.commands.reduce((sum, { args }) => args.reduce((all, one) => all + one.length, sum), 0);
-      if (bytes > mostBytes) break;
+      if (bytes > maxBytes) break;
       sent.push(job);
       remote.push(job.remote);
     }
@@ -146,7 +146,7 @@ export class SentJobs<Job extends Sendable> {
     request.isRecovering = true;
     const { link, barrier, clock } = this.#parts;
     const { number, term, jobs } = request;
-    const untilMs = clock.monotonicMs() + mostUnknownMs;
+    const untilMs = clock.monotonicMs() + maxUnknownMs;
     while (jobs.size > 0) {
       if (request.isEnded || (link.term !== 0 && link.term !== term)) {
         // Entries of an earlier term cannot follow those of this one. (Raft §5.4.2)

@@ -26,13 +26,13 @@ import { entriesOf } from './entries.js';
  * Number of attempts beside the writes of others. Later ones take a lock, in which the other writes of their keys wait.
  * Sooner locks would cost throughput, because each needs several messages.
  */
-const mostBeside = 3;
+const maxBeside = 3;
 /** After this time, the second attempt takes a lock already: the first one has waited for a long write. In milliseconds. */
-const mostWaitMs = 200;
+const maxWaitMs = 200;
 /** Number of attempts after which the writes of all keys wait, because each attempt uses other keys. */
-const mostNamed = 6;
+const maxNamed = 6;
 /** Maximum number of attempts. More than four are rare: a lock has expired, or there is another leader. */
-const mostTries = 100;
+const maxTries = 100;
 
 /** The result of a transaction, and the writes that the store refused, by the names of their keys. */
 export interface Transacted<Result> {
@@ -62,10 +62,10 @@ export async function transact<Result>(
   let lock: KeyLock | undefined;
   const startMs = server.clock.monotonicMs();
   try {
-    for (let tries = 0; tries < mostTries; tries++) {
-      if (tries >= mostBeside || (tries > 0 && server.clock.monotonicMs() - startMs > mostWaitMs)) {
+    for (let tries = 0; tries < maxTries; tries++) {
+      if (tries >= maxBeside || (tries > 0 && server.clock.monotonicMs() - startMs > maxWaitMs)) {
         lock?.end();
-        lock = await cache.locks?.take(tries < mostNamed || names.size > cache.locks.maxKeys ? names : 'all');
+        lock = await cache.locks?.take(tries < maxNamed || names.size > cache.locks.maxKeys ? names : 'all');
       } else if (cache.locks?.taken) await cache.locks.taken;
       // A stale read fails the checks. The retry reads at the level linearizable.
       const level = tries === 0 ? {} : { level: 'linearizable' as const };
@@ -116,7 +116,7 @@ export async function transact<Result>(
   } finally {
     lock?.end();
   }
-  throw new RespError(`BUSY other clients wrote the same keys ${mostTries} times in between; nothing was done`);
+  throw new RespError(`BUSY other clients wrote the same keys ${maxTries} times in between; nothing was done`);
 }
 
 /** The entries of `base` with the changes of `overlay`. */

@@ -1,7 +1,7 @@
 import { currentMeter, type Meter, objectBytes, withMeter } from '@dcache/base';
 import { DcacheError, type RespReply } from '@dcache/protocol/commands';
 import type { Find } from '@dcache/state';
-import { mostReadBytes, nameOf } from '@dcache/state';
+import { maxReadBytes, nameOf } from '@dcache/state';
 import type { RespCache } from './cache.js';
 import { bytesOf, overheadBytes } from './reply-bytes.js';
 
@@ -14,12 +14,12 @@ const largeCollectionBytes = 65_536;
  * The memory of one command, transaction or script (ADR 107). The store, the readers of dumps and all other code that copies
  * or expands data call `spend`, so a command is limited without code of its own.
  *
- * The limit is `mostReadBytes`. Each large collection that the request names raises it once, because a request may read all
+ * The limit is `maxReadBytes`. Each large collection that the request names raises it once, because a request may read all
  * of its items. Repeating a key, a field or a pattern does not raise it.
  */
 export class Allowance implements Meter {
   readonly #reserve: ((bytes: number) => void) | undefined;
-  #maxBytes = mostReadBytes;
+  #maxBytes = maxReadBytes;
   /** Copies that the request may still refer to. */
   #heldBytes = 0;
   /** All copies. */

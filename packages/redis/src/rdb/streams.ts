@@ -96,11 +96,11 @@ function nextOf<One extends { readonly id: StreamId }>(
 }
 
 /** The first entries that have at most this many bytes, at least one. */
-function upTo(entries: readonly StreamEntry[], mostBytes: number): readonly StreamEntry[] {
+function upTo(entries: readonly StreamEntry[], maxBytes: number): readonly StreamEntry[] {
   let bytes = 0;
   const end = entries.findIndex(({ fields }, at) => {
     bytes += fields.reduce((sum, field) => sum + field.length, 0);
-    return at > 0 && bytes > mostBytes;
+    return at > 0 && bytes > maxBytes;
   });
   return end === -1 ? entries : entries.slice(0, end);
 }

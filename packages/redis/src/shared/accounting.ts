@@ -9,7 +9,7 @@ import { UnknownCommandError } from './unknown-commands.js';
 const codes: Readonly<Record<string, ErrorCode>> = { NOAUTH: 'unauthenticated', NOPERM: 'forbidden', OOM: 'full' };
 
 /** Maximum number of different first words of errors. */
-const mostErrors = 128;
+const maxErrors = 128;
 
 /** As in Redis, commands that only ask about a key do not use it. */
 const asking: ReadonlySet<string> = new Set(
@@ -100,7 +100,7 @@ export class Accounting {
   /** An error is sent to a client. Scripts can create any first word, so their number is limited. */
   repliedError({ message }: RespError): void {
     const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
-    if (this.errors.has(name) || this.errors.size < mostErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
+    if (this.errors.has(name) || this.errors.size < maxErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
   }
 
   /** A command was refused before it began. */

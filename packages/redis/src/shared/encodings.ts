@@ -1,7 +1,7 @@
 import { type Collection, CollectionType } from '@dcache/base';
 import { type Found, parseInteger } from '@dcache/protocol/commands';
 
-const mostEmbeddedBytes = 44;
+const maxEmbeddedBytes = 44;
 
 /**
  * The settings of Redis 7.0 that decide how it stores a collection. Here, only `OBJECT ENCODING` depends on them. CONFIG SET
@@ -31,14 +31,14 @@ export function encodingOf(found: Found, limits: EncodingLimits): string {
   if (found.collection) return encodingOfItems(found.collection, limits);
   const { value } = found;
   if (value.length <= 20 && parseInteger(value) !== undefined) return 'int';
-  return value.length <= mostEmbeddedBytes ? 'embstr' : 'raw';
+  return value.length <= maxEmbeddedBytes ? 'embstr' : 'raw';
 }
 
 function encodingOfItems(collection: Collection, limits: EncodingLimits): string {
   const { type, size } = collection;
   const isPacked = (kind: 'hash' | 'zset'): boolean => {
-    const mostBytes = limits[`${kind}-max-listpack-value`];
-    const isShort = (bytes: Uint8Array): boolean => bytes.length <= mostBytes;
+    const maxBytes = limits[`${kind}-max-listpack-value`];
+    const isShort = (bytes: Uint8Array): boolean => bytes.length <= maxBytes;
     if (size > limits[`${kind}-max-listpack-entries`]) return false;
     return collection.range(0, size).every(({ member, value }) => isShort(member) && isShort(value));
   };

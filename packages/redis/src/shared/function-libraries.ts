@@ -12,7 +12,7 @@ import { textOf } from '../syntax/arguments.js';
 
 const format = 1;
 /** Limit for the number of libraries. The limit for a value applies to their size together. */
-const mostLibraries = 1_000;
+const maxLibraries = 1_000;
 
 /** In the order in which Redis returns them. Append only: their places are stored. */
 export const functionFlags = [
@@ -95,7 +95,7 @@ export class FunctionLibraries {
     const existing = this.all.find(({ name }) => names.has(name));
     if (existing && !replaces) throw new RespError(`ERR Library ${existing.name} already exists`);
     const all = [...this.all.filter(({ name }) => !names.has(name)), ...added];
-    if (all.length > mostLibraries) throw new RespError(`ERR there can be at most ${mostLibraries} libraries`);
+    if (all.length > maxLibraries) throw new RespError(`ERR there can be at most ${maxLibraries} libraries`);
     return new FunctionLibraries(all);
   }
 

@@ -7,7 +7,7 @@ export const usualName = 'mymaster';
 /** Interval at which a new master is noticed while clients may want to know, in milliseconds. An idle node is awake then anyway. */
 const lookMs = 400;
 /** Maximum number of remembered names. */
-const mostNames = 1_000;
+const maxNames = 1_000;
 
 /** Tells clients of Sentinel when there is another master. */
 export class MasterWatch {
@@ -25,7 +25,7 @@ export class MasterWatch {
 
   /** Remembers a name, and reports each change of the master from now on. */
   learn(name: string): void {
-    if (this.names.size < mostNames) this.names.add(name);
+    if (this.names.size < maxNames) this.names.add(name);
     this.#master ??= places(this.#server())[0];
     this.#stop ??= this.#clock.every(lookMs, () => this.#look());
   }

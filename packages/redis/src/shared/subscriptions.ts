@@ -18,12 +18,12 @@ export interface Subscriber {
 const maxNameBytes = 67_108_864;
 const nameOverheadBytes = 200;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
-const mostChannelBytes = 131_072;
+const maxChannelBytes = 131_072;
 
 /** Throws a `RespError` for a name that is too long. */
 export function checkChannel(name: Uint8Array): void {
-  if (name.length > mostChannelBytes)
-    throw new RespError(`ERR the channel has ${name.length} bytes; at most ${mostChannelBytes} are allowed`);
+  if (name.length > maxChannelBytes)
+    throw new RespError(`ERR the channel has ${name.length} bytes; at most ${maxChannelBytes} are allowed`);
 }
 
 /** The subscriptions of this node's clients. Names have one character for each byte. */

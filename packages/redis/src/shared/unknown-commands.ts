@@ -3,7 +3,7 @@ import { RespError } from '@dcache/protocol/commands';
 import type { Metrics } from '../node/metrics.js';
 
 /** Clients can send any name, so only this many are remembered and logged. */
-const mostNames = 128;
+const maxNames = 128;
 
 /** The error for a command that does not exist here. `UnknownCommands` has counted it already. */
 export class UnknownCommandError extends RespError {}
@@ -24,7 +24,7 @@ export class UnknownCommands {
     // A replica of Redis always tries PSYNC first, and uses SYNC after the error.
     if (name === 'PSYNC') return;
     this.#metrics.failed('resp', 'unknown-command');
-    if (this.#names.has(name) || this.#names.size === mostNames) return;
+    if (this.#names.has(name) || this.#names.size === maxNames) return;
     this.#names.add(name);
     this.#logger.warn({ command: name }, 'a client sent a command that does not exist here');
   }

@@ -1,7 +1,7 @@
 import type { CommandSpec } from './command-spec.js';
 
 /** No command has a longer name. */
-const mostNameBytes = 32;
+const maxNameBytes = 32;
 
 /** Commands by their names in lower case. */
 export class CommandTable<Command extends CommandSpec> extends Map<string, Command> {
@@ -17,7 +17,7 @@ export class CommandTable<Command extends CommandSpec> extends Map<string, Comma
 
   /** The command with a name as a client has sent it, in any case. Creates no string. */
   named(name: Uint8Array): Command | undefined {
-    const similar = name.length > mostNameBytes ? undefined : this.#byHash.get(hashOf(name));
+    const similar = name.length > maxNameBytes ? undefined : this.#byHash.get(hashOf(name));
     if (similar) for (const command of similar) if (isName(name, command.name)) return command;
     return undefined;
   }

@@ -2,16 +2,16 @@ import { RespError, withoutZeros } from '@dcache/protocol/commands';
 import { textOf } from './arguments.js';
 
 /** Number of digits after the decimal point in a sum. */
-const mostFraction = 17;
+const maxFraction = 17;
 /** Size of the significand of an 80-bit float, in bits. */
 const significandBits = 64;
 /** An 80-bit float is less than 2 to the power of this number. */
-const mostExponent = 16_384;
+const maxExponent = 16_384;
 /** The smallest positive 80-bit float is 2 to the power of this number. */
-const leastExponent = -16_445;
+const minExponent = -16_445;
 /** Larger exponents are always outside the range of an 80-bit float, because the text has a limited length. */
-const mostPower = 20_000;
-const mostTextBytes = 5_119;
+const maxPower = 20_000;
+const maxTextBytes = 5_119;
 
 /** `digits` * 2^`exponent`. A float has at most 64 bits in `digits`. */
 interface Float {
@@ -52,7 +52,7 @@ function notNumber(): RespError {
 /** Accepts the numbers that `strtold` of C accepts, except for NaN. */
 function parse(text: string): Float | 'infinite' {
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return 'infinite';
-  if (text.length > mostTextBytes) throw notNumber();
+  if (text.length > maxTextBytes) throw notNumber();
   const decimal = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text);
   const [, sign, whole = '', behind = '', power = '0'] =
     decimal ?? /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];
@@ -60,15 +60,15 @@ function parse(text: string): Float | 'infinite' {
   const digits = BigInt(`${decimal ? '' : '0x'}${whole}${behind}`);
   if (digits === 0n) return { digits, exponent: 0 };
   const scale = Number(power) - behind.length * (decimal ? 1 : 4);
-  if (Math.abs(scale) > mostPower) throw notNumber();
+  if (Math.abs(scale) > maxPower) throw notNumber();
   const factor = (decimal ? 10n : 2n) ** BigInt(Math.abs(scale));
   const value = scale < 0 ? rounded(digits, factor) : rounded(digits * factor, 1n);
-  if (isTooLarge(value) || bitsOf(value.digits) + value.exponent <= leastExponent) throw notNumber();
+  if (isTooLarge(value) || bitsOf(value.digits) + value.exponent <= minExponent) throw notNumber();
   return sign === '-' ? { digits: -value.digits, exponent: value.exponent } : value;
 }
 
 function isTooLarge({ digits, exponent }: Float): boolean {
-  return bitsOf(digits) + exponent > mostExponent;
+  return bitsOf(digits) + exponent > maxExponent;
 }
 
 function bitsOf(value: bigint): number {
@@ -92,10 +92,10 @@ function divided(numerator: bigint, denominator: bigint): bigint {
 }
 
 function print({ digits, exponent }: Float): string {
-  const scaled = digits * 10n ** BigInt(mostFraction);
+  const scaled = digits * 10n ** BigInt(maxFraction);
   const units = exponent < 0 ? divided(scaled, 1n << BigInt(-exponent)) : scaled << BigInt(exponent);
   if (units === 0n) return '0';
-  const text = String(units < 0n ? -units : units).padStart(mostFraction + 1, '0');
-  const cut = text.length - mostFraction;
+  const text = String(units < 0n ? -units : units).padStart(maxFraction + 1, '0');
+  const cut = text.length - maxFraction;
   return withoutZeros(`${units < 0n ? '-' : ''}${text.slice(0, cut)}.${text.slice(cut)}`);
 }

@@ -9,14 +9,14 @@ const caret = 0x5e;
 const dash = 0x2d;
 
 /** Limit for the length of a pattern, in bytes. */
-const mostPatternBytes = 1_024;
+const maxPatternBytes = 1_024;
 /** The simple algorithm is used up to this product of both lengths. */
 const simpleSteps = 65_536;
 
 /** Throws a `RespError` for a pattern that is too long. */
 export function checkPattern(pattern: Uint8Array): void {
-  if (pattern.length > mostPatternBytes)
-    throw new RespError(`ERR the pattern has ${pattern.length} bytes; at most ${mostPatternBytes} are allowed`);
+  if (pattern.length > maxPatternBytes)
+    throw new RespError(`ERR the pattern has ${pattern.length} bytes; at most ${maxPatternBytes} are allowed`);
 }
 
 /**

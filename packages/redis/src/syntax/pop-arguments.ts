@@ -1,6 +1,6 @@
 import { parseInteger, RespError } from '@dcache/protocol/commands';
-import type { Arguments } from './command-spec.js';
 import { count, integer, syntaxError, word } from './arguments.js';
+import type { Arguments } from './command-spec.js';
 
 /** The arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP. */
 export interface PopArguments {

@@ -1,11 +1,11 @@
 import type { Collection, Item } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments } from './command-spec.js';
 import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
+import type { Arguments } from './command-spec.js';
 import { checkPattern, matches } from './glob.js';
 
 /** The most that a page of SCAN and its relatives reads. */
-const mostScanned = 10_000;
+const maxScanned = 10_000;
 
 export interface ScanOptions {
   readonly pattern: Uint8Array | undefined;
@@ -40,7 +40,7 @@ export function scanOptions(args: Arguments, from: number, hasTypes = false): Sc
       if (count < 1) throw syntaxError();
     }
   }
-  return { pattern, count: Math.min(count, mostScanned), type };
+  return { pattern, count: Math.min(count, maxScanned), type };
 }
 
 /** HSCAN, SSCAN and ZSCAN. `toReplies` returns the elements of the reply for an item. */

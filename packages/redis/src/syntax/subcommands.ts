@@ -17,12 +17,12 @@ export function checkSubcommand({ name, subcommands }: CommandSpec, args: Argume
 }
 
 /** Longer arguments are no subcommand. */
-const mostNameBytes = 32;
+const maxNameBytes = 32;
 
 /** The name of a command with its subcommand, such as `client|list`. */
 export function fullName({ name, subcommands }: CommandSpec, args: Arguments): string {
   const first = args[1];
-  if (!subcommands || !first || first.length > mostNameBytes) return name;
+  if (!subcommands || !first || first.length > maxNameBytes) return name;
   const asked = textOf(first).toLowerCase();
   return subcommands.has(asked) ? `${name}|${asked}` : name;
 }

@@ -8,7 +8,7 @@ import {
   RespError,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { describeKey, mostSwapped } from '@dcache/state';
+import { describeKey, maxSwapped } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
 import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
@@ -136,7 +136,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     },
     toReply: (reply) => {
       if (reply?.type === ReplyType.tooLarge)
-        throw new RespError(`ERR SWAPDB exchanges at most ${mostSwapped} keys, because it blocks all nodes`);
+        throw new RespError(`ERR SWAPDB exchanges at most ${maxSwapped} keys, because it blocks all nodes`);
       if (reply?.type === ReplyType.preconditionFailed)
         throw new RespError(
           `ERR ${describeKey(reply.value!)} would be too long in the other database, or begin like the keys of the databases 1 to 15; rename it first`,

@@ -9,14 +9,14 @@ export interface Place {
 const partBits = 26;
 const parts = 2 ** partBits;
 /** The limit of the Mercator projection. */
-const mostLatitude = 85.05112878;
+const maxLatitude = 85.05112878;
 const earthRadiusMeters = 6_372_797.560856;
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 /** Squares are divided into smaller ones as long as no more than this number remains. */
-const mostRanges = 24;
+const maxRanges = 24;
 
 export function isPlace({ longitude, latitude }: Place): boolean {
-  return Math.abs(longitude) <= 180 && Math.abs(latitude) <= mostLatitude;
+  return Math.abs(longitude) <= 180 && Math.abs(latitude) <= maxLatitude;
 }
 
 /** Alternates the bits of two numbers below 2^26, beginning with the highest one of `odd`. */
@@ -49,7 +49,7 @@ function partOf(value: number, most: number): number {
   return Math.min(parts - 1, Math.floor(((value + most) / (2 * most)) * parts));
 }
 
-export function hashOf({ longitude, latitude }: Place, most: number = mostLatitude): number {
+export function hashOf({ longitude, latitude }: Place, most: number = maxLatitude): number {
   return interleave(partOf(longitude, 180), partOf(latitude, most));
 }
 
@@ -60,7 +60,7 @@ export function placeOf(score: number): Place {
     const [from, to] = [-most + (part / parts) * 2 * most, -most + ((part + 1) / parts) * 2 * most];
     return Math.max(-most, Math.min((from + to) / 2, most));
   };
-  return { longitude: middle(x, 180), latitude: middle(y, mostLatitude) };
+  return { longitude: middle(x, 180), latitude: middle(y, maxLatitude) };
 }
 
 /** The usual text of a place, with 11 characters. The last one has no information. */
@@ -102,8 +102,8 @@ export function rangesAround({ longitude, latitude }: Place, meters: number): re
   const [bottom, top] = [latitude - height - 1e-6, latitude + height + 1e-6];
   const isOutside = ({ x, y, depth }: Square): boolean => {
     const size = 2 ** -depth;
-    const [west, south] = [360 * x * size - 180, mostLatitude * (2 * y * size - 1)];
-    return west > right || west + 360 * size < left || south > top || south + 2 * mostLatitude * size < bottom;
+    const [west, south] = [360 * x * size - 180, maxLatitude * (2 * y * size - 1)];
+    return west > right || west + 360 * size < left || south > top || south + 2 * maxLatitude * size < bottom;
   };
   let squares: readonly Square[] = [{ x: 0, y: 0, depth: 0 }];
   while (squares[0] !== undefined && squares[0].depth < partBits) {
@@ -111,7 +111,7 @@ export function rangesAround({ longitude, latitude }: Place, meters: number): re
       [0, 1, 2, 3].map((at) => ({ x: 2 * x + (at >> 1), y: 2 * y + (at & 1), depth: depth + 1 })),
     );
     const inside = next.filter((square) => !isOutside(square));
-    if (inside.length > mostRanges) break;
+    if (inside.length > maxRanges) break;
     squares = inside;
   }
   return squares.map(({ x, y, depth }) => {

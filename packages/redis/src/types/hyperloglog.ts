@@ -24,10 +24,10 @@ const oldEstimate = 0x80;
 const valueBits = 50;
 const denseBytes = (registerCount * registerBits) / 8;
 /** A longer sparse value becomes a dense one. */
-const mostSparseBytes = 3_000;
+const maxSparseBytes = 3_000;
 /** The highest number and the longest run in a sparse value. */
-const mostSparseValue = 32;
-const mostSparseRun = 4;
+const maxSparseValue = 32;
+const maxSparseRun = 4;
 
 export class HyperLogLog {
   readonly registers: Uint8Array = new Uint8Array(registerCount);
@@ -149,16 +149,16 @@ function sparse(registers: Uint8Array): Uint8Array | undefined {
   const bytes: number[] = [];
   for (let index = 0; index < registerCount; ) {
     const value = registers[index]!;
-    const most = value === 0 ? registerCount : mostSparseRun;
+    const most = value === 0 ? registerCount : maxSparseRun;
     let run = 1;
     while (run < most && registers[index + run] === value) run++;
     index += run;
-    if (value > mostSparseValue || bytes.length > mostSparseBytes) return undefined;
+    if (value > maxSparseValue || bytes.length > maxSparseBytes) return undefined;
     if (value > 0) bytes.push(0x80 | ((value - 1) << 2) | (run - 1));
     else if (run <= 64) bytes.push(run - 1);
     else bytes.push(0x40 | ((run - 1) >>> 8), (run - 1) & 0xff);
   }
-  return bytes.length > mostSparseBytes ? undefined : Uint8Array.from(bytes);
+  return bytes.length > maxSparseBytes ? undefined : Uint8Array.from(bytes);
 }
 
 const factor = 0xc6a4a7935bd1e995n;

@@ -25,13 +25,13 @@ import { cursorOf, scanOptions } from '../syntax/scan-arguments.js';
 import { updateCommand } from './strings.js';
 
 /** Maximum number of entries that KEYS checks. It returns all keys at once. */
-const mostKeys = 1_000_000;
+const maxKeys = 1_000_000;
 
 /** A page of SCAN ends when its keys have this many bytes. */
-const mostScannedBytes = 1_048_576;
+const maxScannedBytes = 1_048_576;
 
 /** Keys from which RANDOMKEY chooses one. */
-const mostPicked = 64;
+const maxPicked = 64;
 
 function deleting(name: string, flags: string): Definition {
   return {
@@ -170,7 +170,7 @@ function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number)
     next = page.next;
     left -= count;
     const keyBytes = bytes / Math.max(1, page.entries.length);
-    count = next === 0 || bytes >= mostScannedBytes ? 0 : Math.min(left, Math.ceil(mostScannedBytes / keyBytes));
+    count = next === 0 || bytes >= maxScannedBytes ? 0 : Math.min(left, Math.ceil(maxScannedBytes / keyBytes));
   }
   return [String(next), keys];
 }
@@ -178,7 +178,7 @@ function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number)
 function* keysLike(pattern: Uint8Array, entries: Pick<Entries, 'scan' | 'sizeOf'>, database: number): Steps {
   checkPattern(pattern);
   const size = entries.sizeOf(database);
-  if (size > mostKeys) throw new RespError(`ERR KEYS checks at most ${mostKeys} keys, and there are ${size}; use SCAN`);
+  if (size > maxKeys) throw new RespError(`ERR KEYS checks at most ${maxKeys} keys, and there are ${size}; use SCAN`);
   const found: Uint8Array[] = [];
   let place = 0;
   do {
@@ -230,12 +230,12 @@ export const keyCommands: readonly RespCommand[] = define('generic', [
       const pick = ({ entries: some }: ScannedPage): Uint8Array =>
         keyWithoutDatabase(some[Math.floor(Math.random() * some.length)]!.key);
       // With few keys, each has the same probability. With many, the key is one of those after a random position.
-      const first = entries.scan(0, mostPicked, database);
+      const first = entries.scan(0, maxPicked, database);
       if (first.next === 0 && first.entries.length > 0) return pick(first);
       let place = Math.floor(Math.random() * 2 ** 32);
       // Continues at the beginning after the last page. A page can be empty.
       for (let ends = 0; ends < 2; ends += Number(place === 0)) {
-        const page = entries.scan(place, mostPicked, database);
+        const page = entries.scan(place, maxPicked, database);
         if (page.entries.length > 0) return pick(page);
         place = page.next;
       }

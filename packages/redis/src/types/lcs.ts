@@ -8,7 +8,7 @@ import { count, syntaxError, word } from '../syntax/arguments.js';
  * Maximum number of cells in the table: enough for two values of 4 KiB. A cell needs two bytes and a few nanoseconds,
  * in which nothing else runs.
  */
-const mostCells = 16_777_216;
+const maxCells = 16_777_216;
 
 interface Match {
   readonly a: readonly [number, number];
@@ -19,13 +19,13 @@ interface Match {
  * `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]`: the longest common subsequence, by dynamic programming.
  */
 export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
-  let [isLength, isIndex, withLength, leastLength] = [false, false, false, 0];
+  let [isLength, isIndex, withLength, minLength] = [false, false, false, 0];
   for (let at = 3; at < args.length; at++) {
     const option = word(args[at]);
     if (option === 'LEN') isLength = true;
     else if (option === 'IDX') isIndex = true;
     else if (option === 'WITHMATCHLEN') withLength = true;
-    else if (option === 'MINMATCHLEN' && at + 1 < args.length) leastLength = Math.max(0, count(args[++at]));
+    else if (option === 'MINMATCHLEN' && at + 1 < args.length) minLength = Math.max(0, count(args[++at]));
     else throw syntaxError();
   }
   if (isLength && isIndex) throw new RespError('ERR If you want both the length and indexes, please just use IDX.');
@@ -33,7 +33,7 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   if (found.some((one) => one?.collection)) throw new RespError('ERR The specified keys must contain string values');
   const [a, b] = found.map((one) => one?.value ?? new Uint8Array()) as [Uint8Array, Uint8Array];
   const width = b.length + 1;
-  if ((a.length + 1) * width > mostCells)
+  if ((a.length + 1) * width > maxCells)
     throw new RespError('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len');
   spend(2 * (a.length + 1) * width);
   // A cell takes as long as copying many more bytes.
@@ -64,7 +64,7 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   }
   if (!isIndex) return common;
   const shown = matches
-    .filter(({ a: [from, to] }) => to - from + 1 >= leastLength)
+    .filter(({ a: [from, to] }) => to - from + 1 >= minLength)
     .map((match) => [match.a, match.b, ...(withLength ? [match.a[1] - match.a[0] + 1] : [])]);
   return new RespMap([
     ['matches', shown],

@@ -135,11 +135,11 @@ function acknowledge([, key, name, ...ids]: Arguments, entries: Entries): RespRe
 }
 
 function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
-  let leastIdleMs = 0;
+  let minIdleMs = 0;
   let rest = options;
   if (word(options[0]) === 'IDLE') {
     if (options.length < 5) throw syntaxError();
-    leastIdleMs = Number(integer(options[1]));
+    minIdleMs = Number(integer(options[1]));
     rest = options.slice(2);
   }
   if (options.length > 6 || (rest.length > 0 && rest.length < 3)) throw syntaxError();
@@ -154,7 +154,7 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
     .pending(group, from, to)
     .filter(
       (one) =>
-        (wanted === undefined || nameOf(one.consumer) === wanted) && entries.nowMs - one.deliveredMs >= leastIdleMs,
+        (wanted === undefined || nameOf(one.consumer) === wanted) && entries.nowMs - one.deliveredMs >= minIdleMs,
     )
     .slice(0, count)
     .map((one) => [utf8(idText(one.id)), one.consumer, Math.max(0, entries.nowMs - one.deliveredMs), one.deliveries]);
@@ -199,7 +199,7 @@ function claimOne(
 function claim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
   const [stream, group] = groupIn(entries, key!, name!);
-  const leastIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XCLAIM'));
+  const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XCLAIM'));
   const isOption = (one: Uint8Array): boolean => !/^\d/.test(textOf(one));
   const first = rest.findIndex(isOption);
   const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
@@ -228,7 +228,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   for (const id of ids) {
     const old = stream.pendingEntry(group, id);
     if (!old && !how.isForced) continue;
-    if (old && nowMs - old.deliveredMs < leastIdleMs) continue;
+    if (old && nowMs - old.deliveredMs < minIdleMs) continue;
     if (!old && !stream.entry(id)) continue;
     const pending = old ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
     const reply = claimOne(stream, group, pending, consumer!, how);
@@ -258,7 +258,7 @@ function numberOf(argument: Uint8Array | undefined, what: string): number {
 
 function autoClaim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, start, ...options] = args as [Uint8Array, ...Uint8Array[]];
-  const leastIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XAUTOCLAIM'));
+  const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XAUTOCLAIM'));
   const [from] = rangeOf(start!, utf8('+'));
   let most = 100;
   let isBrief = false;
@@ -283,7 +283,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
       next = old.id;
       break;
     }
-    if (nowMs - old.deliveredMs < leastIdleMs) continue;
+    if (nowMs - old.deliveredMs < minIdleMs) continue;
     const reply = claimOne(stream, group, old, consumer!, how);
     if (reply === undefined) deleted.push(utf8(idText(old.id)));
     else found.push(reply);

@@ -6,7 +6,7 @@ import { stringOf, textOf } from '../syntax/arguments.js';
 export type StreamId = bigint;
 
 const half = 64n;
-const mostExact = BigInt(Number.MAX_SAFE_INTEGER);
+const maxExact = BigInt(Number.MAX_SAFE_INTEGER);
 export const lastSequence: bigint = 2n ** half - 1n;
 /** The highest id. */
 export const lastId: StreamId = 2n ** 128n - 1n;
@@ -32,7 +32,7 @@ export function sequenceOf(id: StreamId): bigint {
 export function idText(id: StreamId): string {
   // Numbers become text faster than big integers.
   const [ms, sequence] = [msOf(id), sequenceOf(id)];
-  return ms <= mostExact && sequence <= mostExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
+  return ms <= maxExact && sequence <= maxExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
 }
 
 /** An id as `ms-sequence`, or `ms` alone with the given sequence number. Throws a `RespError`. */

@@ -13,7 +13,7 @@ import { entryReply } from './streams.js';
 /** Redis keeps about this many entries in a node of its tree. */
 const nodeEntries = 100;
 /** The number of entries and pending entries that FULL returns by default. */
-const mostListed = 10;
+const maxListed = 10;
 
 const idReply = (id: StreamId): Uint8Array => utf8(idText(id));
 
@@ -85,7 +85,7 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   if (!stream) throw new RespError('ERR no such key');
   if (subcommand === 'STREAM' && argument && !isFull) throw misused(args);
   if (isFull && options.length > 0 && (options.length !== 2 || word(options[0]) !== 'COUNT')) throw misused(args);
-  const most = options[1] ? Math.max(0, Number(integer(options[1]))) : mostListed;
+  const most = options[1] ? Math.max(0, Number(integer(options[1]))) : maxListed;
   if (subcommand === 'GROUPS')
     return stream.groups.map(
       (group) =>

@@ -197,12 +197,12 @@ function readGroup(asked: Asked, entries: Entries): RespReply {
 }
 
 /** The log contains each entry that a consumer gets, so one command takes at most this many. The next one takes the others. */
-const mostDelivered = 10_000;
+const maxDelivered = 10_000;
 
 /** Gives new entries to a consumer. Undefined if there are none. */
 function deliver(stream: Stream, group: Group, asked: Asked, { nowMs }: Entries): readonly RespReply[] | undefined {
   if (group.lastId === lastId) return undefined;
-  const some = stream.entries(group.lastId + 1n, lastId, { most: Math.min(asked.most, mostDelivered) });
+  const some = stream.entries(group.lastId + 1n, lastId, { most: Math.min(asked.most, maxDelivered) });
   const last = some.at(-1);
   if (!last) return undefined;
   let count = group.read;

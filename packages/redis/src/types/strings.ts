@@ -183,11 +183,11 @@ function setMany(args: Arguments, condition?: Condition): Command {
 }
 
 /** Up to this number of keys, comparing all pairs is cheaper than a map. */
-const mostCompared = 16;
+const maxCompared = 16;
 
 /** False if all keys are different. Similar keys usually differ in their last byte. */
 function mayRepeat(sets: SetManyCommand['sets']): boolean {
-  if (sets.length > mostCompared) return true;
+  if (sets.length > maxCompared) return true;
   for (let at = 1; at < sets.length; at++) {
     const { key } = sets[at]!;
     for (let before = 0; before < at; before++) {

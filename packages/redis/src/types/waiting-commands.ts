@@ -22,17 +22,17 @@ import { allRanks, movedElement, moving, sideOf } from './lists.js';
 
 const { list, sortedSet } = CollectionType;
 /** Longer timeouts are errors, as in Redis. */
-const mostTimeoutMs = Number(2n ** 63n - 1n);
+const maxTimeoutMs = Number(2n ** 63n - 1n);
 /** A timer cannot wait longer. About 24 days, in milliseconds. */
-const mostTimerMs = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;
 
 /** A timeout in seconds, in milliseconds. Throws a `RespError`. */
 function timeoutOf(argument: Uint8Array | undefined): number {
   checkDecimal(argument!, 'ERR timeout is not a float or out of range');
   const ms = Math.ceil(parseAnyDouble(textOf(argument!))! * 1_000);
   if (ms < 0) throw new RespError('ERR timeout is negative');
-  if (ms > mostTimeoutMs) throw new RespError('ERR timeout is out of range');
-  return ms > mostTimerMs ? 0 : ms;
+  if (ms > maxTimeoutMs) throw new RespError('ERR timeout is out of range');
+  return ms > maxTimerMs ? 0 : ms;
 }
 
 type Taking = Pick<WaitPlan, 'type' | 'most' | 'take' | 'toReply' | 'giveBack'>;

@@ -9,7 +9,7 @@ export type Pattern =
   | { readonly kind: 'at'; readonly place: Place }
   | { readonly kind: 'then'; readonly parts: readonly Pattern[] }
   | { readonly kind: 'or'; readonly choices: readonly Pattern[] }
-  | { readonly kind: 'repeat'; readonly part: Pattern; readonly least: number; readonly most: number };
+  | { readonly kind: 'repeat'; readonly part: Pattern; readonly min: number; readonly max: number };
 
 /** A position in the text. It matches without consuming a character. */
 export type Place = 'text-start' | 'text-end' | 'line-start' | 'line-end' | 'word-edge' | 'no-word-edge';
@@ -124,7 +124,7 @@ class Parser {
       // RE2 refuses `a**`. `a*?` only prefers a shorter match, which does not matter here.
       if (times > 0) throw new PatternError('a repetition of a repetition');
       this.#take('?');
-      part = { kind: 'repeat', part, least: counts[0], most: counts[1] };
+      part = { kind: 'repeat', part, min: counts[0], max: counts[1] };
     }
   }
 
@@ -135,11 +135,11 @@ class Parser {
     const counts = /^\{(\d+)(,(\d*))?\}/.exec(this.#text.slice(this.#at, this.#at + 16).join(''));
     if (counts === null) return undefined;
     this.#at += counts[0].length;
-    const least = Number(counts[1]);
-    const most = counts[2] === undefined ? least : counts[3] === '' ? Number.POSITIVE_INFINITY : Number(counts[3]);
-    if (least > maxRepeat || (most !== Number.POSITIVE_INFINITY && most > maxRepeat) || most < least)
+    const min = Number(counts[1]);
+    const max = counts[2] === undefined ? min : counts[3] === '' ? Number.POSITIVE_INFINITY : Number(counts[3]);
+    if (min > maxRepeat || (max !== Number.POSITIVE_INFINITY && max > maxRepeat) || max < min)
       throw new PatternError(`a repetition ${counts[0]}`);
-    return [least, most];
+    return [min, max];
   }
 
   #atom(): Pattern | undefined {

@@ -56,14 +56,14 @@ function compile(expression: string): Program {
           .map((choice) => build(choice, next))
           .reduce((left, right) => add({ kind: 'fork', left, right }));
       case 'repeat': {
-        const { part, least, most } = pattern;
+        const { part, min, max } = pattern;
         let start = next;
-        if (most === Number.POSITIVE_INFINITY) {
+        if (max === Number.POSITIVE_INFINITY) {
           const loop: Step = { kind: 'fork', left: next, right: next };
           start = add(loop);
           loop.left = build(part, start);
-        } else for (let i = least; i < most; i++) start = add({ kind: 'fork', left: build(part, start), right: next });
-        for (let i = 0; i < least; i++) start = build(part, start);
+        } else for (let i = min; i < max; i++) start = add({ kind: 'fork', left: build(part, start), right: next });
+        for (let i = 0; i < min; i++) start = build(part, start);
         return start;
       }
     }

@@ -6,6 +6,7 @@ import type { RespApi, RespCache, RespData, RespEngine, RespRelay } from '@dcach
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
+import type { PortStats } from '../observe/port-stats.js';
 import { RequestHistory } from '../observe/request-history.js';
 import type { Peers } from '../peers/peers.js';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.js';
@@ -20,7 +21,7 @@ import { HttpApi } from './http/http.js';
 import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
-import { type ClientPort, clientLimit, makePort, type PortOptions, type PortStats } from './port.js';
+import { type ClientPort, clientLimit, makePort, type PortOptions } from './port.js';
 
 export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly handler: CommandHandler;

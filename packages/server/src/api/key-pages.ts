@@ -18,10 +18,10 @@ export interface KeyPage {
 }
 
 /** Approximate limit for the entries that one page checks. */
-const mostLooked = 10_000;
+const maxLooked = 10_000;
 
 /** A page ends when its keys have this many bytes. */
-const mostKeyBytes = 262_144;
+const maxKeyBytes = 262_144;
 
 /** The interface of the protocols to list keys. */
 export type KeyScan = Pick<KeyPages, 'page'>;
@@ -61,11 +61,7 @@ export class KeyPages {
     const keys: FoundKey[] = [];
     const step = Math.ceil(limit / 4);
     let keyBytes = 0;
-    for (
-      let looked = 0;
-      looked < mostLooked && keys.length + step <= limit && keyBytes < mostKeyBytes;
-      looked += step
-    ) {
+    for (let looked = 0; looked < maxLooked && keys.length + step <= limit && keyBytes < maxKeyBytes; looked += step) {
       const { entries, next } = store.scanFrom(place, step, 0);
       for (const entry of entries) {
         keyBytes += entry.key.length;

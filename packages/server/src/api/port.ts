@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Logger } from '@dcache/base';
-import { http1, http2, Mux, type MuxStats, preface, type Route, resp, type SharedCount, tls } from '@dcache/mux';
+import { http1, http2, Mux, preface, type Route, resp, type SharedCount, tls } from '@dcache/mux';
+import type { PortStats } from '../observe/port-stats.js';
 import { peerPreface } from '../peers/handshake.js';
 import type { InputGuard } from '../security/input-guard.js';
 import type { Tls } from '../security/tls.js';
@@ -29,17 +30,6 @@ export interface PortOptions {
   /** As in `MuxOptions`. */
   readonly divert?: (socket: Socket) => boolean;
   readonly logger: Logger;
-}
-
-/** The counters of a port. */
-export interface PortStats extends MuxStats {
-  /** Undefined without `--io-threads`. */
-  readonly threads?: {
-    /** The number of I/O threads that get new connections. */
-    readonly serving: number;
-    /** The connections of clients in the main thread, and then in each I/O thread. */
-    readonly clients: readonly number[];
-  };
 }
 
 /** Accepts the connections of a node. */

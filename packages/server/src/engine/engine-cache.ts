@@ -14,7 +14,7 @@ import {
   type TransactionWrite,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
-import { mostReadBytes, tooManyBytes } from '@dcache/state';
+import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { RequestTarget } from '../group/request-gate.js';
 import { report } from '../log/write-receiver.js';
 import { typeBeside } from './beside.js';
@@ -74,7 +74,7 @@ export class EngineCache implements CommandHandler, RequestTarget {
    * values without memory are only counted, and read again when `admit` has reserved it.
    */
   async readMany(keys: readonly Uint8Array[], { admit }: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
-    for (let reservedBytes = admit ? unreservedBytes : mostReadBytes; ; ) {
+    for (let reservedBytes = admit ? unreservedBytes : maxReadBytes; ; ) {
       let found: (Found | undefined)[] | undefined = new Array(keys.length).fill(undefined);
       let bytes = 0;
       const read = async (key: Uint8Array, at: number): Promise<void> => {
@@ -83,13 +83,13 @@ export class EngineCache implements CommandHandler, RequestTarget {
         if (bytes > reservedBytes) found = undefined;
         if (found) found[at] = one;
       };
-      for (let at = 0; at < keys.length && bytes <= mostReadBytes; at += keysAtOnce)
+      for (let at = 0; at < keys.length && bytes <= maxReadBytes; at += keysAtOnce)
         await Promise.all(keys.slice(at, at + keysAtOnce).map((key, i) => read(key, at + i)));
       if (found) return found;
-      if (bytes > mostReadBytes) throw tooManyBytes();
+      if (bytes > maxReadBytes) throw tooManyBytes();
       admit?.(bytes);
       // The values can grow meanwhile.
-      reservedBytes = Math.min(mostReadBytes, bytes + unreservedBytes);
+      reservedBytes = Math.min(maxReadBytes, bytes + unreservedBytes);
     }
   }
 

@@ -6,7 +6,7 @@ import { ownPrefix, revisionFrom } from './names.js';
 import { aboutScript } from './scripts.js';
 
 /** Limit for the scans of one page. If few keys have the prefix, a page can be empty although others follow. */
-const mostRounds = 20;
+const maxRounds = 20;
 const own = Buffer.from(ownPrefix);
 
 /** Lists keys by prefix, from one server of the engine after the other. A cursor is valid on every node of dcache. */
@@ -24,7 +24,7 @@ export class EnginePages implements KeyScan {
     let { place, node, told } = placeOf(cursor, nodes);
     const found: Uint8Array[] = [];
     let count = Math.min(1_000, limit);
-    for (let round = 0; round < mostRounds && found.length < limit; round++) {
+    for (let round = 0; round < maxRounds && found.length < limit; round++) {
       const [next, all] = await look(node, place, prefix, count);
       const keys = all.filter((key) => !told.has(markOf(key)));
       const room = limit - found.length;

@@ -26,7 +26,7 @@ const alsoTaken: ReadonlySet<string> = new Set(['publish', 'spublish', 'script',
 /** Of these, the ones that can run twice. */
 const repeatable: ReadonlySet<string> = new Set(['script', 'time']);
 /** Limit for the random keys that are asked for until one does not belong to dcache. */
-const mostRandom = 20;
+const maxRandom = 20;
 
 const subscribing = { channel: 'subscribe', pattern: 'psubscribe', shard: 'ssubscribe' } as const;
 
@@ -61,7 +61,7 @@ export class EngineResp implements RespEngine {
       for (let tries = 1; ; tries++) {
         const reply = withoutOwn(command.name, toReply(await this.#send(command, args, client)));
         if (reply !== ownKey) return reply;
-        if (tries === mostRandom) return undefined;
+        if (tries === maxRandom) return undefined;
       }
     } catch (error) {
       throw inWordsOfEngine(error);

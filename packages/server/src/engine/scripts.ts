@@ -94,20 +94,20 @@ function operations.add(key, amount, expiry, ms)
   if isNew and expiry == 'PX' then redis.call('PEXPIRE', key, ms) end
   return {0, 0, redis.call('GET', key), digest(key)}
 end
-local function grow(key, offset, bytes, most)
+local function grow(key, offset, bytes, max)
   local length = redis.call('STRLEN', key)
   if offset == nil then offset = length end
-  if math.max(length, offset + #bytes) > tonumber(most) then return {4, 0, false, ''} end
+  if math.max(length, offset + #bytes) > tonumber(max) then return {4, 0, false, ''} end
   length = redis.call('SETRANGE', key, offset, bytes)
   if #bytes == 0 and length == 0 then redis.call('SET', key, '') end
   return {0, length, false, digest(key)}
 end
-function operations.append(key, bytes, _, most)
-  return grow(key, nil, bytes, most)
+function operations.append(key, bytes, _, max)
+  return grow(key, nil, bytes, max)
 end
-function operations.range(key, bytes, offset, most)
+function operations.range(key, bytes, offset, max)
   if #bytes == 0 then return {0, redis.call('STRLEN', key), false, digest(key)} end
-  return grow(key, tonumber(offset), bytes, most)
+  return grow(key, tonumber(offset), bytes, max)
 end
 function operations.expire(key, _, only, ms)
   if redis.call('EXISTS', key) == 0 then return {1, 0, false, ''} end

@@ -2,7 +2,7 @@ import { assert, type Clock, Pulse } from '@dcache/base';
 
 /** Time between two runs, in milliseconds: of a node with writes, and the most for a quiet one. */
 const intervalMs = 100;
-const mostMs = 1_000;
+const maxMs = 1_000;
 /** A node without a write for so many runs is quiet. */
 const quietAfter = 10;
 
@@ -16,7 +16,7 @@ export class Chores implements Pick<Clock, 'every'> {
     this.#pulse = new Pulse({
       clock,
       intervalMs,
-      quietMs: () => Math.min(mostMs, Math.max(intervalMs, dueInMs())),
+      quietMs: () => Math.min(maxMs, Math.max(intervalMs, dueInMs())),
       quietAfter,
       run: () => {
         for (const task of [...this.#tasks]) task();

@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
-const leastBytes = 32 * 1_048_576;
+const minBytes = 32 * 1_048_576;
 /** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
 const collectingLooks: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 
@@ -13,7 +13,7 @@ const collectingLooks: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 export class MemoryReturn {
   readonly #collect: () => void;
   /** The maximum size of the store since the last collection. */
-  #mostBytes = 0;
+  #maxBytes = 0;
   #lastBytes = 0;
   /** The number of looks since the store has become smaller. */
   #looks = Number.POSITIVE_INFINITY;
@@ -31,9 +31,9 @@ export class MemoryReturn {
     const isSteady = allocatedBytes === this.#lastBytes;
     const bytes = allocatedBytes + logBytes;
     this.#lastBytes = allocatedBytes;
-    this.#mostBytes = Math.max(this.#mostBytes, bytes);
-    if (isSteady && this.#mostBytes - bytes >= leastBytes) {
-      this.#mostBytes = bytes;
+    this.#maxBytes = Math.max(this.#maxBytes, bytes);
+    if (isSteady && this.#maxBytes - bytes >= minBytes) {
+      this.#maxBytes = bytes;
       this.#looks = 0;
     }
     if (collectingLooks.includes(this.#looks++)) this.#collect();
@@ -42,7 +42,7 @@ export class MemoryReturn {
 
   /** For a thread that reads the store. Call it periodically with the size of all segments that it has dropped so far. */
   dropped(bytes: number): void {
-    if (bytes - this.#droppedBytes < leastBytes) return;
+    if (bytes - this.#droppedBytes < minBytes) return;
     this.#droppedBytes = bytes;
     this.#collect();
   }

@@ -16,7 +16,7 @@ import {
   type WriteReceiver,
   withSession,
 } from '@dcache/protocol/commands';
-import { asValue, limited, mostJsonBytes } from '@dcache/state';
+import { asValue, limited, maxJsonBytes } from '@dcache/state';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
 import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
@@ -142,9 +142,7 @@ export class Router implements CommandHandler {
     const { store } = this.#parts.stateMachine;
     const meta = store.peekMeta(key);
     if (!meta) return 0;
-    return collectionTypeOf(meta.flags) === undefined
-      ? meta.valueBytes
-      : 2 * Math.min(mostJsonBytes, store.sizeOf(key));
+    return collectionTypeOf(meta.flags) === undefined ? meta.valueBytes : 2 * Math.min(maxJsonBytes, store.sizeOf(key));
   }
 
   /**

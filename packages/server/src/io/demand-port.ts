@@ -17,7 +17,7 @@ const decideMs = 1_000;
  */
 export class DemandPort extends IoThreads {
   readonly #mux: Mux;
-  readonly #mostThreads: number;
+  readonly #maxThreads: number;
   readonly #meter = new LoadMeter();
   #demand: Demand = noDemand;
   /** The threads at the places below this number get new connections. They are wanted, and have started. */
@@ -33,7 +33,7 @@ export class DemandPort extends IoThreads {
 
   constructor(options: IoThreadsOptions) {
     super(options);
-    this.#mostThreads = Math.min(options.settings.ioThreads, options.cores - 1);
+    this.#maxThreads = Math.min(options.settings.ioThreads, options.cores - 1);
     const counts = this.state.countsOf(options.settings.ioThreads);
     this.#mux = makePort({ ...options.port, counts, divert: (socket) => this.#divert(socket) });
     this.#shareMemory(0);
@@ -47,7 +47,7 @@ export class DemandPort extends IoThreads {
 
   announce(): void {
     this.options.logger.info(
-      { threads: this.#mostThreads, cores: this.options.cores },
+      { threads: this.#maxThreads, cores: this.options.cores },
       'the main thread serves clients, and I/O threads join it while it is saturated and a core is free',
     );
   }
@@ -98,7 +98,7 @@ export class DemandPort extends IoThreads {
   /** Leaves memory for this number of threads. Returns false if that is not possible now. */
   #shareMemory(threads: number): boolean {
     const { resources, settings } = this.options;
-    if (threads > this.#mostThreads || !resources.resize(mainBytes(settings, threads))) return false;
+    if (threads > this.#maxThreads || !resources.resize(mainBytes(settings, threads))) return false;
     this.#withMemory = threads;
     return true;
   }
@@ -156,7 +156,7 @@ export class DemandPort extends IoThreads {
     const requests = this.options.metrics.series.reduce((sum, { count }) => sum + count, 0);
     const load = { ...this.#meter.measure(requests), isLastUsed };
     const { reliefs } = this.#demand;
-    this.#demand = nextDemand(this.#demand, load, this.#mostThreads);
+    this.#demand = nextDemand(this.#demand, load, this.#maxThreads);
     if (this.#demand.reliefs > reliefs) this.options.http?.reconnect();
     const wanted = this.#demand.ratesWithout.length;
     if (wanted > this.#serving && !this.threads.has(wanted - 1)) await this.#startThread(wanted - 1);

@@ -236,9 +236,9 @@ export class IoThread {
     this.#changed.clear();
   }
 
-  async #read(...[number, keys, level, timeoutMs, mostBytes]: Parameters<Handlers<ToMain>['read']>): Promise<void> {
+  async #read(...[number, keys, level, timeoutMs, maxBytes]: Parameters<Handlers<ToMain>['read']>): Promise<void> {
     const admit = (bytes: number): void => {
-      if (bytes > mostBytes) throw new LargeValues(bytes);
+      if (bytes > maxBytes) throw new LargeValues(bytes);
     };
     try {
       const found = await this.#options.requests.readMany(keys, { level, admit, ...this.#deadlineOf(timeoutMs) });

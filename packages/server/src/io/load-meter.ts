@@ -40,7 +40,7 @@ export interface Counters {
 export type MeasuredLoad = Omit<Load, 'isLastUsed'>;
 
 /** Below this load, the main thread needs no help, and the meter reads no files. */
-const leastBusy = 0.5;
+const minBusy = 0.5;
 /** The unit of `/proc/stat`, in milliseconds. */
 const tickMs = 10;
 
@@ -51,7 +51,7 @@ export class LoadMeter {
   /** `requests` is their number since the start. */
   measure(requests: number): MeasuredLoad {
     const [before, now] = [this.#last, countersNow(requests)];
-    const isBusy = now.mainMs - before.mainMs >= leastBusy * (now.nowMs - before.nowMs);
+    const isBusy = now.mainMs - before.mainMs >= minBusy * (now.nowMs - before.nowMs);
     this.#last = isBusy ? { ...now, idleMs: idleMsOf(thisMachine) } : now;
     return loadBetween(before, this.#last, isBusy ? thisMachine.cores() : 0);
   }

@@ -133,15 +133,15 @@ export class MainLink {
     return this.#barrier;
   }
 
-  /** The main thread reads the keys. Rejects with a `LargeValues` if the values have more than `mostBytes`. */
+  /** The main thread reads the keys. Rejects with a `LargeValues` if the values have more than `maxBytes`. */
   read(
     keys: readonly Uint8Array[],
     level: ReadLevel | undefined,
     timeoutMs: number,
-    mostBytes: number,
+    maxBytes: number,
   ): Promise<readonly (Found | undefined)[]> {
     const number = ++this.#lastNumber;
-    this.send(['read', number, keys.map(compact), level, timeoutMs, mostBytes]);
+    this.send(['read', number, keys.map(compact), level, timeoutMs, maxBytes]);
     return new Promise((resolve, reject) => this.#reads.set(number, { resolve, reject }));
   }
 

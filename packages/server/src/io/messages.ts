@@ -113,7 +113,7 @@ export type ToMain =
       level: ReadLevel | undefined,
       timeoutMs: number,
       /** Larger values are not sent: the thread has to reserve memory for them first. */
-      mostBytes: number,
+      maxBytes: number,
     ]
   /** `isAnswer` if the main thread has asked for it. */
   | readonly [type: 'report', report: ThreadReport, isAnswer: boolean]
@@ -138,7 +138,7 @@ export type ToThread =
   | readonly [type: 'passed', number: number, hasPassed: boolean]
   | readonly [type: 'found', number: number, found: readonly (Found | undefined)[]]
   | readonly [type: 'unread', number: number, code: ErrorCode, message: string]
-  /** The values have more than `mostBytes`. */
+  /** The values have more than `maxBytes`. */
   | readonly [type: 'large', number: number, bytes: number]
   | readonly [type: 'listen', host: string, port: number]
   /** A connection that the main thread has accepted, and of which it has read nothing. */

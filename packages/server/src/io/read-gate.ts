@@ -3,7 +3,7 @@ import { Crowd } from '@dcache/base';
 import type { Requests } from '../group/requests.js';
 
 /** Longest time for which reads wait for others, in milliseconds. */
-const mostWaitMs = 1;
+const maxWaitMs = 1;
 
 /**
  * Lets the linearizable reads of all I/O threads wait for the read barrier together. The threads send theirs at different times, and
@@ -26,7 +26,7 @@ export class ReadGate {
   pass(reads: number, done: (hasPassed: boolean) => void): void {
     this.#waiting.push(done);
     this.#reads += reads;
-    if (this.#crowd.isMoreThan(this.#reads)) this.#cancel ??= this.#clock.after(mostWaitMs, () => this.#open());
+    if (this.#crowd.isMoreThan(this.#reads)) this.#cancel ??= this.#clock.after(maxWaitMs, () => this.#open());
     else this.#open();
   }
 

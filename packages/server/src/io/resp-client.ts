@@ -11,8 +11,8 @@ import {
   hasArity,
   keyCommands,
   keysIn,
-  mostAheadBytes,
-  mostNow,
+  maxAheadBytes,
+  maxNow,
   Pipeline,
   requestReader,
   singleWrite,
@@ -41,7 +41,7 @@ export interface RespThread extends Pick<ThreadParts, 'link' | 'cache' | 'state'
 }
 
 /** Replies of delayed reads are sent together up to this size, in bytes. */
-const mostGatheredBytes = 16_384;
+const maxGatheredBytes = 16_384;
 
 /** The commands that can run here. The main thread has all others, whose code need not be loaded. */
 const commands = new Map([...stringCommands, ...keyCommands].map((command) => [command.name, command]));
@@ -79,7 +79,7 @@ export class ThreadRespClient {
     this.#reads = new DelayedReads(this.#pipeline, {
       views: () => thread.cache.views(),
       hasRoom: () => {
-        if (this.#writer.length > mostGatheredBytes) this.#flush();
+        if (this.#writer.length > maxGatheredBytes) this.#flush();
         return !socket.writableNeedDrain;
       },
       read: (command, args, view) => (this.#runsHere ? this.#look(command, args, view) : undefined),
@@ -157,7 +157,7 @@ export class ThreadRespClient {
       this.#hasEnded = false;
       this.#relay.end();
     }
-    const isBusy = this.#relay.isFull || this.#socket.writableNeedDrain || (this.#held?.length ?? 0) > mostAheadBytes;
+    const isBusy = this.#relay.isFull || this.#socket.writableNeedDrain || (this.#held?.length ?? 0) > maxAheadBytes;
     if (isBusy) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
@@ -173,7 +173,7 @@ export class ThreadRespClient {
       if (this.#answerGets()) return true;
     }
     const first = firstCommand(held, this.#thread.limits);
-    if (first === 'more' && held.length <= mostAheadBytes && !this.#hasEnded) return false;
+    if (first === 'more' && held.length <= maxAheadBytes && !this.#hasEnded) return false;
     if (typeof first === 'string') return isIdle && this.#forward();
     const { args, end } = first;
     const command = commands.get(textOf(args[0]!).toLowerCase());
@@ -337,7 +337,7 @@ function firstCommand(bytes: Uint8Array, limits: Limits): { args: Arguments; end
 
 /** Whether a command concerns a few keys of database 0 and nothing else. */
 function isSimple(command: RespCommand | undefined, args: Arguments): command is ReadCommand | WriteCommand {
-  if (!command || args.length > mostNow || !hasArity(command.arity, args)) return false;
+  if (!command || args.length > maxNow || !hasArity(command.arity, args)) return false;
   if (command.kind !== 'write' && (command.kind !== 'read' || command.isLong)) return false;
   return keysIn(command, args)?.every((key) => databaseOf(key) === 0) ?? false;
 }

@@ -35,9 +35,9 @@ test('reads that wait together get the values of their own keys', async () => {
 test('the main thread sends a large value only after this thread has reserved memory for it', async () => {
   const steps: string[] = [];
   let size = 1_000_000;
-  const read = async (_keys: unknown, _level: unknown, _timeoutMs: unknown, mostBytes: number): Promise<unknown> => {
-    steps.push(`read up to ${mostBytes}`);
-    if (size > mostBytes) throw new LargeValues(size);
+  const read = async (_keys: unknown, _level: unknown, _timeoutMs: unknown, maxBytes: number): Promise<unknown> => {
+    steps.push(`read up to ${maxBytes}`);
+    if (size > maxBytes) throw new LargeValues(size);
     return [{ value: new Uint8Array(size), revision: 1, expiresAtMs: 0, flags: 0 }];
   };
   const cache = new ThreadCache({

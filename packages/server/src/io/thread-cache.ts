@@ -20,7 +20,7 @@ import type { SharedState } from './shared-state.js';
 const marginMs = 100;
 
 /** Values that one request reads here, in bytes. The main thread limits the memory for larger answers. */
-const mostLookedBytes = 262_144;
+const maxLookedBytes = 262_144;
 
 /** Stands for an entry that only the main thread can read. No fast path answers with a value of this length. */
 const elsewhere: StoredValue = {
@@ -68,7 +68,7 @@ export class ThreadCache implements CommandHandler {
   hasHere(keys: readonly Uint8Array[]): boolean {
     const { readConsistency, state } = this.#options;
     if (readConsistency === ReadLevel.lease || !state.hasData) return false;
-    return keys.reduce((bytes, key) => bytes + (this.#view(key)?.length ?? 0), 0) <= mostLookedBytes;
+    return keys.reduce((bytes, key) => bytes + (this.#view(key)?.length ?? 0), 0) <= maxLookedBytes;
   }
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
@@ -105,14 +105,14 @@ export class ThreadCache implements CommandHandler {
     let bytes = 0;
     const looked = reader.together(() =>
       read((key) => {
-        if (bytes > mostLookedBytes) return undefined;
+        if (bytes > maxLookedBytes) return undefined;
         const stored = view(key);
         hits.push(stored !== undefined);
         bytes += stored?.length ?? 0;
-        return stored && bytes <= mostLookedBytes ? foundIn(stored) : undefined;
+        return stored && bytes <= maxLookedBytes ? foundIn(stored) : undefined;
       }),
     );
-    if (!looked || bytes > mostLookedBytes) return undefined;
+    if (!looked || bytes > maxLookedBytes) return undefined;
     for (const isHit of hits) observeRead(isHit);
     return looked;
   }
@@ -124,13 +124,13 @@ export class ThreadCache implements CommandHandler {
   async #readThere(keys: readonly Uint8Array[], options: ReadOptions): Promise<readonly (Found | undefined)[]> {
     const { link } = this.#options;
     const { level, admit } = options;
-    for (let mostBytes = admit ? smallBytes : Number.POSITIVE_INFINITY; ; )
+    for (let maxBytes = admit ? smallBytes : Number.POSITIVE_INFINITY; ; )
       try {
-        return await link.read(keys, level, this.#timeoutMs(options), mostBytes);
+        return await link.read(keys, level, this.#timeoutMs(options), maxBytes);
       } catch (error) {
         if (!(error instanceof LargeValues)) throw error;
-        mostBytes = error.bytes;
-        admit!(mostBytes);
+        maxBytes = error.bytes;
+        admit!(maxBytes);
       }
   }
 

@@ -9,11 +9,11 @@ const idle: Load = { mainBusy: 0, ownCores: 0, freeCores: 2, requestsPerSecond: 
 const times = (count: number, ...loads: Load[]): Load[] => Array.from({ length: count }, () => loads).flat();
 
 /** The number of threads after each interval, as digits. */
-function threadsAfter(loads: readonly Load[], mostThreads = 1): string {
+function threadsAfter(loads: readonly Load[], maxThreads = 1): string {
   let demand: Demand = noDemand;
   return loads
     .map((load) => {
-      demand = nextDemand(demand, load, mostThreads);
+      demand = nextDemand(demand, load, maxThreads);
       return demand.ratesWithout.length;
     })
     .join('');
@@ -66,13 +66,13 @@ test('a thread that has helped for some time comes back without a pause', () => 
 });
 
 test('a main thread that stays saturated beside a free core gets fewer connections, and then none', () => {
-  const placesAfter = (loads: readonly Load[], most: number): string => {
-    const { ratesWithout, reliefs } = loads.reduce((demand, load) => nextDemand(demand, load, most), noDemand);
+  const placesAfter = (loads: readonly Load[], max: number): string => {
+    const { ratesWithout, reliefs } = loads.reduce((demand, load) => nextDemand(demand, load, max), noDemand);
     return Array.from({ length: 8 }, (_, at) => placeOf(at, ratesWithout.length, reliefs) ?? 'm').join('');
   };
   const still = { ...helped, freeCores: 0.9 };
-  const after = (count: number, load: Load, most = 1): string =>
-    placesAfter([...times(3, short), ...times(count, load)], most);
+  const after = (count: number, load: Load, max = 1): string =>
+    placesAfter([...times(3, short), ...times(count, load)], max);
   assert.equal(placesAfter([], 1), 'mmmmmmmm');
   assert.equal(after(20, helped), '0m0m0m0m');
   assert.deepEqual([after(3, still), after(6, still), after(20, still)], ['000m000m', '00000000', '00000000']);

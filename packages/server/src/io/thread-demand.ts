@@ -38,34 +38,34 @@ export const noDemand: Demand = {
 /** A thread counts as saturated from this share of a core on. */
 const saturated = 0.9;
 /** Less free processor time does not make up for the messages between the threads. In cores. */
-const leastFreeCores = 0.3;
+const minFreeCores = 0.3;
 /** A thread is not needed if each of the others would be less busy than this without it. */
 const relaxed = 0.7;
 /** A thread helps if the node serves this many times the requests that it served without it. */
-const leastGain = 1.05;
+const minGain = 1.05;
 /** Intervals in succession before a thread is added, and before one is removed. */
 const addAfter = 3;
 const removeAfter = 8;
 /** A thread that has helped in fewer intervals has failed. The pause after it doubles with each failure. In intervals. */
-const leastGains = 5;
+const minGains = 5;
 const firstPause = 30;
 const longestPause = 960;
 /** The connections that each I/O thread gets for one of the main thread: at first, and after each relief. */
 const mainTurns = [1, 3, Number.POSITIVE_INFINITY];
 
 /**
- * Decides after each interval how many I/O threads get new connections, at most `mostThreads`. A thread is added while the main
+ * Decides after each interval how many I/O threads get new connections, at most `maxThreads`. A thread is added while the main
  * thread is saturated and a core is free. If that goes on and no thread can be added, the main thread gets fewer connections,
  * because the threads wait for it. A thread stays as long as the node serves more than it could without it.
  */
-export function nextDemand(demand: Demand, load: Load, mostThreads: number): Demand {
+export function nextDemand(demand: Demand, load: Load, maxThreads: number): Demand {
   const threads = demand.ratesWithout.length;
-  const isShort = load.mainBusy >= saturated && load.freeCores >= leastFreeCores;
+  const isShort = load.mainBusy >= saturated && load.freeCores >= minFreeCores;
   // A thread without connections costs nothing. It waits for new ones as long as the shortage lasts.
   const isWasted = threads > 0 && !(load.isLastUsed ? helps(demand, load) : isShort);
   const wastes = isWasted ? demand.wastes + 1 : 0;
   if (wastes >= removeAfter) return withThreads(demand, threads - 1);
-  const canAdd = threads < mostThreads && !isWasted;
+  const canAdd = threads < maxThreads && !isWasted;
   const canRelieve = threads > 0 && demand.reliefs < mainTurns.length - 1;
   const canAct = isShort && (threads === 0 || load.isLastUsed) && (canAdd || canRelieve);
   const shortages = canAct && demand.pause === 0 ? demand.shortages + 1 : 0;
@@ -88,14 +88,14 @@ export function placeOf(number: number, threads: number, reliefs: number): numbe
 /** Removes all threads but the first `threads`. */
 export function withThreads(demand: Demand, threads: number): Demand {
   if (threads >= demand.ratesWithout.length) return demand;
-  const failures = demand.gains < leastGains ? demand.failures + 1 : 0;
+  const failures = demand.gains < minGains ? demand.failures + 1 : 0;
   const pause = failures === 0 ? 0 : Math.min(longestPause, firstPause * 2 ** (failures - 1));
   return { ...noDemand, ratesWithout: demand.ratesWithout.slice(0, threads), failures, pause };
 }
 
 function helps({ ratesWithout }: Demand, { ownCores, requestsPerSecond }: Load): boolean {
   // Without the last thread, there are as many threads as the list is long: the main thread is one of them.
-  return ownCores >= relaxed * ratesWithout.length && requestsPerSecond >= leastGain * ratesWithout.at(-1)!;
+  return ownCores >= relaxed * ratesWithout.length && requestsPerSecond >= minGain * ratesWithout.at(-1)!;
 }
 
 /** Whether a machine has so many cores that threads serve from the start, because pools connect before the load comes. */

@@ -2,7 +2,7 @@ import { type Clock, silentLogger } from '@dcache/base';
 import { printableKey, SlowLog, type SlowRequest } from '../observe/slow-log.js';
 
 /** Slow requests between two reports. The main thread remembers fewer. */
-const mostNoted = 100;
+const maxNoted = 100;
 
 /** Collects the slow requests of an I/O thread for the main thread, which logs and remembers them. */
 export class ThreadSlowLog extends SlowLog {
@@ -20,7 +20,7 @@ export class ThreadSlowLog extends SlowLog {
     key: Uint8Array | undefined,
     error?: string,
   ): void {
-    if (this.#noted.length < mostNoted)
+    if (this.#noted.length < maxNoted)
       this.#noted.push({ protocol, verb, ms, key: printableKey(key), atMs: this.#clock.wallMs(), error });
   }
 

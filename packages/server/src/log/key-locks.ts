@@ -6,11 +6,11 @@ import { changedKeysOf, nameOf } from '@dcache/state';
 export type LockedKeys = ReadonlySet<string> | 'all';
 
 /** Maximum duration of a lock, in milliseconds. A node that takes longer may have failed. */
-const mostMs = 500;
+const maxMs = 500;
 /** The same for a long lock, from the last request of its node. */
 const longMs = 5_000;
 /** Maximum time until a lock begins, because earlier writes must be applied before. */
-const mostSettleMs = 2_000;
+const maxSettleMs = 2_000;
 
 interface Lock {
   readonly from: number;
@@ -106,7 +106,7 @@ export class KeyLocks {
     const ended = new Promise<void>((resolve) => {
       end = resolve;
     });
-    let cancel = this.#clock.after(mostSettleMs, () => current.end());
+    let cancel = this.#clock.after(maxSettleMs, () => current.end());
     const current: CurrentLock = {
       ...lock,
       ended,
@@ -129,7 +129,7 @@ export class KeyLocks {
     this.#settle().then(
       () => {
         if (this.#current !== current) return;
-        current.endAfter(current.isLong ? longMs : mostMs);
+        current.endAfter(current.isLong ? longMs : maxMs);
         current.grant();
       },
       () => current.end(),

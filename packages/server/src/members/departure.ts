@@ -9,7 +9,7 @@ const leaveTimeoutMs = 3_000;
  * Maximum time for the whole departure. The leader removes one node after the other, which can take seconds if many leave on a
  * busy machine. If voters stop before, the others can only continue with their farewells (`farewells.ts`).
  */
-const mostLeaveMs = 9_000;
+const maxLeaveMs = 9_000;
 /** Interval between requests, because the leader may change. */
 const askEveryMs = 250;
 
@@ -54,7 +54,7 @@ export class Departure {
     this.#onResponse?.(new ByteReader(payload).u8() === 1);
   }
 
-  /** Never rejects. Takes at most `mostLeaveMs`. */
+  /** Never rejects. Takes at most `maxLeaveMs`. */
   async leave(): Promise<DepartureResult> {
     const startMs = this.#clock.monotonicMs();
     let deadlineMs = startMs + leaveTimeoutMs;
@@ -64,7 +64,7 @@ export class Departure {
     while (this.#clock.monotonicMs() < deadlineMs) {
       const { confState } = this.#log.status();
       const state = [this.#log.leader(), confState.voters, confState.learners].join(' ');
-      if (state !== known) deadlineMs = Math.min(this.#clock.monotonicMs() + leaveTimeoutMs, startMs + mostLeaveMs);
+      if (state !== known) deadlineMs = Math.min(this.#clock.monotonicMs() + leaveTimeoutMs, startMs + maxLeaveMs);
       known = state;
       const isMember = confState.voters.includes(this.#log.id) || confState.learners.includes(this.#log.id);
       // A node that has a leader but is not in its own configuration may have been added without having applied that

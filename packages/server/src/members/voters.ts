@@ -63,10 +63,10 @@ export function neededVoter(view: MembershipView): MembershipChange | undefined 
 export function betterVoters(view: MembershipView): MembershipChange | undefined {
   const { confState, selfId, unchangedMs, voterLimit } = view;
   const counts = votersByZone(view);
-  const most = Math.max(...counts.values());
+  const max = Math.max(...counts.values());
   if (confState.voters.length > voterCount(voterLimit)) {
     const others = confState.voters.filter((id) => id !== selfId && keepsQuorum(view, id));
-    const id = others.findLast((voter) => counts.get(zoneOf(view, voter)) === most) ?? others.at(-1);
+    const id = others.findLast((voter) => counts.get(zoneOf(view, voter)) === max) ?? others.at(-1);
     return id === undefined ? undefined : { type: 'demote', id, why: 'there are enough voters' };
   }
   // A voter that works is only replaced if this makes the zones more even. The new one comes first, so that there are
@@ -74,7 +74,7 @@ export function betterVoters(view: MembershipView): MembershipChange | undefined
   const ready = unchangedMs < settledMs ? [] : readyLearners(view);
   if (ready.length === 0) return undefined;
   const id = choose(view, ready);
-  return (counts.get(zoneOf(view, id)) ?? 0) + 2 > most ? undefined : { type: 'promote', id };
+  return (counts.get(zoneOf(view, id)) ?? 0) + 2 > max ? undefined : { type: 'promote', id };
 }
 
 /** Whether the responding voters are a quorum of the configuration without `id`. Learners can always be removed. */

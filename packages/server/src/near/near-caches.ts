@@ -21,10 +21,10 @@ export interface LeaseHolder {
 }
 
 /** Memory for the keys of all caches, with `overheadBytes` for each key. Above it, the largest cache is closed. */
-const mostBytes = 134_217_728;
+const maxBytes = 134_217_728;
 const overheadBytes = 250;
 /** Keys in one message. A cache that must drop more, and all of its keys, gets a single message for all. */
-const mostNamed = 100;
+const maxNamed = 100;
 /** Pause after `settle` has failed, in milliseconds. */
 const retryMs = 500;
 
@@ -156,7 +156,7 @@ export class NearCaches {
     this.#holders.set(name, holders.add(cache));
     cache.names.add(name);
     this.#bytes += name.length + overheadBytes;
-    if (this.#bytes > mostBytes) this.#closeLargest();
+    if (this.#bytes > maxBytes) this.#closeLargest();
     return true;
   }
 
@@ -202,7 +202,7 @@ export class NearCaches {
       const { leaseLeftMs } = cache;
       longestMs = Math.max(longestMs, leaseLeftMs);
       if (leaseLeftMs > 0) left++;
-      const isAll = cache.names.size === 0 && keys.length > mostNamed;
+      const isAll = cache.names.size === 0 && keys.length > maxNamed;
       cache.forget(isAll ? 'all' : keys, leaseLeftMs > 0 ? done : () => {});
     }
     if (left === 0) return undefined;
@@ -257,7 +257,7 @@ export class NearCaches {
     if (largest)
       this.close(
         largest,
-        new DcacheError('busy', `clients keep more keys than the ${mostBytes} bytes that a node has for them`),
+        new DcacheError('busy', `clients keep more keys than the ${maxBytes} bytes that a node has for them`),
       );
   }
 

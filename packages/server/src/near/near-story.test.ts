@@ -52,7 +52,7 @@ class Client {
 /** Runs a random sequence of events. Returns how often a cached value was available. */
 async function tell(seed: number): Promise<number> {
   const random = new SeededRandom(seed);
-  const below = (most: number): number => Math.floor(random.next() * most);
+  const below = (max: number): number => Math.floor(random.next() * max);
   const clock = new HandClock();
   const machine = new Machine();
   const log: Entry[] = [];

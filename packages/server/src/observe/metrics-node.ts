@@ -2,7 +2,6 @@ import type { RaftStats, RaftStatus } from '@dcache/raft';
 import type { SerfStats } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
 import type { StoreStats } from '@dcache/store';
-import type { PortStats } from '../api/port.js';
 import {
   counter,
   type Family,
@@ -13,6 +12,7 @@ import {
   requestFamilies,
 } from './metrics.js';
 import type { RequestMetrics } from './metrics-requests.js';
+import type { PortStats } from './port-stats.js';
 
 /** The statistics of a node's parts. Undefined for parts that are not running yet. */
 export interface NodeStats {

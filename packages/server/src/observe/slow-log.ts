@@ -14,7 +14,7 @@ export interface SlowRequest {
 }
 
 /** Number of the slowest requests that are stored, and for how long. */
-const mostSlow = 20;
+const maxSlow = 20;
 const rememberedMs = 10 * 60_000;
 /** Maximum number of log lines about slow requests per second. The next line contains the number of omitted ones. */
 const linesPerSecond = 10;
@@ -24,13 +24,13 @@ const linesPerSecond = 10;
  * ones of the last ten minutes are shown on the overview page. A fast request costs only a comparison with `floorMs`.
  */
 export class SlowLog {
-  readonly maxLength: number = mostSlow;
+  readonly maxLength: number = maxSlow;
   /** Faster requests need not be recorded. */
   floorMs = 0;
   #thresholdMs: number;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** Slowest first. Invariant: at most `mostSlow` requests. */
+  /** Slowest first. Invariant: at most `maxSlow` requests. */
   #slowest: SlowRequest[] = [];
   #second = -1;
   #lines = 0;
@@ -82,11 +82,11 @@ export class SlowLog {
   }
 
   #remember(slow: SlowRequest): void {
-    if (this.#slowest.length >= mostSlow) this.#forget();
-    if (this.#slowest.length >= mostSlow && slow.ms <= this.#slowest.at(-1)!.ms) return;
+    if (this.#slowest.length >= maxSlow) this.#forget();
+    if (this.#slowest.length >= maxSlow && slow.ms <= this.#slowest.at(-1)!.ms) return;
     const at = this.#slowest.findIndex((other) => other.ms < slow.ms);
     this.#slowest.splice(at === -1 ? this.#slowest.length : at, 0, slow);
-    this.#slowest.length = Math.min(this.#slowest.length, mostSlow);
+    this.#slowest.length = Math.min(this.#slowest.length, maxSlow);
     this.#setFloor();
   }
 
@@ -97,8 +97,8 @@ export class SlowLog {
   }
 
   #setFloor(): void {
-    const least = this.#slowest.length < mostSlow ? 0 : this.#slowest.at(-1)!.ms;
-    this.floorMs = this.thresholdMs > 0 ? Math.min(least, this.thresholdMs) : least;
+    const min = this.#slowest.length < maxSlow ? 0 : this.#slowest.at(-1)!.ms;
+    this.floorMs = this.thresholdMs > 0 ? Math.min(min, this.thresholdMs) : min;
   }
 
   #say(slow: SlowRequest): void {

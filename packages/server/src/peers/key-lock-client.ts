@@ -12,7 +12,7 @@ import { ForwardFrame, type FrameSender } from './forwarder.js';
 /** With more keys, a lock is a long one, for all keys. */
 const maxLockedKeys = 1_000;
 /** Maximum time to wait for a lock, in milliseconds. */
-const mostWaitMs = 2_000;
+const maxWaitMs = 2_000;
 
 export interface Lock {
   end(): void;
@@ -92,7 +92,7 @@ export class KeyLockClient {
       this.#granted = resolve;
     });
     const isLong = keys !== 'all' && keys.size > maxLockedKeys;
-    const cancel = clock.after(isLong ? 3 * mostWaitMs : mostWaitMs, this.#granted);
+    const cancel = clock.after(isLong ? 3 * maxWaitMs : maxWaitMs, this.#granted);
     const wanted = isLong ? 'all' : keys;
     const ask = (grant: () => void): void => {
       if (leader === self) locks.ask({ from: self, number, keys: wanted, grant });

@@ -2,7 +2,7 @@ import {
   type Command,
   CommandType,
   DcacheError,
-  mostUnanswered,
+  maxUnanswered,
   type Reply,
   ReplyType,
   type SessionStamp,
@@ -30,10 +30,10 @@ export class NodeSession {
     for (;;) {
       const stamp = this.next();
       if (stamp) return stamp;
-      if (this.#writes && this.#writes.unanswered >= mostUnanswered)
+      if (this.#writes && this.#writes.unanswered >= maxUnanswered)
         throw new DcacheError(
           'busy',
-          `${mostUnanswered} writes of this node wait for the leader; try again in a moment`,
+          `${maxUnanswered} writes of this node wait for the leader; try again in a moment`,
         );
       // An old write is still unanswered. It keeps its session, and later writes get a new one.
       this.#writes = undefined;

@@ -27,7 +27,7 @@ interface Segment {
 /** The latest changes of the cache, in the order of the log: as many as fit into a fixed number of bytes. */
 export class ChangeRing {
   readonly #segmentBytes: number;
-  readonly #mostSegments: number;
+  readonly #maxSegments: number;
   readonly #segments: Segment[] = [];
   /** The number of `#segments[0]`. */
   #first = 0;
@@ -37,7 +37,7 @@ export class ChangeRing {
   /** A segment must have room for the longest key. */
   constructor(maxBytes: number, segmentBytes: number = defaultSegmentBytes) {
     this.#segmentBytes = segmentBytes;
-    this.#mostSegments = Math.max(2, Math.floor(maxBytes / segmentBytes));
+    this.#maxSegments = Math.max(2, Math.floor(maxBytes / segmentBytes));
   }
 
   /** The address of the oldest record. */
@@ -115,7 +115,7 @@ export class ChangeRing {
 
   #nextSegment(): Segment {
     let bytes: Uint8Array | undefined;
-    if (this.#segments.length === this.#mostSegments) {
+    if (this.#segments.length === this.#maxSegments) {
       const oldest = this.#segments.shift()!;
       this.#first++;
       this.#gone = oldest.last;

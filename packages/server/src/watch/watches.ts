@@ -23,11 +23,11 @@ export interface Taken {
 /**
  * The number of changes that are queued for a watch, as addresses in the ring. The watch finds further ones by itself.
  */
-const mostQueued = 1_024;
+const maxQueued = 1_024;
 /** The approximate size of one result of `take`, and the number of changes of other keys that it may skip. */
-const mostTaken = 256;
-const mostTakenBytes = 65_536;
-const mostPassed = 8_192;
+const maxTaken = 256;
+const maxTakenBytes = 65_536;
+const maxPassed = 8_192;
 
 /**
  * All watches of a node. Only the ring stores changes. A watch is a position in the ring, so a watch that does not read
@@ -164,7 +164,7 @@ export class Watch {
   /** `Watches` calls this for each change of the watched keys. Returns true if there was nothing to take before. */
   queue(address: number): boolean {
     if (this.#from !== undefined || this.#isLost) return false;
-    if (this.#queued.length === mostQueued) {
+    if (this.#queued.length === maxQueued) {
       this.#from = address;
       return false;
     }
@@ -194,7 +194,7 @@ export class Watch {
       bytes += change.key.length;
       this.#position = behind;
     };
-    const hasRoom = (): boolean => changes.length < mostTaken && bytes < mostTakenBytes;
+    const hasRoom = (): boolean => changes.length < maxTaken && bytes < maxTakenBytes;
     while (this.#queued.length > 0 && hasRoom()) add(this.#ring.read(this.#queued.shift()!).change);
     if (this.#queued.length === 0 && this.#from !== undefined) this.#look(head, add, hasRoom);
     const isMore = this.#queued.length > 0 || this.#from !== undefined;
@@ -210,7 +210,7 @@ export class Watch {
   /** Searches the ring itself, until it has reached the changes that `Watches` queues. */
   #look(head: number, add: (change: Change) => void, hasRoom: () => boolean): void {
     let from = this.#from!;
-    for (let passed = 0; from < head && passed < mostPassed && hasRoom(); passed++) {
+    for (let passed = 0; from < head && passed < maxPassed && hasRoom(); passed++) {
       const { change, next } = this.#ring.read(from);
       if (this.#isWatched(change)) add(change);
       from = next;

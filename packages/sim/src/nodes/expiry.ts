@@ -46,8 +46,8 @@ export class Expiry {
     const { scheduler } = this.#world;
     if (scheduler.chance(0.3)) return this.#writeSteady();
     const key = `short${++this.#count}`;
-    const [leastMs, mostMs] = scheduler.chance(0.5) ? shortMs : longMs;
-    const ttlMs = Math.round(scheduler.between(leastMs, mostMs));
+    const [minMs, maxMs] = scheduler.chance(0.5) ? shortMs : longMs;
+    const ttlMs = Math.round(scheduler.between(minMs, maxMs));
     this.#ask('set', key, 'x', 'px', String(ttlMs))?.then((reply) => {
       // If the outcome is unknown, the value may be written at any later time.
       if (!(reply instanceof Error)) scheduler.after(patienceMs(ttlMs), () => this.#look(key, patienceMs(ttlMs)));

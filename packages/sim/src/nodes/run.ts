@@ -29,7 +29,7 @@ const msPerOperation = 120;
 
 /** A run should have 10 faults per minute. Some are possible only in certain states or sizes of the cluster. */
 const msPerFault = 6_000;
-const mostExtensions = 4;
+const maxExtensions = 4;
 
 /**
  * Each operation of unknown outcome doubles the states that accounts can be in: with about 18, a checker cannot judge
@@ -168,7 +168,7 @@ class DriverRun {
     await this.#work(scheduler.nowMs + this.#durationMs);
     // Extend a run with few operations or faults until it is meaningful.
     while (this.#history.size < this.#durationMs / msPerOperation) await this.#work(scheduler.nowMs + 1_000);
-    const latestMs = scheduler.nowMs + mostExtensions * this.#durationMs;
+    const latestMs = scheduler.nowMs + maxExtensions * this.#durationMs;
     while (this.#faults.count < this.#durationMs / msPerFault && scheduler.nowMs < latestMs)
       await this.#work(scheduler.nowMs + 1_000);
     for (const client of this.#clients) client.stop();

@@ -6,7 +6,7 @@ interface Held {
   readonly message: Message;
 }
 
-const mostHeld = 60;
+const maxHeld = 60;
 /** Maximum delay after an election. */
 const maxLateMs = 60;
 
@@ -33,7 +33,7 @@ export class LateAnswers {
     const isAnswer = message.type === MessageType.appendResponse || message.type === MessageType.heartbeatResponse;
     if (this.share === 0 || !isAnswer || message.reject || !this.#scheduler.chance(this.share)) return;
     this.#held.push({ from, message });
-    if (this.#held.length > mostHeld) this.#held.splice(this.#scheduler.below(mostHeld), 1);
+    if (this.#held.length > maxHeld) this.#held.splice(this.#scheduler.below(maxHeld), 1);
   }
 
   /** Called after an election. */

@@ -2,7 +2,7 @@ import { type Collection, CollectionType, fromUtf8, type Item, utf8 } from '@dca
 import { DcacheError, type Found, typedValue, wrongType } from '@dcache/protocol/commands';
 
 /** Limit for the logical size of a collection that is returned as one value, in bytes. Its JSON takes about ten milliseconds. */
-export const mostJsonBytes = 1_048_576;
+export const maxJsonBytes = 1_048_576;
 
 /**
  * Converts a collection to a JSON value, for protocols that only have values. Returns a value itself. Must run in the turn in which
@@ -11,7 +11,7 @@ export const mostJsonBytes = 1_048_576;
 export function asValue(found: Found | undefined): Found | undefined {
   const collection = found?.collection;
   if (!found || !collection) return found;
-  if (collection.bytes > mostJsonBytes)
+  if (collection.bytes > maxJsonBytes)
     throw new DcacheError(
       'too-large',
       `the key has a collection of ${collection.size} items, which is too large for one answer; read it in parts with a Redis client`,

@@ -20,10 +20,10 @@ import { derivingItems, isDerivation } from './derived-items.js';
 import { applyingItems, type GradualOperation, type ItemsOutcome, type Refusal } from './items.js';
 
 /** More announced updates are not prepared. */
-const mostPrepared = 8;
+const maxPrepared = 8;
 
 /** A result that no update has used is deleted after so many calls of `tidy`. */
-const mostTidied = 300;
+const maxTidied = 300;
 
 /** The result of an update. */
 export type Prepared =
@@ -122,7 +122,7 @@ export class Preparations {
   onBegin: () => void = () => {};
 
   begin(store: Store, key: Uint8Array, update: ItemsUpdate): void {
-    if (this.#all.length >= mostPrepared) return;
+    if (this.#all.length >= maxPrepared) return;
     // The command is a view of its log entry, so the steps use a copy.
     const name = nameOf(key, update).slice();
     this.#all.push(new Preparation(name, store, readCommand(new ByteReader(name)) as PrepareCommand));
@@ -156,7 +156,7 @@ export class Preparations {
 
   /** Call it periodically. Deletes results of updates that never came, because the leader has failed. */
   tidy(): void {
-    for (const one of [...this.#all]) if (one.isDone && one.tidied++ >= mostTidied) this.#drop(one);
+    for (const one of [...this.#all]) if (one.isDone && one.tidied++ >= maxTidied) this.#drop(one);
   }
 
   #drop(one: Preparation): void {

@@ -3,8 +3,8 @@ import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@
 import type { Cut } from '../collections/items.js';
 
 /** Limits for one write: the size of the added elements in bytes, and the number of removed ones. */
-const mostBytes = 8_192;
-const mostRemoved = 256;
+const maxBytes = 8_192;
+const maxRemoved = 256;
 
 const allRanks = { by: 'rank', from: 0, to: -1 } as const;
 
@@ -61,7 +61,7 @@ function added(
   if (next.at !== at || (at !== 0 && at !== -1)) return undefined;
   let bytes = 0;
   for (const { elements } of [first, next]) for (const element of elements) bytes += element.length + 64;
-  if (bytes > mostBytes) return undefined;
+  if (bytes > maxBytes) return undefined;
   return { type, at, elements: at === 0 ? next.elements.concat(first.elements) : first.elements.concat(next.elements) };
 }
 
@@ -69,7 +69,7 @@ function removed(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'
   const [before, after] = [popOf(first), popOf(next)];
   if (!before || !after || before.isReverse !== after.isReverse) return undefined;
   const most = before.most + after.most;
-  return most > mostRemoved ? undefined : popping(most, before.isReverse);
+  return most > maxRemoved ? undefined : popping(most, before.isReverse);
 }
 
 /** The operation of an update that removes elements from an end. */

@@ -2,7 +2,7 @@ import { CollectionType, type Item } from '@dcache/base';
 import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@dcache/protocol/commands';
 
 /** Limit for the members and values of one write, in bytes. A cache makes room for all of them at once. */
-const mostBytes = 8_192;
+const maxBytes = 8_192;
 
 /**
  * Consecutive writes that put items into one collection, as one write. Each write of the log reads and stores its whole entry, and a
@@ -38,7 +38,7 @@ export class MergedPuts {
     const items = plainItemsOf(next);
     if (!items || (next as ItemsUpdate).event !== this.update.event) return false;
     const bytes = this.#bytes + bytesOf(items);
-    if (bytes > mostBytes) return false;
+    if (bytes > maxBytes) return false;
     this.#bytes = bytes;
     // Each write of a stream begins with its description, and only the last one counts.
     const isRepeated = items[0]!.member === this.#items[0]!.member && this.update.collection === CollectionType.stream;

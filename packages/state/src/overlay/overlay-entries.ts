@@ -27,7 +27,7 @@ export interface OverlayMeter {
 }
 
 /** Maximum number of keys in one transaction, unless a script raises it. All are checked at once. */
-const mostKeys = 100_000;
+const maxKeys = 100_000;
 
 /** The revision of an entry that is not in the log yet. */
 const pending = -1;
@@ -44,7 +44,7 @@ export class OverlayEntries implements EntryTable {
   /** By the names of the keys. */
   readonly states: Map<string, KeyState> = new Map();
   /** The number of `states`, and its limit. */
-  readonly usedKeys: { count: number; max: number } = { count: 0, max: mostKeys };
+  readonly usedKeys: { count: number; max: number } = { count: 0, max: maxKeys };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
   changes = 0;

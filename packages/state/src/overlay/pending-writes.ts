@@ -19,9 +19,9 @@ import { mergedAtEnd } from './merged-list-ends.js';
 import { MergedPuts } from './merged-puts.js';
 
 /** If a value has more partial changes, the log gets the whole value. */
-const mostParts = 16;
+const maxParts = 16;
 /** Size of the replaced writes that stay for keyspace notifications, in bytes. */
-const mostTold = 65_536;
+const maxTold = 65_536;
 
 /** The writes of one key. A later write of the whole key makes them superfluous. */
 interface KeyWrites {
@@ -46,7 +46,7 @@ export class PendingWrites {
   /** `tellsEach`: whether no write is replaced or merged with another one, so that Redis clients are notified of each. */
   constructor(tellsEach = false) {
     this.#tellsEach = tellsEach;
-    this.#toldBytes = tellsEach ? mostTold : 0;
+    this.#toldBytes = tellsEach ? maxTold : 0;
   }
 
   get all(): readonly TransactionWrite[] {
@@ -77,7 +77,7 @@ export class PendingWrites {
   /** Adds a change of a part of a value. `result` is the whole value after it, which can need fewer writes. */
   change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
     const { places, isWhole } = this.#ownOf(name);
-    if ((isWhole && !this.#tellsEach) || places.length >= mostParts) this.set(name, key, result, eventOf(update));
+    if ((isWhole && !this.#tellsEach) || places.length >= maxParts) this.set(name, key, result, eventOf(update));
     else this.update(name, key, update);
   }
 

@@ -6,11 +6,11 @@ import { wordAt, writeWord } from './words.js';
 export const HEADER_BYTES = 24;
 
 /** Longer items have pages of their own. */
-const MOST_SHORT_BYTES = 480;
+const MAX_SHORT_BYTES = 480;
 
 /** Logical size of an item in one tree, which is about its memory. Part of the format. */
 function sizeInTree(bytes: number): number {
-  return bytes <= MOST_SHORT_BYTES ? Math.ceil(1.5 * (bytes + 8)) : 1_024 * Math.ceil(bytes / 1_008) + 64;
+  return bytes <= MAX_SHORT_BYTES ? Math.ceil(1.5 * (bytes + 8)) : 1_024 * Math.ceil(bytes / 1_008) + 64;
 }
 
 /** Logical size of an item in a tree. A member of a sorted set is in two. */

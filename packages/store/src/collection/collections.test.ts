@@ -330,13 +330,13 @@ test('values that replace a large collection use its memory', () => {
     for (let i = 0; i < 200_000; i++) draft.put(item(utf8(`member ${i}`), noBytes, i));
     return true;
   });
-  let most = 0;
+  let max = 0;
   for (let i = 0; i < 100_000; i++) {
     store.set(utf8(`key ${i}`), new Uint8Array(200), { revision: i + 2 });
-    most = Math.max(most, store.stats().allocatedBytes);
+    max = Math.max(max, store.stats().allocatedBytes);
   }
   assert.equal(store.get(utf8('large')), undefined, 'it was evicted at once');
-  assert.ok(most < 1.5 * 24 * 2 ** 20, `${most} bytes`);
+  assert.ok(max < 1.5 * 24 * 2 ** 20, `${max} bytes`);
 });
 
 test('collections stay whole when the keys of two groups are exchanged, and disappear with their group', () => {

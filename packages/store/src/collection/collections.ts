@@ -25,7 +25,7 @@ const IN_TREES = 0x1000;
 /** Number of bytes that are freed for each byte written. */
 const FREED_FOR_WRITTEN = 4;
 /** Maximum number of pages that one write frees. */
-const MOST_FREED = 500;
+const MAX_FREED = 500;
 
 /** A part that is smaller than this share of its collection is copied item by item. */
 const COPIED_SHARE = 1 / 8;
@@ -190,7 +190,7 @@ export class Collections implements TreeMemory {
     if (!this.memory.hasGarbage) return;
     this.#owedBytes += FREED_FOR_WRITTEN * bytes;
     if (this.#owedBytes < this.memory.pageBytes) return;
-    this.memory.compact(Math.min(MOST_FREED, Math.floor(this.#owedBytes / this.memory.pageBytes)));
+    this.memory.compact(Math.min(MAX_FREED, Math.floor(this.#owedBytes / this.memory.pageBytes)));
     this.#owedBytes = 0;
   }
 

@@ -1,13 +1,13 @@
 import { CollectionType, type Combining, copyBytes, item, noBytes, type Steps } from '@dcache/base';
 import { CollectionHeader } from './collection-header.js';
 import { countItem, countSelected, countSize, digest } from './item-count.js';
-import { MOST_MEMBER_BYTES } from './member-key.js';
+import { MAX_MEMBER_BYTES } from './member-key.js';
 import type { PageCursor } from './page-cursor.js';
 import { SCORE_REST_BYTES, ScoreKey } from './score-key.js';
 import { orderingScores } from './score-order.js';
 import { memberItem, scoreIn, withMember } from './selected-item.js';
 import type { TreeMemory } from './stored-collection.js';
-import { MOST_KEY_BYTES, Tree } from './tree.js';
+import { MAX_KEY_BYTES, Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 import { TreeItems } from './tree-items.js';
 
@@ -57,7 +57,7 @@ class Source {
   }
 }
 
-const soughtKey = new Uint8Array(MOST_KEY_BYTES);
+const soughtKey = new Uint8Array(MAX_KEY_BYTES);
 
 /** As in Redis, the sum of both infinities is 0, and 0 times infinity, too. */
 function orZero(score: number): number {
@@ -104,7 +104,7 @@ class Result {
     if (score === 0) score = 0;
     scoreKey.set(score);
     scoreKey.writeWhole(scoreValue);
-    if (tree.keyBytes <= MOST_MEMBER_BYTES) {
+    if (tree.keyBytes <= MAX_MEMBER_BYTES) {
       digest.countScored(this.#header.digest, tree.bytes, tree.keyAt, tree.keyBytes, score, 1);
       countSize(this.#header, this.#type, tree.keyBytes, 0, 1);
       this.#members.addKeyOf(tree, scoreValue);
@@ -141,7 +141,7 @@ class Result {
       view.end = keyAt + keyBytes;
     });
     const builder = new TreeBuilder(memory, SPARE_BYTES);
-    const key = new Uint8Array(MOST_KEY_BYTES);
+    const key = new Uint8Array(MAX_KEY_BYTES);
     for (let i = 0; i < order.length; i++) {
       if (i % STEP_ITEMS === 0) yield;
       const at = order[i]!;
@@ -150,7 +150,7 @@ class Result {
       scoreKey.write(key);
       copyBytes(bytes, keyAt, key, SCORE_REST_BYTES, keyBytes);
       const value =
-        keyBytes <= MOST_MEMBER_BYTES ? noBytes : withMember(memberItem(one, CollectionType.sortedSet).member, noBytes);
+        keyBytes <= MAX_MEMBER_BYTES ? noBytes : withMember(memberItem(one, CollectionType.sortedSet).member, noBytes);
       builder.add(scoreKey.head, key, SCORE_REST_BYTES + keyBytes, value);
     }
     return builder.finish();

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { seededHash } from '../hash.js';
 
 /** Longer members do not fit into a page. Part of the format, like the functions below. */
-export const MOST_MEMBER_BYTES = 400;
+export const MAX_MEMBER_BYTES = 400;
 const HASH_BYTES = 32;
-const KEPT_BYTES = MOST_MEMBER_BYTES + 1 - HASH_BYTES;
+const KEPT_BYTES = MAX_MEMBER_BYTES + 1 - HASH_BYTES;
 
 /**
  * The hash that orders the members of hashes and sets. It has no secret seed, because the order must be equal on all replicas.
@@ -17,7 +17,7 @@ export const memberHash: (bytes: Uint8Array, at: number, length: number) => numb
  * long member is longer than every short one, so it is never equal to another member.
  */
 export function memberKey(member: Uint8Array): Uint8Array {
-  if (member.length <= MOST_MEMBER_BYTES) return member;
+  if (member.length <= MAX_MEMBER_BYTES) return member;
   const key = new Uint8Array(KEPT_BYTES + HASH_BYTES);
   key.set(member.subarray(0, KEPT_BYTES));
   key.set(createHash('sha256').update(member).digest(), KEPT_BYTES);

@@ -107,8 +107,8 @@ export class PageCursor {
   /** Compares the key of the current item, without its head. */
   protected compare(key: Uint8Array, keyBytes: number): number {
     const { bytes, keyAt } = this;
-    const least = Math.min(this.keyBytes, keyBytes);
-    for (let i = 0; i < least; i++) {
+    const min = Math.min(this.keyBytes, keyBytes);
+    for (let i = 0; i < min; i++) {
       const difference = bytes[keyAt + i]! - key[i]!;
       if (difference !== 0) return difference;
     }

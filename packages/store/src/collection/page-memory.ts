@@ -29,7 +29,7 @@ const LONG = 0xffff;
 /** The level of an unused page. */
 const FREE = 0xfffe;
 /** Maximum number of pages of deleted trees that `take` visits. */
-const MOST_TRIES = 8;
+const MAX_TRIES = 8;
 
 /** The changes of an attempt, which end with it. */
 interface Attempt {
@@ -229,12 +229,12 @@ export class PageMemory implements SegmentOwner {
 
   /** Writes a value to pages of its own. Returns the first one, which `freeTree` frees. */
   writeLong(value: Uint8Array): number {
-    const most = PAGE_BYTES - HEAD_BYTES;
+    const max = PAGE_BYTES - HEAD_BYTES;
     let next = 0;
     // Starts with the last page, because each one contains the id of the next.
-    for (let start = Math.floor((value.length - 1) / most) * most; start >= 0; start -= most) {
+    for (let start = Math.floor((value.length - 1) / max) * max; start >= 0; start -= max) {
       const id = this.take(LONG);
-      this.bytes[this.segmentOf(id)]!.set(value.subarray(start, start + most), this.at(id) + HEAD_BYTES);
+      this.bytes[this.segmentOf(id)]!.set(value.subarray(start, start + max), this.at(id) + HEAD_BYTES);
       this.words[this.segmentOf(id)]![this.at(id) / 4 + NEXT] = next;
       next = id;
     }
@@ -243,10 +243,10 @@ export class PageMemory implements SegmentOwner {
 
   readLong(id: number, length: number): Uint8Array {
     const value = new Uint8Array(length);
-    const most = PAGE_BYTES - HEAD_BYTES;
-    for (let start = 0; start < length; start += most) {
+    const max = PAGE_BYTES - HEAD_BYTES;
+    for (let start = 0; start < length; start += max) {
       const at = this.at(id) + HEAD_BYTES;
-      value.set(this.bytes[this.segmentOf(id)]!.subarray(at, at + Math.min(most, length - start)), start);
+      value.set(this.bytes[this.segmentOf(id)]!.subarray(at, at + Math.min(max, length - start)), start);
       id = this.#nextOf(id);
     }
     return value;
@@ -318,7 +318,7 @@ export class PageMemory implements SegmentOwner {
   }
 
   #takeFromTree(): number | undefined {
-    for (let tries = 0; tries < MOST_TRIES; tries++) {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
       const id = this.#trees.pop();
       if (id === undefined) return undefined;
       if (this.#sharesOf(id) > 0) {
@@ -359,8 +359,8 @@ export class PageMemory implements SegmentOwner {
   }
 }
 
-function grown(numbers: Uint32Array, least: number): Uint32Array<ArrayBuffer> {
-  const more = new Uint32Array(Math.max(least + 1, 2 * numbers.length));
+function grown(numbers: Uint32Array, min: number): Uint32Array<ArrayBuffer> {
+  const more = new Uint32Array(Math.max(min + 1, 2 * numbers.length));
   more.set(numbers);
   return more;
 }

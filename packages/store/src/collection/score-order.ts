@@ -4,7 +4,7 @@ import { ScoreKey } from './score-key.js';
 const DIGIT_BITS = 16;
 const DIGITS = 1 << DIGIT_BITS;
 /** Fewer scores are sorted by comparisons, because counting digits has a constant cost. */
-const LEAST_COUNTED = 4_096;
+const MIN_COUNTED = 4_096;
 
 /** Scores that are visited in one step. */
 const STEP_SCORES = 16_384;
@@ -43,7 +43,7 @@ function* orderingBy(
 ): Steps<Uint32Array> {
   let order = new Uint32Array(scores.length);
   for (let at = 0; at < order.length; at++) order[at] = at;
-  if (scores.length < LEAST_COUNTED)
+  if (scores.length < MIN_COUNTED)
     return order.sort((one, other) => scores[one]! - scores[other]! || compare(one, other));
   const [heads, rests] = [new Uint32Array(scores.length), new Uint32Array(scores.length)];
   const key = new ScoreKey();
@@ -104,9 +104,9 @@ function compareTexts(one: TextView, other: TextView): number {
   return one.bytes[one.start + common]! - other.bytes[other.start + common]!;
 }
 
-/** The number of equal bytes at the start of two texts, at most `most`. */
-function commonBytes(one: TextView, other: TextView, most: number): number {
-  const end = Math.min(most, other.end - other.start);
+/** The number of equal bytes at the start of two texts, at most `max`. */
+function commonBytes(one: TextView, other: TextView, max: number): number {
+  const end = Math.min(max, other.end - other.start);
   let at = 0;
   while (at < end && one.bytes[one.start + at] === other.bytes[other.start + at]) at++;
   return at;

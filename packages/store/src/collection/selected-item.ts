@@ -1,6 +1,6 @@
 import { CollectionType, type Item, noBytes } from '@dcache/base';
 import { copiedItem, copyOf } from './item-copy.js';
-import { MOST_MEMBER_BYTES } from './member-key.js';
+import { MAX_MEMBER_BYTES } from './member-key.js';
 import { readScore, SCORE_REST_BYTES, scoreOf } from './score-key.js';
 import type { Tree } from './tree.js';
 
@@ -17,7 +17,7 @@ export function orderedItem(tree: Tree, type: CollectionType): Item {
       return copiedItem(noBytes, tree.value());
     case CollectionType.sortedSet: {
       const score = scoreOf(tree.head, tree.bytes, tree.keyAt);
-      const isLong = tree.keyBytes > SCORE_REST_BYTES + MOST_MEMBER_BYTES;
+      const isLong = tree.keyBytes > SCORE_REST_BYTES + MAX_MEMBER_BYTES;
       const member = isLong
         ? splitMember(tree.value())[0]
         : copyOf(tree.bytes, tree.keyAt + SCORE_REST_BYTES, tree.valueAt);
@@ -30,7 +30,7 @@ export function orderedItem(tree: Tree, type: CollectionType): Item {
 
 /** An item of the tree that is ordered by members. `known` is its member, if the caller has it. */
 export function memberItem(tree: Tree, type: CollectionType, known?: Uint8Array): Item {
-  const isLong = tree.keyBytes > MOST_MEMBER_BYTES;
+  const isLong = tree.keyBytes > MAX_MEMBER_BYTES;
   if (type === CollectionType.sortedSet) {
     const score = scoreIn(tree);
     return copiedItem(isLong ? splitMember(tree.value())[0] : (known ?? shortMember(tree)), noBytes, score);
@@ -41,14 +41,14 @@ export function memberItem(tree: Tree, type: CollectionType, known?: Uint8Array)
 
 /** The score of the selected member, which is at the end of its value. */
 export function scoreIn(tree: Tree): number {
-  if (tree.keyBytes <= MOST_MEMBER_BYTES) return readScore(tree.bytes, tree.valueAt);
+  if (tree.keyBytes <= MAX_MEMBER_BYTES) return readScore(tree.bytes, tree.valueAt);
   const value = tree.value();
   return readScore(value, value.length - SCORE_BYTES);
 }
 
 /** The value of an item in a tree. */
 export function withMember(member: Uint8Array, value: Uint8Array): Uint8Array {
-  if (member.length <= MOST_MEMBER_BYTES) return value;
+  if (member.length <= MAX_MEMBER_BYTES) return value;
   const stored = new Uint8Array(LENGTH_BYTES + member.length + value.length);
   new DataView(stored.buffer).setUint32(0, member.length);
   stored.set(member, LENGTH_BYTES);

@@ -16,10 +16,10 @@ import type { Tree } from './tree.js';
 import { type Roots, TreeItems } from './tree-items.js';
 
 /** Limits of packed collections. Part of the format, because the form of a collection affects its size. */
-const MOST_PACKED_BYTES = 4_096;
-const MOST_PACKED_ITEMS = 128;
+const MAX_PACKED_BYTES = 4_096;
+const MAX_PACKED_ITEMS = 128;
 /** A tree with fewer logical bytes is packed again. Then it has about half of the limit above. */
-const LEAST_TREE_BYTES = 3_072;
+const MIN_TREE_BYTES = 3_072;
 
 /** The memory of large collections, and the object that works on it. */
 export interface TreeMemory {
@@ -29,7 +29,7 @@ export interface TreeMemory {
 
 /** Whether a packed collection has space for some more items. */
 export function staysPacked(packed: PackedItems, items: number, bytes: number): boolean {
-  return packed.bytes + bytes <= MOST_PACKED_BYTES && packed.size + items <= MOST_PACKED_ITEMS;
+  return packed.bytes + bytes <= MAX_PACKED_BYTES && packed.size + items <= MAX_PACKED_ITEMS;
 }
 
 /** Deletes the trees of a collection, in constant time. */
@@ -108,9 +108,9 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
     return this.#items.countBefore(member, orEqual);
   }
 
-  search(element: Uint8Array, rank: number, step: 1 | -1, most: number = Number.POSITIVE_INFINITY): number | undefined {
-    const found = rank >= 0 && rank < this.size ? this.#items.search(element, rank, step, most) : undefined;
-    return found !== undefined && Math.abs(found - rank) < most ? found : undefined;
+  search(element: Uint8Array, rank: number, step: 1 | -1, max: number = Number.POSITIVE_INFINITY): number | undefined {
+    const found = rank >= 0 && rank < this.size ? this.#items.search(element, rank, step, max) : undefined;
+    return found !== undefined && Math.abs(found - rank) < max ? found : undefined;
   }
 
   at(rank: number): Item | undefined {
@@ -204,8 +204,7 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
 
   /** Packs a small collection, and deletes its trees. */
   pack(): void {
-    if (this.#items instanceof PackedItems || this.bytes >= LEAST_TREE_BYTES || this.size > MOST_PACKED_ITEMS / 2)
-      return;
+    if (this.#items instanceof PackedItems || this.bytes >= MIN_TREE_BYTES || this.size > MAX_PACKED_ITEMS / 2) return;
     const packed = new PackedItems(this.type);
     this.#items.each((one) => append(packed, one));
     freeTrees(this.#trees.memory, this.#items.roots);

@@ -1,7 +1,7 @@
 import { assert } from '@dcache/base';
 import { itemBytes, numberAt, PageCursor, writeNumber } from './page-cursor.js';
 import { HEAD_BYTES, type PageMemory } from './page-memory.js';
-import { MOST_KEY_BYTES } from './tree.js';
+import { MAX_KEY_BYTES } from './tree.js';
 
 /** Free bytes in each page of a tree to which items are added in any place, so that not every addition divides a page. */
 export const SPARE_BYTES = 128;
@@ -42,7 +42,7 @@ export class TreeBuilder extends PageCursor {
   }
 
   #add(head: number, key: Uint8Array, keyAt: number, keyBytes: number, value: Uint8Array): void {
-    assert(keyBytes <= MOST_KEY_BYTES, `a key of ${keyBytes} bytes is too long for a page`);
+    assert(keyBytes <= MAX_KEY_BYTES, `a key of ${keyBytes} bytes is too long for a page`);
     const isLong = itemBytes(keyBytes, value.length) > (this.memory.pageBytes - HEAD_BYTES) / 2;
     const stored = isLong ? new Uint8Array(LONG_BYTES) : value;
     if (isLong) {

@@ -8,7 +8,7 @@ import { memberHash, memberKey } from './member-key.js';
 import { SCORE_REST_BYTES, ScoreKey, scoreOf } from './score-key.js';
 import { scoresWithout } from './scores-without.js';
 import { memberItem, orderedItem, scoreIn, withMember } from './selected-item.js';
-import { MOST_KEY_BYTES, type Tree } from './tree.js';
+import { MAX_KEY_BYTES, type Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 
 const SCORE_BYTES = 8;
@@ -27,7 +27,7 @@ export interface Roots {
 const STEP_ITEMS = 256;
 
 /** Maximum number of items that are always removed one by one. */
-const MOST_SINGLE = 256;
+const MAX_SINGLE = 256;
 /** If more than this share of the items is removed, the others are copied to new trees. */
 const REBUILT_SHARE = 1 / 8;
 /** If less than this share of the items is kept, copying it costs less than reading the items of a removed range. */
@@ -35,7 +35,7 @@ const KEPT_SHARE = 1 / 4;
 
 const scoreKey = new ScoreKey();
 /** The key of a member of a sorted set in the tree of scores. */
-const orderKey = new Uint8Array(MOST_KEY_BYTES);
+const orderKey = new Uint8Array(MAX_KEY_BYTES);
 
 /**
  * The items of a collection in trees. A hash or set is ordered by the hash of the members, and a stream by the members. A sorted set has a second tree, which finds
@@ -102,9 +102,9 @@ export class TreeItems implements Items {
     return this.#tree.rank();
   }
 
-  search(element: Uint8Array, rank: number, step: 1 | -1, most: number = Number.POSITIVE_INFINITY): number | undefined {
+  search(element: Uint8Array, rank: number, step: 1 | -1, max: number = Number.POSITIVE_INFINITY): number | undefined {
     this.#tree.seekRank(this.#ordered, rank);
-    const distance = this.#tree.distanceTo(element, step, most);
+    const distance = this.#tree.distanceTo(element, step, max);
     return distance === undefined ? undefined : rank + step * distance;
   }
 
@@ -162,7 +162,7 @@ export class TreeItems implements Items {
   *removingAt(rank: number, count: number): Steps<void> {
     const { size, type } = this;
     if (type === CollectionType.sortedSet) yield* this.#removeScores(rank, count);
-    if (count > MOST_SINGLE && count > size - size * KEPT_SHARE) yield* this.#keepOthers(rank, count);
+    if (count > MAX_SINGLE && count > size - size * KEPT_SHARE) yield* this.#keepOthers(rank, count);
     else if (type === CollectionType.list) yield* this.#removeElements(rank, count);
     else yield* this.#removeRange(rank, count, () => countSelected(this.header, this.type, this.#tree, -1));
   }
@@ -180,7 +180,7 @@ export class TreeItems implements Items {
 
   /** Whether building new trees costs less than removing this number of items from the old ones. */
   #isMany(count: number): boolean {
-    return count > MOST_SINGLE && count > this.size * REBUILT_SHARE;
+    return count > MAX_SINGLE && count > this.size * REBUILT_SHARE;
   }
 
   /**

@@ -9,7 +9,7 @@ const CHILD_BYTES = 8;
 /** The value of an item whose real value is in pages of its own: first page:u32 | length:u32. */
 const LONG_BYTES = 8;
 /** The length of the longest key without its head. */
-export const MOST_KEY_BYTES = 480;
+export const MAX_KEY_BYTES = 480;
 const noBytes = new Uint8Array(0);
 const child = new Uint8Array(CHILD_BYTES);
 const long = new Uint8Array(LONG_BYTES);
@@ -125,8 +125,8 @@ export class Tree extends PageCursor {
     return copyOf(bytes, valueAt, valueAt + valueBytes);
   }
 
-  /** The number of steps from the selected item to the first one with this value. After `most` items, the search can end. */
-  distanceTo(value: Uint8Array, step: 1 | -1, most: number): number | undefined {
+  /** The number of steps from the selected item to the first one with this value. After `max` items, the search can end. */
+  distanceTo(value: Uint8Array, step: 1 | -1, max: number): number | undefined {
     let distance = 0;
     do {
       this.use(this.#pages[this.#depth]!);
@@ -135,7 +135,7 @@ export class Tree extends PageCursor {
         this.item(place);
         if (this.#hasValue(value)) return distance;
       }
-    } while (distance < most && this.#nextLeaf(step));
+    } while (distance < max && this.#nextLeaf(step));
     return undefined;
   }
 
@@ -146,7 +146,7 @@ export class Tree extends PageCursor {
 
   /** Adds an item before the selected one. */
   insert(root: number, head: number, key: Uint8Array, keyBytes: number, value: Uint8Array): number {
-    if (keyBytes > MOST_KEY_BYTES) assert(false, `a key of ${keyBytes} bytes is too long for a page`);
+    if (keyBytes > MAX_KEY_BYTES) assert(false, `a key of ${keyBytes} bytes is too long for a page`);
     const owned = this.#own(root, 1);
     const place = this.#places[this.#depth]!;
     if (itemBytes(keyBytes, value.length) <= (this.memory.pageBytes - HEAD_BYTES) / 2)

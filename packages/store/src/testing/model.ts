@@ -14,7 +14,7 @@ export interface ModelEntry {
 }
 
 /** Maximum number of accessed entries that the hand skips. Equal to the constant of the store. */
-const MOST_STEPS = 4096;
+const MAX_STEPS = 4096;
 
 /**
  * A simple model of the store, with objects, arrays and searches. The store must return the same as this model for any
@@ -118,8 +118,8 @@ export class Model {
   touch(key: string): void {
     const entry = this.get(key);
     if (entry === undefined) return;
-    const most = this.eviction === 'sieve' ? 1 : this.eviction === 's3fifo' ? 3 : 0;
-    entry.touches = Math.min(most, entry.touches + 1);
+    const max = this.eviction === 'sieve' ? 1 : this.eviction === 's3fifo' ? 3 : 0;
+    entry.touches = Math.min(max, entry.touches + 1);
   }
 
   /** Entries expire in the order of their time, then their revision, then their key. */
@@ -178,7 +178,7 @@ export class Model {
   /** NSDI 2024, algorithm 1: the hand moves from old to new entries and evicts the first one without an access. */
   private evictSieve(): void {
     let at = this.hand === undefined ? 0 : this.main.indexOf(this.hand);
-    for (let step = 0; step < MOST_STEPS; step++) {
+    for (let step = 0; step < MAX_STEPS; step++) {
       const entry = this.entries.get(this.main[at]!)!;
       if (entry.touches === 0) break;
       entry.touches = 0;
@@ -194,7 +194,7 @@ export class Model {
     if (this.main.length === 0 || this.liveBytes(this.small) * 10 >= this.maxBytes) {
       while (this.small.length > 0) {
         const entry = this.entries.get(this.small[0]!)!;
-        if (entry.touches < 2 || steps++ >= MOST_STEPS) {
+        if (entry.touches < 2 || steps++ >= MAX_STEPS) {
           this.remove(entry.key);
           this.ghosts.push(entry.key);
           while (this.ghosts.length > Math.floor(this.entries.size * 0.9)) this.ghosts.shift();
@@ -207,7 +207,7 @@ export class Model {
     }
     for (;;) {
       const entry = this.entries.get(this.main[0]!)!;
-      if (entry.touches === 0 || steps++ >= MOST_STEPS) {
+      if (entry.touches === 0 || steps++ >= MAX_STEPS) {
         this.remove(entry.key);
         return;
       }

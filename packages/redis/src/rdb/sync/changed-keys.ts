@@ -3,7 +3,7 @@ import { nameOf } from '@dcache/state';
 import { CopyEnded } from './copy-output.js';
 
 /** Limit for the memory of the keys that wait, and the memory of a key without its text. In bytes. */
-const mostBytes = 33_554_432;
+const maxBytes = 33_554_432;
 const overheadBytes = 64;
 
 /** The keys that have changed since a copy got them, oldest first. A key waits once, however often it changes. */
@@ -22,7 +22,7 @@ export class ChangedKeys {
     else {
       const { size } = this.#names;
       if (this.#names.add(nameOf(key)).size > size) this.#bytes += key.length + overheadBytes;
-      if (this.#bytes > mostBytes) this.#fault = 'the keys change faster than the client reads';
+      if (this.#bytes > maxBytes) this.#fault = 'the keys change faster than the client reads';
     }
     this.onChange();
   }

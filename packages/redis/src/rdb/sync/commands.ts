@@ -7,7 +7,7 @@ import { Copy, type CopyOptions } from './copy.js';
 import { CopyEnded } from './copy-output.js';
 
 /** Maximum number of copies that one node sends. Each can keep the old state of all entries in memory. */
-const mostCopies = 2;
+const maxCopies = 2;
 
 const asked = new WeakMap<RespClient, CopyOptions>();
 const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
@@ -54,8 +54,8 @@ function sync(_: Arguments, client: RespClient): RespReply {
   if (server.engine) throw new RespError('ERR the engine has the data of this node; copy it from there');
   if (server.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
-  if (copies.size >= mostCopies)
-    throw new RespError(`ERR this node sends ${mostCopies} copies already; ask another node, or try again later`);
+  if (copies.size >= maxCopies)
+    throw new RespError(`ERR this node sends ${maxCopies} copies already; ask another node, or try again later`);
   const copy = new Copy(client, { ...options });
   copies.set(client, copy);
   begun.set(server, copiesOf(server) + 1);

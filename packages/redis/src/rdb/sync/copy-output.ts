@@ -3,10 +3,10 @@ import { RespEncoded } from '@dcache/protocol/commands';
 import type { RespClient } from '../../command/command.js';
 
 /** Nothing more is sent while the client has not read this number of bytes. */
-const mostUnreadBytes = 262_144;
+const maxUnreadBytes = 262_144;
 /** Interval at which a slow client is checked, and the time after which one that reads nothing loses its copy. In milliseconds. */
 const checkMs = 5;
-const mostStalledMs = 60_000;
+const maxStalledMs = 60_000;
 
 /** The client has disconnected, reads nothing, or may no longer get the copy. */
 export class CopyEnded extends Error {}
@@ -24,8 +24,8 @@ export class CopyOutput {
     let at = 0;
     do {
       await this.#waitForRoom();
-      this.#push([bytes.subarray(at, at + mostUnreadBytes)]);
-      at += mostUnreadBytes;
+      this.#push([bytes.subarray(at, at + maxUnreadBytes)]);
+      at += maxUnreadBytes;
     } while (at < bytes.length);
   }
 
@@ -33,9 +33,9 @@ export class CopyOutput {
     const { server, buffered } = this.#client;
     const { clock, resources } = server;
     if (!resources.slices.hasTime) await resources.slices.next();
-    const untilMs = clock.monotonicMs() + mostStalledMs;
-    while (buffered().replies > mostUnreadBytes) {
-      if (clock.monotonicMs() > untilMs) throw new CopyEnded(`the client has read nothing for ${mostStalledMs} ms`);
+    const untilMs = clock.monotonicMs() + maxStalledMs;
+    while (buffered().replies > maxUnreadBytes) {
+      if (clock.monotonicMs() > untilMs) throw new CopyEnded(`the client has read nothing for ${maxStalledMs} ms`);
       await pause(clock, checkMs);
       this.#push([]);
     }

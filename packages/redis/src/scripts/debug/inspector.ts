@@ -10,7 +10,7 @@ local getinfo, getlocal, protectedCall = loaded.debug.getinfo, loaded.debug.getl
 local loadstring, next, pcall, rawget, select, tonumber, tostring, type, unpack, globals =
   loadstring, next, pcall, rawget, select, tonumber, tostring, type, unpack, _G
 local format, gsub, sub, concat = string.format, string.gsub, string.sub, table.concat
-local mostDepth, mostLevels, repeatedBytes = 10, 200, 65536
+local maxDepth, maxLevels, repeatedBytes = 10, 200, 65536
 
 -- A value as text, which ends soon after 'left' bytes.
 local function show(value, left)
@@ -21,7 +21,7 @@ local function show(value, left)
     if kind == 'string' then add(ask('quote', sub(value, 1, left > 0 and left or 0)))
     elseif kind == 'nil' or kind == 'boolean' or kind == 'number' then add(tostring(value))
     elseif kind ~= 'table' then add('"' .. gsub(tostring(value), ': ', '@') .. '"')
-    elseif depth == mostDepth then add('{...}')
+    elseif depth == maxDepth then add('{...}')
     else
       local count, isList = 0, true
       for key in next, value do
@@ -47,7 +47,7 @@ end
 
 -- Calls 'each' for the running functions of the script, the innermost first, until it returns true.
 local function frames(each)
-  for level = 2, mostLevels do
+  for level = 2, maxLevels do
     local frame = getinfo(level, 'Snl')
     if not frame then return false end
     if frame.source == '@user_script' then

@@ -4,11 +4,11 @@ import type { Arguments } from '../../command/command.js';
 import { quoted } from '../../shared/monitors.js';
 
 /** Limit for the lines of one reply, in bytes. */
-export const mostOutputBytes = 1_048_576;
+export const maxOutputBytes = 1_048_576;
 /** The approximate memory of a line in addition to its text. */
 const lineBytes = 32;
 /** The number of arguments that are shown of a command. */
-const mostShown = 10;
+const maxShown = 10;
 
 /** The source of a script, its breakpoints, and the settings of the debugging session. */
 export class View {
@@ -38,22 +38,22 @@ export class Output {
 
   /** The lines, and then those that must not be left out. */
   toReply(...last: readonly string[]): RespSimple[] {
-    const cut = this.#isFull ? [`<hint> The output was cut after ${mostOutputBytes} bytes.`] : [];
+    const cut = this.#isFull ? [`<hint> The output was cut after ${maxOutputBytes} bytes.`] : [];
     return [...this.#lines, ...[...cut, ...last].map(toLine)];
   }
 
   /** The number of bytes of a value that are needed to show it. */
   get valueBytes(): number {
-    return Math.min(this.#view.maxLength || mostOutputBytes, mostOutputBytes);
+    return Math.min(this.#view.maxLength || maxOutputBytes, maxOutputBytes);
   }
 
   get #isFull(): boolean {
-    return this.#bytes > mostOutputBytes;
+    return this.#bytes > maxOutputBytes;
   }
 
   add(text: string): void {
     if (this.#isFull) return;
-    this.#lines.push(toLine(text.slice(0, mostOutputBytes - this.#bytes)));
+    this.#lines.push(toLine(text.slice(0, maxOutputBytes - this.#bytes)));
     this.#bytes += text.length + lineBytes;
   }
 
@@ -83,8 +83,8 @@ export class Output {
   /** Adds a command of the script with its reply. */
   addCall(args: Arguments, reply: RespReply, version: RespVersion): void {
     if (this.#isFull) return;
-    const more = args.length > mostShown ? ` ... (${args.length - mostShown} more)` : '';
-    this.add(`<redis> ${args.slice(0, mostShown).map(nameOf).join(' ')}${more}`);
+    const more = args.length > maxShown ? ` ... (${args.length - maxShown} more)` : '';
+    this.add(`<redis> ${args.slice(0, maxShown).map(nameOf).join(' ')}${more}`);
     if (reply instanceof RespError) {
       // As in Redis, a command that was not started has no reply.
       const isRefused = / from (read-only )?scripts?\.?$/.test(reply.message);
@@ -105,8 +105,8 @@ const brackets: Readonly<Record<string, readonly [string, string]>> = {
   '%': ['{', '}'],
 };
 
-/** A reply as text, which ends soon after `mostBytes`. It is encoded first, because the protocol decides its shape. */
-function describe(reply: RespReply, version: RespVersion, mostBytes: number): string {
+/** A reply as text, which ends soon after `maxBytes`. It is encoded first, because the protocol decides its shape. */
+function describe(reply: RespReply, version: RespVersion, maxBytes: number): string {
   const writer = new RespReplyWriter();
   writer.version = version;
   writer.write(reply);
@@ -127,13 +127,13 @@ function describe(reply: RespReply, version: RespVersion, mostBytes: number): st
     else if (count < 0) text += 'NULL';
     else if (around) {
       text += around[0];
-      for (let item = 0; item < (kind === '%' ? 2 * count : count) && text.length <= mostBytes; item++) {
+      for (let item = 0; item < (kind === '%' ? 2 * count : count) && text.length <= maxBytes; item++) {
         if (item > 0) text += kind === '%' && item % 2 === 1 ? ' => ' : ',';
         addNext();
       }
       text += around[1];
     } else {
-      text += quoted(bytes.subarray(at, at + Math.min(count, mostBytes)));
+      text += quoted(bytes.subarray(at, at + Math.min(count, maxBytes)));
       at += count + 2;
     }
   };

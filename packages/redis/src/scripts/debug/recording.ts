@@ -5,7 +5,7 @@ import { nameOf } from '@dcache/state';
 import type { Arguments, Entries } from '../../command/command.js';
 
 /** Limit for the memory of one session, in bytes. */
-const mostBytes = 33_554_432;
+const maxBytes = 33_554_432;
 /** The approximate memory of a call, a key or an argument in addition to its bytes. */
 export const overheadBytes = 256;
 
@@ -43,11 +43,8 @@ export class Recording {
 
   /** Throws a `DcacheError` if there is no room for this number of additional bytes. */
   checkRoom(bytes: number): void {
-    if (this.bytes + bytes > mostBytes)
-      throw new DcacheError(
-        'too-large',
-        `the debugger keeps at most ${mostBytes} bytes for a script; nothing was done`,
-      );
+    if (this.bytes + bytes > maxBytes)
+      throw new DcacheError('too-large', `the debugger keeps at most ${maxBytes} bytes for a script; nothing was done`);
   }
 
   addChecks(checks: readonly Check[]): void {

@@ -6,7 +6,7 @@ import type { Goal } from './replay.js';
 /** The number of lines that `list` shows before and after a line. */
 const listDistance = 5;
 /** The smallest value of `maxlen`, as in Redis. */
-const leastLength = 60;
+const minLength = 60;
 
 const help = `Commands of the debugger. The first letter is enough.
 step, next            Runs one line.
@@ -61,7 +61,7 @@ export function interpret(args: Arguments, view: View, current: number, output: 
       for (const word of words) changeBreakpoint(word, view, current, output);
       break;
     case 'maxlen':
-      if (first !== undefined) view.maxLength = first <= 0 ? 0 : Math.max(first, leastLength);
+      if (first !== undefined) view.maxLength = first <= 0 ? 0 : Math.max(first, minLength);
       output.add(`<value> replies are ${view.maxLength ? `truncated at ${view.maxLength} bytes` : 'unlimited'}.`);
       break;
     case 'help':

@@ -162,12 +162,12 @@ test('in an idle pool, all members detect a crash within the suspicion time of t
     pool.crash(pool.members[1]!);
     pool.time.run(40_000);
     assert.equal(heard.length, size - 1);
-    const least = minSuspicionMs(4, size, 1000);
+    const min = minSuspicionMs(4, size, 1000);
     const times = heard.map((atMs) => atMs - 30_000);
-    assert.ok(Math.min(...times) >= least, `${size} members: first after ${Math.min(...times)} ms`);
+    assert.ok(Math.min(...times) >= min, `${size} members: first after ${Math.min(...times)} ms`);
     // At most one round of probes in a small pool, then the probe itself, a suspicion with confirmations, and gossip.
-    const most = Math.min(size, 8) * 1000 + 1000 + 6 * least + 2000;
-    assert.ok(Math.max(...times) <= most, `${size} members: last after ${Math.max(...times)} ms`);
+    const max = Math.min(size, 8) * 1000 + 1000 + 6 * min + 2000;
+    assert.ok(Math.max(...times) <= max, `${size} members: last after ${Math.max(...times)} ms`);
   }
 });
 

@@ -292,7 +292,7 @@ export class SimulatedPool {
     return this.#between(this.#options.latencyMs ?? [1, 5]);
   }
 
-  #between([least, most]: readonly [number, number]): number {
-    return least + (most - least) * this.#random.next();
+  #between([min, max]: readonly [number, number]): number {
+    return min + (max - min) * this.#random.next();
   }
 }

@@ -21,7 +21,7 @@ type GetNear =
   (typeof cacheServiceV1)['getNear'] extends GrpcMethod<infer Request, infer Response> ? Run<Request, Response> : never;
 
 /** Maximum number of unread messages. The near cache of a client that exceeds it is closed. */
-const mostUnread = 1_000;
+const maxUnread = 1_000;
 
 /** `dcache.v1.Cache/Near`. */
 export function nearCall(near: NearCaches | undefined, logger: Logger): Handler<(typeof cacheServiceV1)['near']> {
@@ -36,8 +36,8 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): Handler<
       cache = near.open({
         send: (news) => {
           call.write(v1NearResponse(news));
-          if (call.writableLength > mostUnread)
-            near.close(cache, new DcacheError('busy', `the client does not read: ${mostUnread} messages wait for it`));
+          if (call.writableLength > maxUnread)
+            near.close(cache, new DcacheError('busy', `the client does not read: ${maxUnread} messages wait for it`));
         },
         end,
       });

@@ -47,7 +47,7 @@ export interface EngineRequest {
 export class MissingReplicasError extends Error {}
 
 /** Limit for the redirections of one request. */
-const mostRedirections = 5;
+const maxRedirections = 5;
 const shortestPauseMs = 20;
 const longestPauseMs = 500;
 /** After a primary has answered, other servers have this time to report that they are one, too. In milliseconds. */
@@ -138,7 +138,7 @@ export class EngineClient {
       if (!error) return replies;
       const [, kind, host, port] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message) ?? [];
       if (kind === 'MOVED' || /^(READONLY|CLUSTERDOWN|MASTERDOWN)\b/.test(error.message)) void this.search();
-      if (kind === undefined || redirections === mostRedirections || request.node) throw error;
+      if (kind === undefined || redirections === maxRedirections || request.node) throw error;
       node = this.#nodeAt(redirected(host!, Number(port), node));
       isAsking = kind === 'ASK';
     }

@@ -1,7 +1,7 @@
 import type { Lane } from './lane.js';
 
 /** Limit for the idle connections of a pool. */
-const mostIdle = 16;
+const maxIdle = 16;
 
 /** Connections for work that must have a connection to itself. An idle one is used again. */
 export class LanePool {
@@ -17,7 +17,7 @@ export class LanePool {
     const lane = this.#idle.pop() ?? this.#openLane();
     try {
       const result = await run(lane);
-      if (this.#idle.length < mostIdle) this.#idle.push(lane);
+      if (this.#idle.length < maxIdle) this.#idle.push(lane);
       else lane.close();
       return result;
     } catch (error) {

@@ -23,7 +23,7 @@ interface Subscriber {
 
 const retryMs = 50;
 /** How often a new subscription follows a slot that moves. */
-const mostMoves = 20;
+const maxMoves = 20;
 /**
  * Messages of the engine to subscribers: the kind, the name of the subscription, and the channel if it is a pattern.
  */
@@ -63,7 +63,7 @@ export class EngineListener {
         return;
       } catch (error) {
         const isMoved = error instanceof EngineError && error.message.startsWith('MOVED ');
-        if (!isMoved || tries === mostMoves) {
+        if (!isMoved || tries === maxMoves) {
           this.#subscriptions.delete(id);
           throw error;
         }

@@ -1,5 +1,5 @@
 import { nullArray, RespBigNumber, RespDouble, RespMap, RespSet, RespVerbatim } from '@dcache/protocol/commands';
-import { mostReadBytes } from '@dcache/state';
+import { maxReadBytes } from '@dcache/state';
 import { EngineError, type EngineReply, toReply } from './reply.js';
 
 const lineFeed = 0x0a;
@@ -38,7 +38,7 @@ export class ReplyReader {
   /** The rest of a string that is skipped, in bytes. */
   #skippedBytes = 0;
 
-  constructor(maxBytes: number = mostReadBytes) {
+  constructor(maxBytes: number = maxReadBytes) {
     this.#maxBytes = maxBytes;
   }
 
