@@ -28,6 +28,7 @@ export const offsets = {
   state: { top: 8, base: 12, global: 16 },
   global: { strings: 4, stringSlots: 8, threshold: 64, totalBytes: 68 },
   value: { type: 8, bytes: 16 },
+  table: { logNodes: 7, array: 12, nodes: 16, arraySize: 28 },
   string: { length: 12, text: 16 },
   debug: { source: 16, line: 20 },
 } as const;

@@ -2,7 +2,7 @@ import { fromLatin1 } from '@dcache/base';
 import { LuaType, type State } from './c-api.js';
 import { offsets } from './layout.js';
 
-const { state, value, string } = offsets;
+const { state, value, string, table } = offsets;
 
 /**
  * Views of the memory of the module. Values are read from the structures of Lua directly, which saves most calls. A slot is the
@@ -73,6 +73,24 @@ export class Memory {
 
   lengthAt(slot: number): number {
     return this.word(this.word(slot) + string.length);
+  }
+
+  /** False if the table in a slot certainly has only the part for keys from 1 on. */
+  hasNodes(slot: number): boolean {
+    const address = this.word(slot);
+    return this.bytes[address + table.logNodes] !== 0 || this.typeAt(this.word(address + table.nodes)) !== LuaType.nil;
+  }
+
+  /** Pushes an item of the table at this index, if it is in the part for keys from 1 on. Returns whether it is. */
+  protected pushItem(L: State, index: number, position: number): boolean {
+    const address = this.word(this.slot(L, index));
+    if (position > this.word(address + table.arraySize)) return false;
+    const item = this.word(address + table.array) + value.bytes * (position - 1);
+    const { words } = this;
+    const slot = this.#push(L, this.typeAt(item));
+    words[slot >> 2] = words[item >> 2]!;
+    words[(slot >> 2) + 1] = words[(item >> 2) + 1]!;
+    return true;
   }
 
   #push(L: State, type: number): number {

@@ -69,7 +69,8 @@ export class ResultReader<Typed> {
       setError(vm, L, 'ERR reached lua stack limit');
       c.lua_error(L);
     }
-    for (let at = 0; at < fields.length; at++) {
+    const fieldCount = vm.hasNodes(vm.slot(L, table)) ? fields.length : 0;
+    for (let at = 0; at < fieldCount; at++) {
       const field = fields[at]!;
       const isThere = this.#pushField(L, table, this.#names[at]!) === field[1];
       const result = isThere ? this.#typedValue(L, field[0], depth) : undefined;
@@ -78,7 +79,7 @@ export class ResultReader<Typed> {
     }
     const items: LuaResult<Typed>[] = [];
     for (;;) {
-      c.lua_rawgeti(L, table, items.length + 1);
+      vm.getItem(L, table, items.length + 1);
       if (vm.typeAt(vm.slot(L, -1)) === LuaType.nil) break;
       items.push(this.#value(L, depth + 1));
     }

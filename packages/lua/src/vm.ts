@@ -125,6 +125,11 @@ export class Vm extends Memory {
     return address;
   }
 
+  /** `lua_rawgeti` for a position from 1 on. */
+  getItem(L: State, index: number, position: number): void {
+    if (!this.pushItem(L, index, position)) this.c.lua_rawgeti(L, index, position);
+  }
+
   /** Each character is one byte. Returns 1, the number of results. */
   pushText(L: State, text: string): number {
     return this.output.clear().addText(text).push(L);

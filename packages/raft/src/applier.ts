@@ -6,12 +6,16 @@ import { RaftError, wordsOf } from './errors.js';
 import type { StateMachine } from './state-machine.js';
 import { emptyConfState } from './storage.js';
 
+/** The time of entries from this size on is measured. They count as long from this time on, in milliseconds. */
+const notableEntryBytes = 65_536;
+const longEntryMs = 100;
+
 export interface ApplierOptions<Reply> {
   readonly stateMachine: StateMachine<Reply>;
   readonly clock: Clock;
   readonly sliceMs: number;
-  /** Called before an entry that can take long, and after it, when the followers begin to apply it. */
-  readonly onLargeEntry?: () => void;
+  /** Called before an entry that can take long, and after one that has: the followers then begin to apply it. */
+  readonly onLongEntry?: () => void;
   /** Applies the change in the core. */
   readonly applyConfEntry: (entry: Entry) => ConfState;
   /**
@@ -107,16 +111,23 @@ export class Applier<Reply> {
       this.#applyMembership(entry, confState);
       reply = confState;
     } else if (isNew && entry.data.length > 0) {
-      const announce = entry.data.length >= largeEntryBytes ? this.#options.onLargeEntry : undefined;
-      announce?.();
-      reply = this.#applyData(entry);
-      announce?.();
+      reply = entry.data.length < notableEntryBytes ? this.#applyData(entry) : this.#applyLarge(entry);
     }
     if (!isNew) return;
     this.#index = entry.index;
     this.#term = entry.term;
     this.#appliedEntries++;
     this.#options.onApplied(entry.index, entry.term, reply);
+  }
+
+  #applyLarge(entry: Entry): Reply {
+    const { clock, onLongEntry } = this.#options;
+    const isLarge = entry.data.length >= largeEntryBytes;
+    if (isLarge) onLongEntry?.();
+    const startMs = clock.monotonicMs();
+    const reply = this.#applyData(entry);
+    if (isLarge || clock.monotonicMs() - startMs >= longEntryMs) onLongEntry?.();
+    return reply;
   }
 
   #applyData({ index, term, data }: Entry): Reply {

@@ -27,7 +27,7 @@ export class BusyTime {
     this.#durationMs = announcedTimeouts * electionTimeoutMs;
   }
 
-  /** Whether the leader of this term has announced work that may still last. */
+  /** Whether this node or the leader of this term has announced work that may still last. */
   covers(term: number): boolean {
     return term === this.#term && this.#clock.monotonicMs() < this.#untilMs;
   }
@@ -40,11 +40,11 @@ export class BusyTime {
   /** Returns the messages for an announcement. They carry no commit index and confirm no read, so they may overtake others. */
   announce(core: RawNode, isFull: boolean): readonly Message[] {
     const { id: from, role, leader, term } = core;
+    this.#begin(term);
     if (role !== Role.leader)
       return leader === noNode
         ? []
         : [makeMessage(MessageType.heartbeatResponse, leader, { from, term, reject: isFull })];
-    this.#begin(term);
     const { voters, votersOutgoing, learners } = core.status().confState;
     return [...new Set([...voters, ...votersOutgoing, ...learners])]
       .filter((id) => id !== from)

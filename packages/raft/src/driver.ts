@@ -80,7 +80,7 @@ export class Driver<Reply> {
       stateMachine: options.stateMachine,
       clock: options.clock,
       sliceMs: options.applySliceMs,
-      onLargeEntry: () => this.loop.announceBusy(),
+      onLongEntry: () => this.loop.announceBusy(),
       applyConfEntry: (entry) => this.core.applyConfEntry(entry),
       onApplied: (index, term, reply) => this.proposals.applied(index, term, reply),
       onMembership: (change, confState, index) => {

@@ -48,7 +48,9 @@ export class JsonDecoder {
   #value(L: State, depth: number): void {
     const first = this.#next();
     this.#vm.spend(2);
-    if (first === Char.objectBegin || first === Char.arrayBegin) this.#table(L, first === Char.objectBegin, depth);
+    if (first === Char.quote) this.#string(L, 'value');
+    else if (isDigit(first)) this.#number(L, 'value');
+    else if (first === Char.objectBegin || first === Char.arrayBegin) this.#table(L, first === Char.objectBegin, depth);
     else if (this.#simple(L, 'value') === undefined) this.#unexpected(L, 'value');
   }
 

@@ -89,7 +89,7 @@ export class JsonEncoder {
     if (length === 0) return this.#object(L, table, depth);
     for (let position = 1; position <= length; position++) {
       output.addByte(position === 1 ? Char.arrayBegin : Char.comma);
-      c.lua_rawgeti(L, table, position);
+      vm.getItem(L, table, position);
       this.#value(L, depth + 1);
     }
     output.addByte(Char.arrayEnd);

@@ -75,7 +75,7 @@ export class Packer {
     if (last === count) {
       this.#count(count, 0x90, 0xdc);
       for (let position = 1; position <= count; position++) {
-        c.lua_rawgeti(L, table, position);
+        vm.getItem(L, table, position);
         this.#value(L, depth + 1);
       }
       return;
