@@ -30,11 +30,11 @@ export class Packer {
   /** Writes the value on top of the stack, and removes it. */
   #value(L: State, depth: number): void {
     const vm = this.#vm;
+    vm.spend(1);
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
-    vm.spend(1);
-    if (type === LuaType.string) this.#string(vm.textAt(slot), vm.lengthAt(slot));
-    else if (type === LuaType.number) this.#number(vm.numberAt(slot));
+    if (type === LuaType.number) this.#number(vm.numberAt(slot));
+    else if (type === LuaType.string) this.#string(vm.textAt(slot), vm.lengthAt(slot));
     else if (type === LuaType.boolean) vm.output.addByte(vm.isTrueAt(slot) ? 0xc3 : 0xc2);
     else if (type === LuaType.table && depth < maxDepth) this.#table(L, depth);
     else vm.output.addByte(0xc0);
