@@ -10,8 +10,8 @@ export const commandBugs = [
   {
     name: 'rank-fails-its-batch',
     story: 'a rank of 2^52 or more cannot be encoded, and all writes of its log entry fail',
-    file: 'redis/dist/syntax/arguments.js',
-    edits: [['2 ** 52 - 1', 'Number.MAX_SAFE_INTEGER']],
+    file: 'protocol/dist/items-codec.js',
+    edits: [['Math.max(-maxRank, Math.min(given, maxRank))', 'given']],
     also: { file: 'protocol/dist/check-command.js', edits: [['writeCommand(rehearsal, command);', '']] },
   },
   {

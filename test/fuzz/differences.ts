@@ -17,6 +17,22 @@ export function isRefusal({ type, text }: Reply): boolean {
 
 const isBeyondValues = (word: string): boolean => /^\d{7,10}$/.test(word);
 
+/** Commands whose result depends on the implementation. The patterns apply to `lineOf`. */
+const openResults: readonly RegExp[] = [
+  // Equal weights have no order, and Redis reads a pattern only up to a zero byte.
+  /^SORT(?=.* BY ).* ALPHA|^SORT.* (BY|GET) \S*\0/,
+  // ANY takes any places, and COUNT any of those with one distance. The last bits of a distance depend on the library for sines.
+  /^GEO.* (ANY|STOREDIST)|^GEO(?=.*STORE).* COUNT/,
+  // Redis stores a place on the upper edge of the map outside of it.
+  /^GEOADD.* (180|85\.05112878) /,
+  // The rounding of a sum depends on the order of three operands, and in Redis so does 0 times infinity.
+  /^Z(UNION|INTER)(STORE \S*)? 3 (?!.* AGGREGATE M)|^Z(UNION|INTER).* WEIGHTS(?: \S*)* [+-]?(0|INF)/,
+  // `~` trims by the blocks of the server. The counters of a stream stop at 2^53.
+  /^X(ADD|TRIM) .* ~ |^X.* (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/,
+  // The sum of this TTL and the time overflows in Redis.
+  /^RESTORE \S* \d{19}/,
+];
+
 /** Has no effect, and is allowed everywhere. */
 const nothing: Words = ['PING'];
 
@@ -34,17 +50,13 @@ export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolea
   const texts = (reply.items ?? [reply]).flatMap(({ type, text }) => (type === '$' ? (text ?? []) : []));
   if (name === 'SPOP' && texts.length > 0) return ['SREM', key, ...texts];
   const line = lineOf(words);
-  // Redis leaves open what a range of members is if their scores differ, and the order of elements with equal weights in SORT.
   const isLex = /^Z\w*LEX|^ZRANGE.* BYLEX/.test(line);
+  // Redis leaves open what a range of members is if their scores differ, and the order of a set in SORT.
   const isOpen = isLex
     ? !hasEqualScores || words[name === 'ZRANGESTORE' ? 2 : 1] !== equalScoresKey
-    : /^SORT.* BY /.test(line) && (/ ALPHA/.test(line) || !key.startsWith('list'));
-  if (isOpen) return /^ZREM|STORE /.test(line) ? 'unknown' : nothing;
-  // Redis reads the patterns of SORT only up to a zero byte. ANY takes any places. A TTL of RESTORE overflows in Redis.
-  if (/^SORT.* (BY|GET) \S*\0|^GEO.* ANY|^RESTORE \S* \d{19}/.test(line))
-    return /STORE/.test(line) ? 'unknown' : nothing;
-  // `~` trims by the blocks of the server. The counters of a stream stop at 2^53.
-  if (/^X(ADD|TRIM) .* ~ | (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/.test(line)) return 'unknown';
+    : /^SORT.* BY /.test(line) && !key.startsWith('list');
+  if (isOpen || openResults.some((pattern) => pattern.test(line)))
+    return /^(X|ZREM|GEOADD)|STORE/.test(line) ? 'unknown' : nothing;
   const before = /^XADD \S* (?:(?:NOMKSTREAM|(?:MAXLEN|MINID)(?: =)? \S+) )*(?=\* )/.exec(line)?.[0];
   return before && texts[0] ? words.with(before.split(' ').length - 1, texts[0]) : undefined;
 }
@@ -108,6 +120,30 @@ export const differences: readonly Difference[] = [
     reason: 'GT and LT depend on the millisecond for equal TTLs, and times after the year 287,396 are equal',
     applies: ({ words, ours, theirs }) =>
       ours.type === theirs.type && /^P?EXPIRE( |AT \S* \d{13}).* [GL]T\b/.test(lineOf(words)),
+    changesData: true,
+  },
+  {
+    reason: 'Redis compares texts in SORT only up to a zero byte',
+    applies: ({ words, ours }) => /^SORT.* ALPHA/.test(lineOf(words)) && JSON.stringify(ours).includes('\\u0000'),
+  },
+  {
+    reason: 'Redis misses places in very large areas, and COUNT chooses among places with one distance',
+    applies: ({ words, ours, theirs }) => {
+      const [found, foundThere] = [ours, theirs].map(({ items, text }) => items?.length ?? Number(text));
+      const isSearch = /^GEO(RADIUS|SEARCH)/.test(words[0]!);
+      return isSearch && (found! > foundThere! || (found === foundThere && lineOf(words).includes(' COUNT ')));
+    },
+    changesData: true,
+  },
+  {
+    reason: 'Redis reserves memory for the whole COUNT of XAUTOCLAIM',
+    applies: ({ theirs }) => theirs.type === '-' && theirs.text!.endsWith('COUNT too high.'),
+    changesData: true,
+  },
+  {
+    reason: 'dcache checks and encodes a whole HyperLogLog, and Redis only the part that it changes',
+    applies: ({ ours, theirs }) =>
+      /^INVALIDOBJ/.test(ours.text ?? '') || [ours, theirs].every(({ text }) => text?.startsWith('HYLL')),
     changesData: true,
   },
 ];

@@ -68,7 +68,7 @@ function scaled(value: number, exponent: number): number {
 
 /** Formats a number as Redis 7.0 does, with 17 significant digits: as `%.17g` in C. So 3.1 becomes 3.1000000000000001. */
 export function formatDouble(value: number): string {
-  if (Number.isInteger(value) && Math.abs(value) < 1e17) return Object.is(value, -0) ? '-0' : String(value);
+  if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0' : String(value);
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : value < 0 ? '-inf' : 'nan';
   const [digits, power] = value.toExponential(16).split('e') as [string, string];
   const exponent = Number(power);

@@ -1,5 +1,6 @@
 import type { Arguments, RespCommand } from '../command/command.js';
 import type { Claim } from './key-claims.js';
+import { hasArity } from './subcommands.js';
 
 /** Limits for the commands that are joined: their number for each key, and their size in bytes. */
 const maxMembers = 256;
@@ -17,7 +18,9 @@ export class KeyGroups<Member> {
 
   /** `isJoined` returns whether a command that changes one key can be joined with others. */
   constructor(isJoined: (command: RespCommand | undefined, args: Arguments) => boolean) {
-    this.#isJoined = isJoined;
+    // The command has not been checked yet.
+    this.#isJoined = (command, args) =>
+      command !== undefined && hasArity(command.arity, args) && isJoined(command, args);
   }
 
   /** Whether a command may start although an earlier one of this turn changes the same key. */

@@ -28,12 +28,9 @@ export function integer(argument: Uint8Array | undefined, message: string = notI
   return value;
 }
 
-/** The log has 53 bits for a position and its sign. No collection is that long. */
-const maxCount = 2 ** 52 - 1;
-
-/** A count or position. One that is too large for the log becomes the largest one that fits. */
+/** A count or position. One that is too large for an exact number becomes the nearest exact number: no collection is that long. */
 export function count(argument: Uint8Array | undefined): number {
-  return Math.max(-maxCount, Math.min(Number(integer(argument)), maxCount));
+  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(integer(argument)), Number.MAX_SAFE_INTEGER));
 }
 
 /** A time limit in milliseconds. Throws a `RespError`. */

@@ -130,7 +130,7 @@ export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
     // Most commands have up to nine keys.
     const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
     const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
-    if (!(count > 0 && count < args.length - at)) return undefined;
+    if (!(Number.isInteger(count) && count > 0 && count < args.length - at)) return undefined;
     const places = new Array<number>(fixed.length + count);
     for (let index = 0; index < places.length; index++)
       places[index] = index < fixed.length ? fixed[index]! : at + 1 + index - fixed.length;

@@ -17,7 +17,7 @@ interface Operation {
 }
 
 function typeOf(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
-  const [, sign, digits] = /^([iu])(\d{1,2})$/.exec(textOf(argument)) ?? [];
+  const [, sign, digits] = /^([iu])([1-9]\d?)$/.exec(textOf(argument)) ?? [];
   const bits = Number(digits);
   if (!(bits >= 1 && bits <= (sign === 'i' ? 64 : 63)))
     throw new RespError(

@@ -178,6 +178,16 @@ interface Claim {
   readonly isBrief: boolean;
 }
 
+function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
+  const deliveries = claim.deliveries ?? old.deliveries + (claim.isBrief ? 0 : 1);
+  return { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries };
+}
+
+/** Whether its consumer keeps an entry, because it was delivered after `sinceMs`. No one keeps a deleted entry. */
+function isKept(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
+  return deliveredMs > sinceMs && stream.countOf(id, id) > 0;
+}
+
 /** Gives a pending entry to a consumer. Returns the reply for it, or undefined if the entry was deleted. */
 function claimOne(
   stream: Stream,
@@ -191,8 +201,7 @@ function claimOne(
     stream.removePending(group, old.id);
     return undefined;
   }
-  const deliveries = claim.deliveries ?? old.deliveries + (claim.isBrief ? 0 : 1);
-  stream.putPending(group, { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries });
+  stream.putPending(group, afterClaim(old, consumer, claim));
   return claim.isBrief ? utf8(idText(old.id)) : entryReply(entry);
 }
 
@@ -222,17 +231,21 @@ function claim(args: Arguments, entries: Entries): RespReply {
       at++;
     }
   }
-  how = { ...how, deliveredMs: Math.min(nowMs, Math.max(0, how.deliveredMs)) };
+  how = { ...how, deliveredMs: how.deliveredMs < 0 ? nowMs : Math.min(nowMs, how.deliveredMs) };
   if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
   const replies: RespReply[] = [];
+  // The stream does not show changes before it is saved, and an id can occur twice.
+  const claimed = new Map<StreamId, Pending>();
   for (const id of ids) {
-    const old = stream.pendingEntry(group, id);
+    const old = claimed.get(id) ?? stream.pendingEntry(group, id);
     if (!old && !how.isForced) continue;
-    if (old && nowMs - old.deliveredMs < minIdleMs) continue;
+    if (old && isKept(stream, old, nowMs - minIdleMs)) continue;
     if (!old && !stream.entry(id)) continue;
     const pending = old ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
     const reply = claimOne(stream, group, pending, consumer!, how);
-    if (reply !== undefined) replies.push(reply);
+    if (reply === undefined) continue;
+    replies.push(reply);
+    claimed.set(id, afterClaim(pending, consumer!, how));
   }
   saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0);
   return replies;
@@ -283,7 +296,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
       next = old.id;
       break;
     }
-    if (nowMs - old.deliveredMs < minIdleMs) continue;
+    if (isKept(stream, old, nowMs - minIdleMs)) continue;
     const reply = claimOne(stream, group, old, consumer!, how);
     if (reply === undefined) deleted.push(utf8(idText(old.id)));
     else found.push(reply);

@@ -38,7 +38,7 @@ function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; t
     const option = word(args[at]);
     const hasMore = at + 1 < args.length;
     if ((option === 'MAXLEN' || option === 'MINID') && hasMore) {
-      if (trimmed && trimmed.by !== option)
+      if (trimmed)
         throw new RespError('ERR syntax error, MAXLEN and MINID options at the same time are not compatible');
       const sign = textOf(args[at + 1]!);
       const hasSign = (sign === '~' || sign === '=') && at + 2 < args.length;
