@@ -48,6 +48,7 @@ const boundaryCommands = [
   'SET string1 1; APPEND string1; SETRANGE string1; ZUNION 1.5 sorted-set1 set1 set1',
   'XCLAIM stream1 a b 0 1-1 1-1 TIME -1; XDEL stream1 2-1; XAUTOCLAIM stream1 a b 50000000 -',
   'ZINCRBY z 36028797018963968 a; XTRIM stream1 MINID 0 MINID 0; BITFIELD bitmap1 GET i08 0',
+  'GETEX string1 PERSIST PERSIST; GETEX string1 EX 0 EX 50000000; XCLAIM stream1 a b 0 +1-1',
   'SADD s 1 2 3 4 5 6 7 8 9; SADD t 1; SDIFF s t set1',
   'SET a 1; SET \xff\xfedb\xfe\xff\0\x01a 1; SET b 1',
   'XSETID stream1 9-9 ENTRIESADDED 9223372036854775807; XADD stream1 * a 1; XGROUP SETID stream1 a 0 ENTRIESREAD 9223372036854775807',

@@ -1,6 +1,6 @@
 import type { Arguments, RespCommand } from '../command/command.js';
+import { hasArity } from '../syntax/subcommands.js';
 import type { Claim } from './key-claims.js';
-import { hasArity } from './subcommands.js';
 
 /** Limits for the commands that are joined: their number for each key, and their size in bytes. */
 const maxMembers = 256;

@@ -209,7 +209,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
   const [stream, group] = groupIn(entries, key!, name!);
   const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XCLAIM'));
-  const isOption = (one: Uint8Array): boolean => !/^\d/.test(textOf(one));
+  const isOption = (one: Uint8Array): boolean => !/^[\t-\r ]*\+?\d/.test(textOf(one));
   const first = rest.findIndex(isOption);
   const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
   const { nowMs } = entries;

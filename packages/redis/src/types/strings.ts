@@ -265,12 +265,14 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Returns the value of a key and changes its expiry.',
     change: (args, entries) => {
       const option = word(args[2]);
-      const persists = args.length === 3 && option === 'PERSIST';
-      if (!persists && args.length > 2 && !(args.length === 4 && isExpiryWord(option))) throw syntaxError();
+      const persists = option === 'PERSIST';
+      // An option can be repeated, and its last time counts.
+      for (let at = 2; at < args.length; at += persists ? 1 : 2)
+        if (word(args[at]) !== option || !(persists || (isExpiryWord(option) && args[at + 1]))) throw syntaxError();
       const value = entries.find(args[1]!)?.value;
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;
-      const expiry = persists ? never : expiryOf('getex', option, args[3]!, entries.nowMs);
+      const expiry = persists ? never : expiryOf('getex', option, args.at(-1)!, entries.nowMs);
       entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only: 0 }));
       return value;
     },
