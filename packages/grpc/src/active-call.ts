@@ -2,7 +2,7 @@ import type { Share, SharedBudget } from '@dcache/base';
 import { StreamCall, UnaryCall } from './call.js';
 import { cutOff, faultStatus, secondMessage, tooLate, unfinished } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
-import { decompress } from './compression.js';
+import { decompress, maxUnpackedBytes } from './compression.js';
 import { u32 } from './core/frame.js';
 import type { FixedHeader } from './core/header-encoder.js';
 import type { Stream, Trailers } from './core/stream.js';
@@ -126,6 +126,11 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     if (this.#reader?.isInside || !this.#request) return this.end(cutOff);
     const { bytes: request, isCompressed } = this.#request;
     if (!isCompressed) return this.#dispatch(request);
+    // It waits for the other requests of its client while it is still small.
+    this.#enter(maxUnpackedBytes(request, this.#host.maxMessageBytes), request.length, () => this.#unpack(request));
+  }
+
+  #unpack(request: Buffer): void {
     const { budget, maxMessageBytes } = this.#host;
     this.#unpacked = budget.open(() => this.fail(faultStatus('no-room', maxMessageBytes)));
     decompress(request, this.encoding, maxMessageBytes, this.#unpacked).then(
@@ -264,16 +269,20 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     if (this.#host.requests.enter(bytes.length)) {
       this.#requestBytes = bytes.length;
       this.#serve(bytes);
-    } else this.#waitForOthers(bytes);
+    } else this.#enter(bytes.length, bytes.length, () => this.#serve(bytes));
   }
 
-  #waitForOthers(bytes: Buffer): void {
-    this.#host.requests.wait(bytes.length, bytes.length, () => {
+  /** Calls `run` when the budget of the client has room for a request of this size. `heldBytes` are in memory meanwhile. */
+  #enter(bytes: number, heldBytes: number, run: () => void): void {
+    if (this.#requestBytes > 0) return run();
+    const start = (): boolean => {
       if (this.#isOver) return false;
-      this.#requestBytes = bytes.length;
-      this.#serve(bytes);
+      this.#requestBytes = bytes;
+      run();
       return true;
-    });
+    };
+    if (this.#host.requests.enter(bytes)) start();
+    else this.#host.requests.wait(bytes, heldBytes, start);
   }
 
   #serve(bytes: Buffer): void {

@@ -8,6 +8,11 @@ export const acceptedEncodings = 'identity,deflate,gzip';
 /** The highest ratio of DEFLATE: two bits for a match of 258 bytes (RFC 1951 §3.2.5). */
 const maxExpansion = 1_032;
 
+/** The size that a compressed message can have at most. */
+export function maxUnpackedBytes({ length }: Buffer, maxBytes: number): number {
+  return Math.min(maxBytes, length * maxExpansion);
+}
+
 /**
  * Decompresses a message when `share` has room for the result, and leaves its size reserved there. Resolves with undefined if
  * the share is closed before. Rejects with a `StatusError`, also if the result exceeds `maxBytes`.
@@ -18,7 +23,7 @@ export async function decompress(
   maxBytes: number,
   share: Share,
 ): Promise<Buffer | undefined> {
-  const reservedBytes = Math.min(maxBytes, bytes.length * maxExpansion);
+  const reservedBytes = maxUnpackedBytes(bytes, maxBytes);
   if (!share.take(reservedBytes) && !(await share.wait(reservedBytes))) return undefined;
   // The memory is in use until zlib has ended, even if the call ends before.
   const working = share.split(reservedBytes);

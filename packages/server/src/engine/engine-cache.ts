@@ -74,13 +74,22 @@ export class EngineCache implements CommandHandler, RequestTarget {
    * values without memory are only counted, and read again when `admit` has reserved it.
    */
   async readMany(keys: readonly Uint8Array[], { admit }: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
-    for (let reservedBytes = admit ? unreservedBytes : maxReadBytes; ; ) {
+    const fits = (bytes: number): boolean => {
+      try {
+        if (bytes > unreservedBytes) admit?.(bytes);
+        return bytes <= maxReadBytes;
+      } catch {
+        // It is asked again with the whole size.
+        return false;
+      }
+    };
+    for (;;) {
       let found: (Found | undefined)[] | undefined = new Array(keys.length).fill(undefined);
       let bytes = 0;
       const read = async (key: Uint8Array, at: number): Promise<void> => {
         const one = await this.read(key);
         bytes += one?.value.length ?? 0;
-        if (bytes > reservedBytes) found = undefined;
+        if (found && !fits(bytes)) found = undefined;
         if (found) found[at] = one;
       };
       for (let at = 0; at < keys.length && bytes <= maxReadBytes; at += keysAtOnce)
@@ -88,8 +97,6 @@ export class EngineCache implements CommandHandler, RequestTarget {
       if (found) return found;
       if (bytes > maxReadBytes) throw tooManyBytes();
       admit?.(bytes);
-      // The values can grow meanwhile.
-      reservedBytes = Math.min(maxReadBytes, bytes + unreservedBytes);
     }
   }
 

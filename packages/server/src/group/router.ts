@@ -16,7 +16,7 @@ import {
   type WriteReceiver,
   withSession,
 } from '@dcache/protocol/commands';
-import { asValue, limited, maxJsonBytes } from '@dcache/state';
+import { asValue, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
 import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
@@ -132,7 +132,10 @@ export class Router implements CommandHandler {
 
   readMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
     return this.reader.look(options, (find) => {
-      options.admit?.(keys.reduce((sum, key) => sum + this.#valueBytes(key), 0));
+      const bytes = keys.reduce((sum, key) => sum + this.#valueBytes(key), 0);
+      // Otherwise the request would wait for memory that it may not use.
+      if (bytes > maxReadBytes) throw tooManyBytes();
+      options.admit?.(bytes);
       return keys.map(limited((key) => asValue(find(key))));
     });
   }

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HandClock } from '@dcache/testing';
+import { EngineCache } from './engine-cache.js';
+
+function engine(): { readonly cache: EngineCache; readonly reads: () => number } {
+  const value = new Uint8Array(500_000);
+  let reads = 0;
+  const run = async () => {
+    reads++;
+    return [value, -1, null];
+  };
+  const link = { run, read: async () => null, primaries: () => [], isCluster: false };
+  return { cache: new EngineCache(link, new HandClock(), () => []), reads: () => reads };
+}
+
+const keys = (count: number): Uint8Array[] => new Array(count).fill(Uint8Array.of(1));
+
+test('many values are reserved while they arrive, and read once', async () => {
+  const { cache, reads } = engine();
+  let reserved = 0;
+  const found = await cache.readMany(keys(10), { admit: (bytes) => (reserved = bytes) });
+  assert.deepEqual([found.length, reads(), reserved], [10, 10, 5_000_000]);
+});
+
+test('without memory, the request learns the size of all values', async () => {
+  const admit = (bytes: number): never => {
+    throw new Error(`${bytes}`);
+  };
+  await assert.rejects(engine().cache.readMany(keys(10), { admit }), { message: '5000000' });
+});
+
+test('reading ends above the limit of a request', async () => {
+  const { cache, reads } = engine();
+  await assert.rejects(cache.readMany(keys(5_000)), { code: 'too-large' });
+  assert.ok(reads() <= 512);
+});
