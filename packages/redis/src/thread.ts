@@ -11,7 +11,7 @@ export { beginsWithGet, GetFastPath } from './shared/get-fast-path.js';
 export { textOf } from './syntax/arguments.js';
 export { toError } from './syntax/errors.js';
 export { keysIn } from './syntax/key-places.js';
-export { checkWrite, requestReader } from './syntax/sizes.js';
+export { requestReader } from './syntax/sizes.js';
 export { hasArity } from './syntax/subcommands.js';
 export { keyCommands } from './types/keys.js';
 export { stringCommands } from './types/strings.js';

@@ -39,9 +39,7 @@ import type { JobPlace } from './job-place.js';
 export type { Arguments };
 
 // These types are in one file because they refer to each other: a command runs for a client, a client belongs to a
-// server, and a server runs commands. The files that this one imports do not depend on them. These files build on it,
-// in this order: `overlay.ts`, `transact.ts`, `job-queue.ts`, `run.ts`, the commands (`table.ts`), `connection.ts` and
-// `resp.ts`.
+// server, and a server runs commands.
 //
 // `admission.ts` checks the permission for a command before it runs, on the cache and on an engine. The commands do not
 // check it.

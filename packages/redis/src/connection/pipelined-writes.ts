@@ -7,9 +7,8 @@ import {
   type TransactionWrite,
 } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '../command/command.js';
+import { isShareable, isWrite } from '../execution/single-write.js';
 import { KeyGroups } from './key-groups.js';
-
-const allowed: ReadonlySet<number> = new Set([CommandType.set, CommandType.delete, CommandType.update]);
 
 interface PipelinedWrite {
   readonly write: TransactionWrite;
@@ -33,9 +32,9 @@ export class PipelinedWrites {
   /** Writes a command, with others if possible. */
   write(command: Command): Promise<Reply> {
     if (!this.groups.isJoining) return this.#send(command);
-    if (!allowed.has(command.type)) return this.#writeAfter(command);
+    if (!isShareable(command)) return this.#writeAfter(command);
     return new Promise((resolve, reject) =>
-      this.groups.add({ write: command as TransactionWrite, resolve, reject }, commandBytes(command)),
+      this.groups.add({ write: command, resolve, reject }, commandBytes(command)),
     );
   }
 
@@ -71,5 +70,5 @@ export class PipelinedWrites {
 
 /** Whether a command is one write of the log, whatever the key contains. */
 function isSimple(command: RespCommand | undefined, args: Arguments): boolean {
-  return command?.kind === 'write' && !command.replaceCollection && !command.insteadFor?.(args);
+  return isWrite(command, args) && !command.replaceCollection;
 }

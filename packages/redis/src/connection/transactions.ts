@@ -21,7 +21,7 @@ import type {
 import { define } from '../command/define.js';
 import { writeBlindly } from '../execution/blind-writes.js';
 import { entriesOf } from '../execution/entries.js';
-import { forScripts, keyNamesOf, runOn } from '../execution/run.js';
+import { forScripts, keyNamesOf, runQueued } from '../execution/run.js';
 import { change } from '../execution/transact.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { failureOf, toError } from '../syntax/errors.js';
@@ -30,16 +30,6 @@ import { fromEngine } from './engine-replies.js';
 
 /** Maximum number of keys that a client watches. EXEC checks all of them at once. */
 const maxWatched = 10_000;
-
-/** Runs a queued command. Returns its result, or a function to call when the writes are in the log. */
-function runQueued({ command, args, database }: Queued, entries: Entries): RespReply {
-  try {
-    return command.kind === 'session' ? undefined : runOn(command, args, entries, database);
-  } catch (error) {
-    // As in Redis, the other commands run even if one fails.
-    return failureOf(error);
-  }
-}
 
 /** Replies up to this size take no more memory than their commands. */
 const tinyBytes = 512;

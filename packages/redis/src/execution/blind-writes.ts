@@ -10,13 +10,10 @@ import { hasNoRoom } from '@dcache/state';
 import type { Queued, RespClient } from '../command/command.js';
 import { checkRefused } from '../syntax/arguments.js';
 import { failureOf } from '../syntax/errors.js';
-import { checkWrite } from '../syntax/sizes.js';
-import { singleWrite } from './single-write.js';
+import { isShareable, singleWrite } from './single-write.js';
 
 /** Where the reply of the log has the result of a command. A command that failed before has an error instead. */
 type Place = { readonly at: number } | { readonly error: RespReply };
-
-const allowed: ReadonlySet<number> = new Set([CommandType.set, CommandType.delete, CommandType.update]);
 
 /**
  * Runs the commands of a transaction if each of them is one write of the log. They read nothing before, so no check can fail, and
@@ -28,15 +25,14 @@ export async function writeBlindly(
   client: RespClient,
 ): Promise<readonly RespReply[] | undefined> {
   const { cache, limits, tracking } = client.server;
-  const entries = { nowMs: cache.nowMs(), maxValueBytes: limits.maxValueBytes };
+  const nowMs = cache.nowMs();
   const writes: TransactionWrite[] = [];
   const places: Place[] = [];
   for (const { command, args, database } of queue) {
     try {
-      const write = singleWrite(command, args, entries, database);
-      if (!write || !allowed.has(write.type)) return undefined;
-      checkWrite(write, limits);
-      places.push({ at: writes.push(write as TransactionWrite) - 1 });
+      const write = singleWrite(command, args, nowMs, limits, database);
+      if (!write || !isShareable(write)) return undefined;
+      places.push({ at: writes.push(write) - 1 });
     } catch (error) {
       places.push({ error: failureOf(error) });
     }

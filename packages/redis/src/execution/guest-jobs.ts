@@ -15,9 +15,8 @@ import type { Entries, RespServer } from '../command/command.js';
 import type { Guest, GuestRequest, KnownOutcome } from '../command/job-place.js';
 import type { JobLink, SendResults } from '../node/peers.js';
 import { bytesOf } from '../node/reply-bytes.js';
-import { failureOf } from '../syntax/errors.js';
 import { runPipelinePart } from './pipeline-part.js';
-import { runOn } from './run.js';
+import { runOn, runQueued } from './run.js';
 
 /** Requests that their senders have ended, and that may still arrive on another connection. */
 const maxEnded = 10_000;
@@ -88,14 +87,12 @@ function runJob({ commands, kind, version }: RemoteJob, entries: Entries): JobOu
   const run = ({ args, database }: RemoteCommand, seen: Entries): RespEncoded | RespError => {
     const command = entries.server.commandNamed(args[0]!);
     if (!command) throw new Declined();
-    let reply: RespReply;
-    try {
-      reply = command.kind === 'session' ? undefined : runOn(command, args, seen, database);
-    } catch (error) {
-      // The node that sent the job may know a script that this node does not know.
-      if (kind !== 'transaction' || isUnknownScript(error)) throw error;
-      reply = failureOf(error);
-    }
+    // An error of a single command undoes it. The node that sent the job may know a script that this node does not know.
+    const reply =
+      kind === 'transaction' || command.kind === 'session'
+        ? runQueued({ command, args, database }, seen)
+        : runOn(command, args, seen, database);
+    if (isUnknownScript(reply)) throw reply;
     bytes += bytesOf(reply);
     // Before a large reply, the node that sent the job must reserve memory. So it runs the job itself.
     if (bytes > smallBytes) throw new Declined();

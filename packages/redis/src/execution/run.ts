@@ -7,6 +7,7 @@ import type {
   ChangeCommand,
   Combination,
   Entries,
+  Queued,
   ReadCommand,
   RespClient,
   RespCommand,
@@ -16,11 +17,12 @@ import type {
 } from '../command/command.js';
 import { Allowance, metered, replying } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
+import { failureOf } from '../syntax/errors.js';
 import { keysIn } from '../syntax/key-places.js';
-import { checkWrite } from '../syntax/sizes.js';
 import { entriesOf } from './entries.js';
 import { encodedIfLarge, encodedRemoval, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
+import { logCommandOf } from './single-write.js';
 import { change } from './transact.js';
 
 /** A command with more arguments always waits for a later turn. */
@@ -57,6 +59,15 @@ export function runOn(
   return replying(() =>
     command.kind === 'write' ? writeOn(command, args, entries, database) : command.run(args, entries, database),
   );
+}
+
+/** Runs a command of a transaction. As in Redis, the others run even if it fails. A session command runs afterwards. */
+export function runQueued({ command, args, database }: Omit<Queued, 'given'>, entries: Entries): RespReply {
+  try {
+    return command.kind === 'session' ? undefined : runOn(command, args, entries, database);
+  } catch (error) {
+    return failureOf(error);
+  }
 }
 
 function writeOn(command: WriteCommand, args: Arguments, entries: Entries, database: number): RespReply {
@@ -303,8 +314,7 @@ async function write(command: WriteCommand, args: Arguments, client: RespClient)
         `ERR the command has ${bytes} bytes, and at most ${maxBytes} are written at once; divide it, or raise --max-value-bytes`,
       );
   }
-  const log = command.toCommand(args, { nowMs: cache.nowMs(), maxValueBytes: limits.maxValueBytes }, client.database);
-  if (log) checkWrite(log, limits);
+  const log = logCommandOf(command, args, cache.nowMs(), limits, client.database);
   const reply = log && (await client.write(log));
   const removal = reply && command.removal?.(args);
   if (removal) {

@@ -4,7 +4,7 @@ import { hasExpired, type Store } from '@dcache/store';
 
 /** The parts of the cache that a scan needs. */
 export interface ScannedCache {
-  /** As `Router.look`. */
+  /** As `Reader.look`. */
   look<Result>(options: ReadOptions, look: () => Result): Promise<Result>;
   readonly store: Pick<Store, 'scanFrom'>;
   /** Log time. */

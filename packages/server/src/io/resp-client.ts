@@ -5,7 +5,6 @@ import type { Accounting, Arguments, Entries, ReadCommand, RespCommand, WriteCom
 import {
   beginsWithGet,
   type Claim,
-  checkWrite,
   claimOf,
   type GetFastPath,
   hasArity,
@@ -283,9 +282,8 @@ export class ThreadRespClient {
     const startMs = performance.now();
     let reply: Promise<RespReply>;
     try {
-      const write = singleWrite(command, args, { nowMs: state.nowMs, maxValueBytes: limits.maxValueBytes }, 0);
+      const write = singleWrite(command, args, state.nowMs, limits, 0);
       if (!write) return false;
-      checkWrite(write, limits);
       reply = link.write(write).then((result) => command.toReply(result, args));
     } catch {
       // The main thread finds the same fault and reports it.

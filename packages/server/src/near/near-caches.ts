@@ -12,7 +12,7 @@ export interface LeaseHolder {
   /** Resolves when this node has applied everything that was appended before. */
   readonly settle: () => Promise<unknown>;
   readonly isLeader: () => boolean;
-  /** As `Router.look`. */
+  /** As `Reader.look`. */
   readonly look: <Result>(
     options: ReadOptions,
     look: (find: (key: Uint8Array) => Found | undefined) => Result,
