@@ -21,6 +21,7 @@ import { Pause } from '../shared/pause.js';
 import { Scripts } from '../shared/scripts.js';
 import { ServerTime } from '../shared/server-time.js';
 import { Subscriptions } from '../shared/subscriptions.js';
+import { threadCpuMs } from '../shared/thread-cpu.js';
 import { Tracking } from '../shared/tracking.js';
 import { Traffic } from '../shared/traffic.js';
 import { UnknownCommands } from '../shared/unknown-commands.js';
@@ -89,7 +90,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     notifications: new Notifications(subscriptions, listen),
     scripts: new Scripts({
       monotonicMs: () => clock.monotonicMs(),
-      cpuMs: processorMs,
+      cpuMs: threadCpuMs,
       timeoutMs: options.scriptTimeoutMs,
       announceBusy: () => cache?.announceBusy?.(),
     }),
@@ -212,10 +213,4 @@ export class RespApi {
     for (const connection of this.#connections) if (isBehindWithCopy(connection.client)) connection.destroy();
     for (const client of this.#clients.values()) client.end();
   }
-}
-
-/** The processor time of this process in milliseconds. */
-function processorMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1_000;
 }

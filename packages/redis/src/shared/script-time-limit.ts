@@ -13,7 +13,7 @@ const announcementMs = 100;
 
 export interface TimeLimitOptions {
   readonly monotonicMs: () => number;
-  /** The CPU time of this process. Time in which other processes use the CPU does not count. Default `monotonicMs`. */
+  /** The CPU time of this thread. Time in which others use the CPU does not count. Default `monotonicMs`. */
   readonly cpuMs?: () => number;
   /** Default `defaultScriptTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
@@ -43,7 +43,7 @@ export function timeLimit(options: TimeLimitOptions, usedKeys: () => number): ()
       announceBusy?.();
     }
     firstCpuMs ??= cpuMs();
-    // Other threads of the process can make the CPU time pass faster than the clock.
+    // Where only the CPU time of the process is known, it can pass faster than the clock.
     const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startMs);
     if (usedKeys() > keys) {
       keys = usedKeys();
