@@ -91,7 +91,10 @@ export class WatchedNode {
       if (stateHash !== before.stateHash) continue;
       const store = new Store();
       try {
-        const restorer = store.restore();
+        // The store opens a snapshot with such damage, but no command may cause it.
+        const restorer = store.restore(({ kind, key }) => {
+          throw new Error(`${kind}, for a key of ${key.length} bytes`);
+        });
         restorer.write(Buffer.concat(chunks).subarray(snapshotHeaderBytes));
         restorer.finish();
       } catch (error) {
