@@ -34,12 +34,6 @@ export const commandBugs = [
     edits: [['checksKeys: true', 'checksKeys: false']],
   },
   {
-    name: 'marks-with-a-key',
-    story: 'a transaction checks that a marker key is absent, which a client can write; then EXEC writes nothing',
-    file: 'server/dist/log/feature-gate.js',
-    edits: [['forMembers(command) {', "forMembers(command) { if ('atomic' in command) return earlierForm(command);"]],
-  },
-  {
     name: 'counts-to-infinity',
     story: 'PFCOUNT of a damaged value answers with an integer that is not one',
     file: 'redis/dist/types/hyperloglog.js',

@@ -130,13 +130,14 @@ async function runSession(port: number, commands: readonly Words[]): Promise<und
   await new Connection(port).finish(harmless);
 }
 
-/** The other client has set its key to 1. A transaction must change it, too. */
+/** The other client has set its key to 1. Transactions must change it, too: one that only writes, and one that reads. */
 async function checkOtherClient(other: Connection, written: Reply): Promise<void> {
-  const replies = await other.pipeline([['MULTI'], ['INCR', otherKey], ['EXEC'], ['GETDEL', otherKey]]);
-  if (written.text !== 'OK' || replies[3]!.text !== '2')
+  const blind = requestsOf('multi', [['SET', otherKey, '2']]);
+  const replies = await other.pipeline([...blind, ...requestsOf('multi', [['INCR', otherKey]]), ['GETDEL', otherKey]]);
+  if (written.text !== 'OK' || replies.at(-1)!.text !== '3')
     throw new Finding(
       'other client',
-      `SET, MULTI, INCR, EXEC and GETDEL gave ${JSON.stringify([written, ...replies])}`,
+      `SET, transactions with SET and INCR, and GETDEL gave ${JSON.stringify([written, ...replies])}`,
     );
 }
 
