@@ -37,6 +37,7 @@ async function threadsPass() {
   const tests = {
     'the chaos run': ['scripts/chaos.mjs', '--minutes', '0.4', '--mode', 'durable'],
     'the comparison with Redis': ['--test', 'test/dist/integration/redis-differential.test.js'],
+    'the paths of commands': ['--test', 'test/dist/integration/redis-paths.test.js'],
   };
   const ends = await Promise.all(
     Object.entries(tests).map(async ([name, args]) => {

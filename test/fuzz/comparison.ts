@@ -25,7 +25,7 @@ export interface Counts {
 }
 
 /** How to read the whole value of each type. */
-const readers: Readonly<Record<string, (key: string) => Words>> = {
+export const readers: Readonly<Record<string, (key: string) => Words>> = {
   string: (key) => ['GET', key],
   hash: (key) => ['HGETALL', key],
   list: (key) => ['LRANGE', key, '0', '-1'],

@@ -23,6 +23,7 @@ const suites = {
   'rights and tracking of each command': 'redis-keys',
   'transactions and scripts': 'resp',
   'the same replies as Redis': 'redis-differential',
+  'the same results on every path': 'redis-paths',
   'the debugger for scripts': 'redis-debugger',
   'the busiest keys': 'redis-hot-keys',
   'certificates and tokens, also replaced ones': 'secure',

@@ -123,7 +123,7 @@ const skip = existsSync(script) ? false : `${script} is not there`;
 if (skip && process.env['DCACHE_CI']) throw new Error(`${skip}; on Debian: apt-get install bsdutils`);
 
 test('a snapshot cannot be written to a terminal or read from it, under any name', { skip }, () => {
-  const bin = fileURLToPath(new URL('../bin/dcache-client.js', import.meta.url));
+  const bin = fileURLToPath(new URL('../../bin/dcache-client.js', import.meta.url));
   const atTerminal = (command: string): unknown[] => {
     // Nothing listens at this address. If the check for a terminal failed, the exit code would be different.
     const line = `${process.execPath} ${bin} --addr 127.0.0.1:1 --timeout 20s ${command}`;

@@ -55,7 +55,7 @@ test('on a terminal, a message says that the client waits for input; with a pipe
 });
 
 test('a directory as standard input is refused, and does not count as an empty value', () => {
-  const bin = fileURLToPath(new URL('../bin/dcache-client.js', import.meta.url));
+  const bin = fileURLToPath(new URL('../../bin/dcache-client.js', import.meta.url));
   const folder = openSync(tmpdir(), 'r');
   try {
     for (const args of [

@@ -12,7 +12,9 @@ interface Waiter {
   readonly plan: WaitPlan;
   readonly client: RespClient;
   /** Sends the reply. Can be called twice. */
-  readonly end: (reply: RespReply | Promise<never>) => void;
+  readonly end: (reply: RespReply) => void;
+  /** Ends the wait with an error, unless it has ended. */
+  readonly fail: (error: unknown) => void;
   hasEnded: boolean;
   /** A command for this client is on its way through the log. */
   isTaking: boolean;
@@ -53,8 +55,14 @@ export class Waits {
   async wait(plan: WaitPlan, client: RespClient): Promise<RespReply> {
     const { cache, clock } = this.#server();
     const startMs = clock.monotonicMs();
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       let cancel = (): void => {};
+      const stop = (): void => {
+        if (waiter.hasEnded) return;
+        waiter.hasEnded = true;
+        cancel();
+        this.#remove(waiter);
+      };
       const waiter: Waiter = {
         plan,
         client,
@@ -65,11 +73,12 @@ export class Waits {
         hasBlocked: false,
         isGone: false,
         end: (reply) => {
-          if (waiter.hasEnded) return;
-          waiter.hasEnded = true;
-          cancel();
-          this.#remove(waiter);
+          stop();
           resolve(reply);
+        },
+        fail: (error) => {
+          stop();
+          reject(error);
         },
       };
       const finish = (reply: RespReply): void => {
@@ -97,14 +106,11 @@ export class Waits {
         if (!waiter.hasEnded) this.#add(waiter);
         return ready;
       });
-      look.then(
-        (ready) => {
-          if (ready) this.#serve(nameOf(ready), () => waiter.isTaking || block(waiter));
-          else block(waiter);
-          if (plan.timeoutMs > 0 && !waiter.hasEnded) cancel = clock.after(plan.timeoutMs, () => finish(nullArray));
-        },
-        (error: Error) => waiter.end(Promise.reject(error)),
-      );
+      look.then((ready) => {
+        if (ready) this.#serve(nameOf(ready), () => waiter.isTaking || block(waiter));
+        else block(waiter);
+        if (plan.timeoutMs > 0 && !waiter.hasEnded) cancel = clock.after(plan.timeoutMs, () => finish(nullArray));
+      }, waiter.fail);
     });
   }
 
@@ -154,8 +160,8 @@ export class Waits {
     const look = cache.look({ level: 'local' }, (find) => {
       const queue = this.#queues.get(name);
       const found = find(Buffer.from(name, 'latin1'))?.collection;
-      for (const { plan, end } of [...(queue?.waiters ?? [])])
-        if (plan.lost && plan.type !== found?.type) end(Promise.reject(plan.lost));
+      for (const { plan, fail } of [...(queue?.waiters ?? [])])
+        if (plan.lost && plan.type !== found?.type) fail(plan.lost);
       if (!queue || !found) return;
       let left = found.size - queue.taking;
       for (const waiter of queue.waiters) {
@@ -192,7 +198,7 @@ export class Waits {
         waiter.end(result);
       }
     } catch (error) {
-      waiter.end(Promise.reject(error));
+      waiter.fail(error);
       // The items may still be there, for the next client.
       isFailed = true;
     } finally {

@@ -6,6 +6,7 @@ import {
   type Condition,
   ConditionType,
   contentTypeOf,
+  ExpireOnly,
   type Expiry,
   ExpiryType,
   type Found,
@@ -273,7 +274,8 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;
       const expiry = persists ? never : expiryOf('getex', option, args.at(-1)!, entries.nowMs);
-      entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only: 0 }));
+      const only = persists ? ExpireOnly.ifSome : ExpireOnly.always;
+      entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only }));
       return value;
     },
   },

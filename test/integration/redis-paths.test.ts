@@ -1,0 +1,174 @@
+/** Random commands have the same replies, data, TTLs and events on every path through a cluster, and in Redis. */
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { test } from 'node:test';
+import { SeededRandom } from '@dcache/base';
+import { eventually, freePort } from '@dcache/testing';
+import { commands as table } from 'dcache/simulation';
+import { Redis } from 'ioredis';
+import type { Mode } from '../fuzz/cases.js';
+import { readers } from '../fuzz/comparison.js';
+import { differences, equivalentOf, mayChangeScores, replacementOf } from '../fuzz/differences.js';
+import { CommandGenerator, dataCommands, fillCommands } from '../fuzz/generator.js';
+import { repliesOf, requestsOf } from '../fuzz/modes.js';
+import { normalForm } from '../fuzz/normal-form.js';
+import { Peer } from '../fuzz/peer.js';
+import type { Words } from '../fuzz/words.js';
+import { Cluster } from './harness.js';
+
+const skip = spawnSync('redis-server', ['--version']).status !== 0 && 'there is no redis-server';
+/** For a longer search: `DCACHE_PATH_SEEDS=5000`. */
+const seeds = Number(process.env['DCACHE_PATH_SEEDS'] ?? 40);
+const commandsOfCase = 25;
+const databases = [0, 1, 2, 15];
+
+type Path = Mode | 'alone';
+
+/** A server with a subscriber of its keyspace events. */
+class Observed {
+  readonly peer: Peer;
+  readonly #subscriber: Redis;
+  #events: Record<string, string[]> = {};
+  #onMark: () => void = () => {};
+
+  constructor(port: number) {
+    this.peer = new Peer(port);
+    this.#subscriber = new Redis(port, { enableReadyCheck: false }).on(
+      'pmessage',
+      (_, channel: string, event: string) => {
+        if (channel.endsWith(':mark')) this.#onMark();
+        else this.#events[channel] = [...(this.#events[channel] ?? []), event];
+      },
+    );
+  }
+
+  async subscribe(): Promise<this> {
+    await this.peer.reset(2);
+    await this.peer.other.send(['CONFIG', 'SET', 'notify-keyspace-events', 'KA']);
+    await this.#subscriber.psubscribe('__keyspace@*');
+    return this;
+  }
+
+  async run(path: Path, commands: readonly Words[]) {
+    const { peer } = this;
+    await peer.run(0, [['FLUSHALL'], ['FUNCTION', 'FLUSH'], ...fillCommands]);
+    await this.#takeEvents();
+    const answers = [];
+    if (path === 'alone') for (const words of commands) answers.push(...(await peer.run(0, [words])));
+    else
+      answers.push(
+        ...(repliesOf(path, await peer.run(0, requestsOf(path, commands))) ?? assert.fail(`${path} has failed`)),
+      );
+    return { answers, events: await this.#takeEvents(), data: await this.#data() };
+  }
+
+  close(): void {
+    this.peer.close();
+    this.#subscriber.disconnect();
+  }
+
+  /** The events of each key. The event of a last write shows that all have arrived. */
+  async #takeEvents(): Promise<Record<string, string[]>> {
+    const marked = new Promise<void>((resolve) => (this.#onMark = resolve));
+    await this.peer.run(9, [['SET', 'mark', '1']]);
+    await marked;
+    const events = this.#events;
+    this.#events = {};
+    return events;
+  }
+
+  /** The values and expiry times. TTLs are millions of seconds, so the time of a run does not count. */
+  async #data(): Promise<Record<string, string>> {
+    const data: Record<string, string> = {};
+    for (const database of databases) {
+      const keys = (await this.peer.run(database, [['KEYS', '*']]))[0]!.items!.map(({ text }) => text!);
+      if (keys.length === 0) continue;
+      const about = await this.peer.run(
+        database,
+        keys.flatMap((key) => [
+          ['TYPE', key],
+          ['PEXPIRETIME', key],
+        ]),
+      );
+      const reads = keys.map((key, at) => readers[about[2 * at]!.text!]!(key));
+      for (const [at, value] of (await this.peer.run(database, reads)).entries()) {
+        const atMs = Math.min(Number(about[2 * at + 1]!.text), Number.MAX_SAFE_INTEGER);
+        const expiry = atMs < 0 || atMs > 1e13 ? atMs : Math.round((atMs - Date.now()) / 1e6);
+        data[`${database} ${keys[at]}`] = `${expiry} ${normalForm(reads[at]!, value)}`;
+      }
+    }
+    return data;
+  }
+}
+
+/** Random commands, without those whose result depends on chance or on the clock. Most cases can also run in a script. */
+function caseOf(seed: number): readonly Words[] {
+  const usable = dataCommands.filter(({ name, isForScripts }) => name !== 'swapdb' && (isForScripts || seed % 5 === 0));
+  const generator = new CommandGenerator(new SeededRandom(seed), { commands: usable });
+  const commands: Words[] = [];
+  while (commands.length < commandsOfCase) {
+    const words = generator.next();
+    const isOpen = replacementOf(words, { type: '$', text: '1-1' }, !commands.some(mayChangeScores)) !== undefined;
+    if (!isOpen && !/^P?EXPIRE .* [GL]T$|^XREAD.* BLOCK /.test(words.join(' '))) commands.push(words);
+  }
+  return commands;
+}
+
+/**
+ * The known differences to the events of Redis: BITFIELD can have one for each field, MSET has one for a repeated key, RESTORE also reports
+ * the replaced key and the TTL, and LTRIM has none if it removes nothing.
+ */
+function likeRedis(events: readonly string[]): string {
+  return events
+    .filter((name) => name !== 'ltrim')
+    .join(' ')
+    .replace(/\b(setbit|set)( \1\b)+/g, '$1')
+    .replace(/(del )?restore( expire)*/g, 'restore');
+}
+
+test('random commands have the same results alone, pipelined, in MULTI, in a script, through a follower, and in Redis', {
+  skip,
+}, async (t) => {
+  const port = await freePort();
+  const child = spawn('redis-server', ['--port', `${port}`, '--save', '', '--bind', '127.0.0.1'], { stdio: 'ignore' });
+  t.after(() => child.kill('SIGKILL'));
+  const cluster = await Cluster.start(3, ['--resp', '--notify-keyspace-events', 'KA']);
+  t.after(() => cluster.destroy());
+  await eventually('Redis answers', () => spawnSync('redis-cli', ['-p', `${port}`, 'PING']).status === 0);
+  const ports = [port, (await cluster.leader()).rpcPort, (await cluster.followers())[0]!.rpcPort];
+  const servers = await Promise.all(ports.map((one) => new Observed(one).subscribe()));
+  t.after(() => servers.map((server) => server.close()));
+  const [redis, leader, follower] = servers as [Observed, Observed, Observed];
+
+  for (let seed = 1; seed <= seeds; seed++) {
+    const commands = caseOf(seed);
+    const isForScripts = commands.every(([name]) => table.get(name!.toLowerCase())!.isForScripts);
+    const compared = (result: Awaited<ReturnType<Observed['run']>>): object => ({
+      replies: commands.map((words, at) => `${words.join(' ')}: ${normalForm(words, result.answers[at]!)}`),
+      data: result.data,
+      events: Object.fromEntries(
+        Object.entries(result.events)
+          .map(([key, names]) => [key, likeRedis(names)])
+          .filter(([, names]) => names),
+      ),
+    });
+    let alone: object | undefined;
+    for (const path of ['alone', 'pipeline', 'multi', ...(isForScripts ? ['script' as const] : [])] as const) {
+      const [theirs, ours] = await Promise.all([
+        redis.run(path, commands.map(equivalentOf)),
+        (seed % 2 === 0) === (path === 'alone' || path === 'multi')
+          ? leader.run(path, commands)
+          : follower.run(path, commands),
+      ]);
+      alone ??= [ours.data, ours.events];
+      assert.deepEqual([ours.data, ours.events], alone, `seed ${seed}, ${path} and alone`);
+      const mode = path === 'alone' ? 'pipeline' : path;
+      for (const [at, words] of commands.entries()) {
+        const exchange = { words, mode, ours: ours.answers[at]!, theirs: theirs.answers[at]!, hasExactErrors: false };
+        if (differences.some(({ applies, changesData }) => !changesData && applies(exchange)))
+          theirs.answers[at] = exchange.ours;
+      }
+      assert.deepEqual(compared(ours), compared(theirs), `seed ${seed}, ${path}`);
+    }
+  }
+});
