@@ -67,8 +67,8 @@ interface Definition<Kind extends Command> {
    * another one applied it.
    */
   readonly allows: number;
-  /** Writes the body. */
-  write(writer: ByteWriter, command: Kind): void;
+  /** Writes the body. `noTtlMs` is written for `noTtl`. */
+  write(writer: ByteWriter, command: Kind, noTtlMs: number): void;
   read(
     reader: ByteReader,
     condition: Condition | undefined,
@@ -86,11 +86,11 @@ const overheadBytes = 32;
 const definitions: { readonly [Type in CommandType]: Definition<Extract<Command, { readonly type: Type }>> } = {
   [CommandType.set]: {
     allows: hasCondition | hasSession | hasIdempotency,
-    write(writer, { key, value, ttlMs, flags }) {
+    write(writer, { key, value, ttlMs, flags }, noTtlMs) {
       writer
         .bytes(key)
         .bytes(value)
-        .varint(ttlMs === noTtl ? 0 : ttlMs)
+        .varint(ttlMs === noTtl ? noTtlMs : ttlMs)
         .varint(checkFlags(flags));
     },
     read(reader, condition, session, idempotency) {
@@ -141,13 +141,13 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
   },
   [CommandType.setMany]: {
     allows: hasSession,
-    write: (writer, { sets }) => writeEntries(writer, sets),
+    write: (writer, { sets }, noTtlMs) => writeEntries(writer, sets, noTtlMs),
     read: (reader, _condition, session) => ({ type: CommandType.setMany, sets: readEntries(reader), session }),
     bytes: ({ sets }) => entriesBytes(sets),
   },
   [CommandType.load]: {
     allows: hasSession,
-    write: (writer, { entries }) => writeEntries(writer, entries),
+    write: (writer, { entries }, noTtlMs) => writeEntries(writer, entries, noTtlMs),
     read: (reader, _condition, session) => ({ type: CommandType.load, entries: readEntries(reader), session }),
     bytes: ({ entries }) => entriesBytes(entries),
   },
@@ -166,11 +166,11 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
   },
   [CommandType.transaction]: {
     allows: hasSession | isExtended | isCompact,
-    write(writer, command) {
+    write(writer, command, noTtlMs) {
       const { checks, writes, atomic } = command;
       writeChecks(writer, checks, hasCompactChecks(command));
       writer.varint(writes.length);
-      for (const write of writes) writeCommand(writer, checkedWrite(write));
+      for (const write of writes) writeWith(writer, checkedWrite(write), write.session, noTtlMs);
       if (atomic) writeAtomic(writer, atomic);
     },
     read(reader, _condition, session, _idempotency, present) {
@@ -267,6 +267,19 @@ export function writeCommand(
   command: Command,
   session: SessionStamp | undefined = (command as WriteHead).session,
 ): void {
+  writeWith(writer, command, session, noTtl);
+}
+
+/** Like `writeCommand`, for the log or the leader. No default TTL is added there, so `noTtl` becomes 0. */
+export function writeLogCommand(
+  writer: ByteWriter,
+  command: Command,
+  session: SessionStamp | undefined = (command as WriteHead).session,
+): void {
+  writeWith(writer, command, session, 0);
+}
+
+function writeWith(writer: ByteWriter, command: Command, session: SessionStamp | undefined, noTtlMs: number): void {
   const { type } = command;
   const { condition, idempotency } = command as WriteHead;
   const stamps = (session ? hasSession : 0) | (idempotency ? hasIdempotency : 0);
@@ -279,7 +292,7 @@ export function writeCommand(
   if (condition) writeCondition(writer, condition);
   if (session) writer.varint(session.session).varint(session.sequence).varint(session.lowestUnanswered);
   if (idempotency) writeIdempotency(writer, idempotency);
-  definition.write(writer, command);
+  definition.write(writer, command, noTtlMs);
 }
 
 /**
@@ -332,7 +345,7 @@ function checkedWrite(write: Command): TransactionWrite {
   return write;
 }
 
-function writeEntries(writer: ByteWriter, entries: readonly EntryWrite[]): void {
+function writeEntries(writer: ByteWriter, entries: readonly EntryWrite[], noTtlMs: number): void {
   writer.varint(entries.length);
   for (const { condition, key, value, ttlMs, flags } of entries) {
     writer.u8(condition ? hasCondition : 0);
@@ -340,7 +353,7 @@ function writeEntries(writer: ByteWriter, entries: readonly EntryWrite[]): void 
     writer
       .bytes(key)
       .bytes(value)
-      .varint(ttlMs === noTtl ? 0 : ttlMs)
+      .varint(ttlMs === noTtl ? noTtlMs : ttlMs)
       .varint(checkFlags(flags));
   }
 }

@@ -54,7 +54,7 @@ export {
   type WriteReceiver,
   withSession,
 } from './command.js';
-export { commandBytes, readCommand, writeCommand } from './command-codec.js';
+export { commandBytes, readCommand, writeCommand, writeLogCommand } from './command-codec.js';
 export { contentTypeOf, hasTypePrefix, maxTypePrefixBytes, splitTyped, typedValue } from './content-type.js';
 export {
   databaseAt,

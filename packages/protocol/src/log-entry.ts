@@ -1,6 +1,6 @@
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import { type Command, CommandType } from './command.js';
-import { commandBytes, readCommand, writeCommand } from './command-codec.js';
+import { commandBytes, readCommand, writeLogCommand } from './command-codec.js';
 
 /*
  * An entry of the replicated log:
@@ -38,7 +38,7 @@ export function encodeLogEntry(
   const writer = 2 * commandsBytes < scratchBytes ? scratch : new ByteWriter(commandsBytes + 32);
   writer.reset();
   writer.u8(logEntryFormat).u8(LogEntryType.commands).u16(0).u64(entry.stampMs).varint(entry.commands.length);
-  for (const command of entry.commands) writeCommand(writer, command);
+  for (const command of entry.commands) writeLogCommand(writer, command);
   return writer === scratch ? writer.copy() : writer.finish();
 }
 

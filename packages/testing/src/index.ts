@@ -10,6 +10,8 @@
  * happens), free-port.ts, heap-growth.ts, test-ca.ts (certificates, created with openssl), workspace-copy.ts (a copy for
  * packing). A helper for a single package belongs in that package.
  */
+
+export { boundaryIntegers, boundaryTexts } from './boundaries.js';
 export { type FreePortOptions, freePort } from './free-port.js';
 export { HandClock } from './hand-clock.js';
 export { heapGrowth } from './heap-growth.js';

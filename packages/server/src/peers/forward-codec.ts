@@ -7,7 +7,7 @@ import {
   readError,
   readReply,
   type SessionStamp,
-  writeCommand,
+  writeLogCommand,
   writeReply,
 } from '@dcache/protocol/commands';
 
@@ -49,7 +49,7 @@ export function encodeForwardRequest(
 ): Uint8Array {
   const writer = new ByteWriter(bytes + 32);
   writer.u8(forwardFormat).varint(batch).varint(writes.length);
-  for (const { command, session } of writes) writeCommand(writer, command, session);
+  for (const { command, session } of writes) writeLogCommand(writer, command, session);
   return writer.finish();
 }
 
