@@ -1,11 +1,10 @@
 // Nodes share one time, so a wrong clock has no effect on the order of writes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BytesError } from '@dcache/base';
-import { type Change, ChangeKind } from './core/change.js';
+import { ByteWriter } from '@dcache/base';
+import { ChangeKind } from './core/change.js';
 import { latestStamp } from './core/cluster-time.js';
-import { encodeMessage, MessageType } from './core/message.js';
-import { Outbox } from './core/outbox.js';
+import { encodeBatch, encodeMessage, MessageType } from './core/message.js';
 import type { Replica } from './replica.js';
 import { Pool } from './testing/pool.js';
 
@@ -146,21 +145,12 @@ test('a stamp after 2088 is an invalid message, and the time stays', () => {
   const pool = new Pool(['a']);
   const { replicator } = pool.now('a');
   const before = replicator.nowMs;
-  const outbox = new Outbox();
-  const dot = latestStamp + 1;
-  outbox.add({
-    kind: ChangeKind.delete,
-    space: '',
-    key: 'k',
-    stamp: dot,
-    dot,
-    origin: 'x/1',
-    expiresAtMs: 0,
-    graceMs: 0,
-    tags: [],
-    value: new Uint8Array(),
-  } satisfies Change);
-  assert.throws(() => replicator.step('x', outbox.take('x/1', 1).bytes), BytesError);
+  const deletion = new ByteWriter()
+    .u8(ChangeKind.delete)
+    .text('')
+    .text('k')
+    .varint(latestStamp + 1);
+  assert.throws(() => replicator.step('x', encodeBatch('x/1', 1, 1, deletion.finish()).bytes), /has the stamp/);
   const positions = { type: MessageType.positions, wantsAnswer: false, nowMs: 2 ** 52, echoMs: 0 } as const;
   const entries = [{ origin: 'x/1', seen: 0, dot: 1, reach: 1 }];
   replicator.step('x', encodeMessage({ ...positions, entries }));

@@ -7,7 +7,12 @@ const hasCount = 0x80;
 const hasValue = 0x40;
 const hasResults = 0x20;
 
-/** Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. */
+const nestedResults = (): BytesError => new BytesError('a result of a transaction has results of its own');
+
+/**
+ * Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. Throws for a reply that
+ * `readReply` would refuse.
+ */
 export function writeReply(writer: ByteWriter, reply: Reply): void {
   const { type, revision, count, value, results } = reply;
   const parts =
@@ -20,7 +25,10 @@ export function writeReply(writer: ByteWriter, reply: Reply): void {
   if (value !== undefined) writer.bytes(value);
   if (results === undefined) return;
   writer.varint(results.length);
-  for (const one of results) writeReply(writer, one);
+  for (const one of results) {
+    if (one.results) throw nestedResults();
+    writeReply(writer, one);
+  }
 }
 
 /**
@@ -36,7 +44,7 @@ export function readReply(reader: ByteReader, isResult = false): Reply {
   const value = (first & hasValue) === 0 ? undefined : new Uint8Array(reader.bytes());
   if ((first & hasResults) === 0)
     return value === undefined ? { type, revision, count } : { type, revision, count, value };
-  if (isResult) throw new BytesError('a result of a transaction has results of its own');
+  if (isResult) throw nestedResults();
   return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
 }
 

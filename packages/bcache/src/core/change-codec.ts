@@ -3,7 +3,7 @@
 // Example: a sets 100 keys in one turn. It sends b the namespace once, and for each record only the difference to the
 // time of the last one.
 
-import { type ByteReader, BytesError, type ByteWriter, fromUtf8 } from '@dcache/base';
+import { type ByteReader, BytesError, type ByteWriter, fromUtf8, utf8 } from '@dcache/base';
 import { type Change, ChangeKind, maxTags, noBytes, noTags } from './change.js';
 import { latestStamp } from './cluster-time.js';
 
@@ -36,7 +36,13 @@ const graceBit = 64;
 /** Longest key, tag or namespace that is accepted from a peer, in UTF-8 bytes. */
 const maxNameBytes = 64 * 1024;
 
+/** Throws a `BytesError` for a change that `readChange` would refuse, because its receiver would drop the whole run. */
 export function writeChange(writer: ByteWriter, run: Run, change: Change): void {
+  checkVersion(change.stamp, change.dot);
+  checkName(change.space, 'namespace');
+  checkName(change.key, 'key');
+  checkTagCount(change.tags.length);
+  for (const tag of change.tags) checkName(tag, 'tag');
   const sameSpace = change.space === run.space;
   writer.u8(
     change.kind |
@@ -71,7 +77,7 @@ export function readChange(reader: ByteReader, run: Run, origin: string): Change
   const key = readName(reader, 'key');
   const dot = run.dot + reader.varint();
   const stamp = (head & filledBit) === 0 ? dot : dot - reader.varint();
-  if (dot > latestStamp || stamp < 0) throw new BytesError(`a change has the stamp ${stamp} and the dot ${dot}`);
+  checkVersion(stamp, dot);
   const expiresAtMs = (head & expiresBit) === 0 ? 0 : reader.varint();
   const graceMs = (head & graceBit) === 0 ? 0 : reader.varint();
   const tags = (head & tagsBit) === 0 ? noTags : readTags(reader);
@@ -79,6 +85,20 @@ export function readChange(reader: ByteReader, run: Run, origin: string): Change
   run.dot = dot;
   run.space = space;
   return { kind, space, key, stamp, dot, origin, expiresAtMs, graceMs, tags, value };
+}
+
+function checkVersion(stamp: number, dot: number): void {
+  if (dot > latestStamp || stamp < 0) throw new BytesError(`a change has the stamp ${stamp} and the dot ${dot}`);
+}
+
+function checkTagCount(count: number): void {
+  if (count > maxTags) throw new BytesError(`${count} tags; at most ${maxTags} are allowed`);
+}
+
+function checkName(name: string, what: string): void {
+  // A UTF-16 code unit takes at most three bytes.
+  const bytes = name.length * 3 > maxNameBytes ? utf8(name).length : 0;
+  if (bytes > maxNameBytes) throw new BytesError(`a ${what} of ${bytes} bytes; at most ${maxNameBytes} are allowed`);
 }
 
 function readName(reader: ByteReader, what: string): string {
@@ -91,6 +111,6 @@ function readName(reader: ByteReader, what: string): string {
 
 function readTags(reader: ByteReader): string[] {
   const count = reader.varint();
-  if (count > maxTags) throw new BytesError(`${count} tags; at most ${maxTags} are allowed`);
+  checkTagCount(count);
   return Array.from({ length: count }, () => readName(reader, 'tag'));
 }

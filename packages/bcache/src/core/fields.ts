@@ -65,13 +65,14 @@ export const flag: Field<boolean> = {
 };
 
 export const stamp: Field<number> = {
-  write: varint.write,
-  read: (reader) => {
-    const value = reader.varint();
-    if (value > latestStamp) throw new BytesError(`${value} is no stamp`);
-    return value;
-  },
+  write: (writer, value) => writer.varint(checkedStamp(value)),
+  read: (reader) => checkedStamp(reader.varint()),
 };
+
+function checkedStamp(value: number): number {
+  if (value > latestStamp) throw new BytesError(`${value} is no stamp`);
+  return value;
+}
 
 /** A span of time, rounded up to whole milliseconds. A longer one is sent as the maximum delay of a Node.js timer. */
 export const span: Field<number> = {
@@ -79,9 +80,12 @@ export const span: Field<number> = {
   read: varint.read,
 };
 
-/** Any number, as text: it can be a fraction or negative. */
+/** A number as text: it can be a fraction or negative. The sum of a counter can exceed ±(2^53 - 1), and is then sent as this limit. */
 export const decimal: Field<number> = {
-  write: (writer, value) => writer.text(String(value)),
+  write: (writer, value) => {
+    if (Number.isNaN(value)) throw new BytesError("'NaN' is no number");
+    writer.text(String(Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value))));
+  },
   read: (reader) => {
     const written = reader.text();
     const value = Number(written);

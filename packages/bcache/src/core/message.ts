@@ -66,6 +66,7 @@ const ms: Field<number> = {
 
 const entries: Field<readonly PositionEntry[]> = {
   write: (writer, list) => {
+    if (list.length > maxEntries) throw new BytesError(`${list.length} positions; at most ${maxEntries} are allowed`);
     writer.varint(list.length);
     // The last field is not used any more.
     for (const { origin, seen, dot, reach } of list)

@@ -42,8 +42,8 @@ test('a damaged message about updates is refused', () => {
     assert.throws(() => decodeUpdate(Buffer.concat([bytes, Buffer.from([0])])), BytesError);
   }
   assert.throws(() => decodeUpdate(new Uint8Array([99, 1])), /unknown message type 99/);
-  const late = encodeUpdate({ type: UpdateType.lock, ...at, known: 2 ** 53 - 1, leaseMs: 1 });
+  const late = Buffer.from('30010173016bffffffffffffff0f01', 'hex');
   assert.throws(() => decodeUpdate(late), /is no stamp/);
-  const text = encodeUpdate({ type: UpdateType.count, ...at, by: Number.NaN, ttlMs: 1, max: 1 });
+  const text = Buffer.from('34010173016b034e614e0101', 'hex');
   assert.throws(() => decodeUpdate(text), /'NaN' is no number/);
 });

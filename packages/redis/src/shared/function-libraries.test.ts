@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { FunctionLibraries, type FunctionLibrary, libraryName } from './function-libraries.js';
+import { boundaryTexts } from '@dcache/testing';
+import fc from 'fast-check';
+import { FunctionLibraries, type FunctionLibrary, functionFlags, libraryName } from './function-libraries.js';
 
 const library = (name: string, ...functions: readonly string[]): FunctionLibrary => ({
   name,
@@ -46,4 +48,26 @@ test('two functions of all libraries cannot have the same name', () => {
   assert.equal(before.with([library('one', 'g')], true).find('f'), undefined);
   const many = Array.from({ length: 1_001 }, (_, at) => library(`l${at}`, `f${at}`));
   assert.throws(() => before.with(many, false), /at most 1000 libraries/);
+});
+
+test('any libraries are decoded as they were encoded', () => {
+  const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+  const plain = { noNullPrototype: true } as const;
+  const one = fc.record(
+    { name: text, description: fc.option(text, { nil: undefined }), flags: fc.subarray([...functionFlags]) },
+    plain,
+  );
+  const libraries = fc.array(fc.record({ name: text, code: fc.uint8Array(), functions: fc.array(one) }, plain), {
+    maxLength: 4,
+  });
+  fc.assert(
+    fc.property(libraries, (any) => {
+      // The names of functions must differ.
+      const all = any.map((library, i) => ({
+        ...library,
+        functions: library.functions.map((own, j) => ({ ...own, name: `${own.name}:${i}:${j}` })),
+      }));
+      assert.deepEqual(FunctionLibraries.decode(new FunctionLibraries(all).encode()).all, all);
+    }),
+  );
 });

@@ -78,7 +78,7 @@ test('a refusal contains the gossip port after the proof, and then the name, whe
   assert.equal(told(), undefined, 'of one still earlier');
   assert.equal(told(0, 0, 2, 0x6e, 0x36), undefined, 'nobody has his gossip at port 0');
   assert.deepEqual(decodeHelloAnswer(tell('n'.repeat(128))).gossip, { port: 9_000, name: 'n'.repeat(128) });
-  assert.throws(() => decodeHelloAnswer(tell('n'.repeat(129))), /a name of 129 bytes; at most 128/);
+  assert.throws(() => told(0x23, 0x28, 0x81, 1, ...Buffer.alloc(129)), /a name of 129 bytes; at most 128/);
   for (const cut of [[0x23], [0x23, 0x28, 3, 0x6e, 0x36]]) assert.throws(() => told(...cut), BytesError);
 });
 

@@ -1,4 +1,4 @@
-import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8 } from '@dcache/base';
+import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8, utf8 } from '@dcache/base';
 import { latestLevel } from '@dcache/protocol/commands';
 
 /*
@@ -143,9 +143,19 @@ export function encodeAnswerFields(answer: HelloAnswer): Uint8Array {
     .copy();
 }
 
-/** Adds the length before a part of the handshake. */
+/** Adds the length before a part of the handshake. Throws a `BytesError` if it is longer than 1 KiB. */
 export function withLength(body: Uint8Array): Uint8Array {
+  checkLength(body.length);
   return concatBytes([new ByteWriter(2).u16(body.length).finish(), body]);
+}
+
+function checkLength(length: number): void {
+  if (length > maxHelloBytes) throw new BytesError(`a handshake of ${length} bytes; at most ${maxHelloBytes}`);
+}
+
+function checkedName(name: Uint8Array): Uint8Array {
+  if (name.length > maxNameBytes) throw new BytesError(`a name of ${name.length} bytes; at most ${maxNameBytes}`);
+  return name;
 }
 
 /** The complete answer. `proof` is empty without one. */
@@ -156,7 +166,7 @@ export function encodeHelloAnswer(
   time?: PeerTime,
 ): Uint8Array {
   const writer = new ByteWriter(fields.length + 40).raw(fields).bytes(proof);
-  if (gossip) writer.u16(gossip.port).text(gossip.name);
+  if (gossip) writer.u16(gossip.port).bytes(checkedName(utf8(gossip.name)));
   else if (time) writer.u16(0).text('');
   if (time) writeTime(writer, time);
   return withLength(writer.copy());
@@ -191,8 +201,7 @@ export function decodeHelloAnswer(body: Uint8Array): {
 function readGossip(reader: ByteReader): RefuserGossip | undefined {
   if (reader.remaining === 0) return undefined;
   const port = reader.u16();
-  const name = reader.remaining === 0 ? new Uint8Array() : reader.bytes();
-  if (name.length > maxNameBytes) throw new BytesError(`a name of ${name.length} bytes; at most ${maxNameBytes}`);
+  const name = reader.remaining === 0 ? new Uint8Array() : checkedName(reader.bytes());
   return port === 0 ? undefined : { port, name: fromUtf8(name) };
 }
 
@@ -249,7 +258,7 @@ export function takeHandshake(
 ): { readonly body: Uint8Array; readonly rest: Uint8Array } | undefined {
   if (bytes.length < prefaceBytes + 2) return undefined;
   const length = (bytes[prefaceBytes]! << 8) | bytes[prefaceBytes + 1]!;
-  if (length > maxHelloBytes) throw new BytesError(`a handshake of ${length} bytes; at most ${maxHelloBytes}`);
+  checkLength(length);
   const end = prefaceBytes + 2 + length;
   if (bytes.length < end) return undefined;
   return { body: bytes.subarray(prefaceBytes + 2, end), rest: bytes.subarray(end) };
