@@ -44,7 +44,7 @@ export function checkReply(reply: Reply): number {
     case ReplyType.sessionExpired:
       throw new DcacheError(
         'unknown-outcome',
-        'the session has expired, so whether this write was applied before is not known; read the key before writing again',
+        'the session has expired, and with it the response to an earlier attempt',
       );
     case ReplyType.notInteger:
       throw new DcacheError(

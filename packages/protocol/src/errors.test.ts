@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { errorTable } from './errors.js';
+import { DcacheError, type ErrorCode, errorTable } from './errors.js';
 import { defaultLimits, maxManyKeys } from './limits.js';
 
 const page = readFileSync(new URL('../../../docs/http.md', import.meta.url), 'utf8');
@@ -21,4 +21,19 @@ test('the manual of HTTP has each error code with its status', () => {
 test('the manual of HTTP has the limits of keys', () => {
   assert.ok(page.includes(`up to ${maxManyKeys.toLocaleString('en')} keys`));
   assert.ok(page.includes(`a key above ${defaultLimits.maxKeyBytes / 1_024} KiB`));
+});
+
+test('the manual for Redis clients has the first word of each error', () => {
+  const manual = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8');
+  const [section = ''] = /^## Errors$[\s\S]*?^## /m.exec(manual) ?? [];
+  for (const { resp } of Object.values(errorTable)) assert.match(section, new RegExp(`^\\|[^|]*\`${resp}\``, 'm'));
+});
+
+test('exactly the errors with an unknown outcome say that the write may have been applied, and say it once', () => {
+  for (const code of Object.keys(errorTable) as ErrorCode[]) {
+    const { message } = new DcacheError(code, 'index 7 was not applied in time');
+    const doubt = errorTable[code].resp === 'UNKNOWN' ? '; the write may or may not have been applied' : '';
+    assert.equal(message, `index 7 was not applied in time${doubt}`, code);
+    assert.equal(new DcacheError(code, message).message, message, 'another node or thread creates the error again');
+  }
 });

@@ -78,6 +78,14 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   unsupported: { grpc: 12, http: 501, resp: 'ERR' },
 };
 
+const doubt = 'may or may not have been applied';
+
+/** A client that takes an unknown outcome for a refusal writes twice. So the message says it, wherever it comes from. */
+function withDoubt(code: ErrorCode, message: string): string {
+  const isInDoubt = code === 'unknown-outcome' || code === 'session-expired';
+  return isInDoubt && !message.includes(doubt) ? `${message}; the write ${doubt}` : message;
+}
+
 /** The error class of the whole server. The message says what happened, where, and what is allowed. */
 export class DcacheError extends Error {
   override readonly name = 'DcacheError';
@@ -87,7 +95,7 @@ export class DcacheError extends Error {
 
   /** `httpStatus` replaces the status of the table, for errors with a more specific one in HTTP. */
   constructor(code: ErrorCode, message: string, options?: ErrorOptions & { readonly httpStatus?: number }) {
-    super(message, options);
+    super(withDoubt(code, message), options);
     this.code = code;
     this.#httpStatus = options?.httpStatus;
   }

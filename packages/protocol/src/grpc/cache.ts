@@ -179,7 +179,7 @@ export function checkStamped(reply: Reply): number {
   if (reply.type === ReplyType.sessionExpired)
     throw new DcacheError(
       'session-expired',
-      'the session is gone, so the write was not applied now; if it was sent before, read before writing again',
+      'the session has expired, so this attempt had no effect; if the write was sent before, it may or may not have been applied',
     );
   return checkReply(reply);
 }

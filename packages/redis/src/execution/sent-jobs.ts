@@ -168,8 +168,6 @@ export class SentJobs<Job extends Sendable> {
     if (left.length === 0) return;
     if (!request.hasGap) return this.#runHere(left);
     for (const job of left)
-      job.settle(
-        new DcacheError('unknown-outcome', 'the leader has failed; the script may or may not have been applied'),
-      );
+      job.settle(new DcacheError('unknown-outcome', 'the leader that ran this script or transaction has failed'));
   }
 }

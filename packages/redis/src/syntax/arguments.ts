@@ -1,5 +1,6 @@
 import { fromShortAscii } from '@dcache/base';
-import { parseInteger, type Reply, ReplyType, RespError } from '@dcache/protocol/commands';
+import { DcacheError, parseInteger, type Reply, ReplyType, RespError } from '@dcache/protocol/commands';
+import { toError } from './errors.js';
 
 export const syntaxError = (): RespError => new RespError('ERR syntax error');
 export const wrongType = (): RespError =>
@@ -51,7 +52,7 @@ export function checkRefused(reply: Reply): void {
   if (reply.type === ReplyType.tooLarge)
     throw new RespError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
   if (reply.type === ReplyType.sessionExpired)
-    throw new RespError('UNKNOWN the response to this write was lost; it may or may not have been applied');
+    throw toError(new DcacheError('unknown-outcome', 'the response was lost'));
   if (reply.type === ReplyType.wrongType) throw wrongType();
   if (reply.type !== ReplyType.notInteger) return;
   if (reply.count === 3) throw notDouble();

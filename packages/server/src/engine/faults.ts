@@ -25,11 +25,7 @@ export function faultOf(thrown: unknown, isRead: boolean): Fault {
   if (!(cause instanceof EngineError)) {
     const wasSent = !(cause instanceof EngineLostError) || cause.wasSent;
     if (isRead || !wasSent) return told(true, 'no-leader', `the engine cannot be reached: ${cause.message}`);
-    return told(
-      false,
-      'unknown-outcome',
-      `the connection to the engine failed during the write (${cause.message}); it may or may not have been applied`,
-    );
+    return told(false, 'unknown-outcome', `the connection to the engine failed during the write (${cause.message})`);
   }
   const message = errorOfScript(cause.message);
   const code = /^\w+/.exec(message)?.[0];

@@ -247,7 +247,7 @@ export class Router implements CommandHandler {
       session.end(stamp);
     }
     // An error instead of the reply, so that no protocol takes it for a write without effect.
-    throw new DcacheError('unknown-outcome', 'the answer to this write was lost; it may or may not have been applied');
+    throw new DcacheError('unknown-outcome', 'the response was lost');
   }
 
   #sendToLeader(command: Command): Promise<Reply> {
@@ -308,7 +308,7 @@ function nothingSent(error: unknown): never {
 function unknownOutcome(cause: Error): DcacheError {
   return new DcacheError(
     'unknown-outcome',
-    `the leader was lost while the write was under way, and no other answered in time (${cause.message}); it may or may not have been applied`,
+    `the leader was lost while the write was under way, and no other answered in time (${cause.message})`,
     { cause },
   );
 }

@@ -42,7 +42,10 @@ test('a write that is certainly not in the log can be sent again, otherwise its 
   for (const code of ['not-leader', 'no-leader', 'handing-over', 'lost'] as const)
     await assert.rejects(refusing(code).append(new Uint8Array()), NotAppendedError);
   for (const code of ['unknown-outcome', 'aborted', 'io'] as const)
-    await assert.rejects(refusing(code).append(new Uint8Array()), { code: 'unknown-outcome' });
+    await assert.rejects(refusing(code).append(new Uint8Array()), {
+      code: 'unknown-outcome',
+      message: /; the write may or may not have been applied$/,
+    });
 });
 
 test('a refused membership change gives an error for the client, and not an internal one', async () => {

@@ -150,7 +150,7 @@ export class Forwarder {
 
   #giveUp(number: number, batch: Batch, why: string): void {
     const writes = this.#end(number, batch);
-    const error = new DcacheError('unknown-outcome', `${why}; the write may or may not have been applied`);
+    const error = new DcacheError('unknown-outcome', why);
     for (const one of writes) one.reject(error);
   }
 

@@ -1,5 +1,5 @@
 import type { Fault, StatusError } from '@dcache/grpc';
-import { type ErrorCode, errorMetadata, errorTable } from '@dcache/protocol';
+import { DcacheError, type ErrorCode, errorMetadata, errorTable } from '@dcache/protocol';
 import { changesNothing } from '../access.js';
 
 /** The error code for each fault that the gRPC server itself finds. */
@@ -16,8 +16,10 @@ const codes: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
 export function nameFailure(error: StatusError, path = ''): StatusError {
   // Our handlers and the check of tokens have added their code.
   if (error.fault === undefined && error.metadata) return error;
-  const trailers = { ...error.metadata?.getMap(), [errorMetadata]: codeOf(error, path) };
-  return { ...error, metadata: { getMap: () => trailers } };
+  const code = codeOf(error, path);
+  const trailers = { ...error.metadata?.getMap(), [errorMetadata]: code };
+  const details = code === 'unknown-outcome' ? new DcacheError(code, error.details ?? '').message : error.details;
+  return { ...error, ...(details !== undefined && { details }), metadata: { getMap: () => trailers } };
 }
 
 function codeOf({ fault, code }: StatusError, path: string): ErrorCode {

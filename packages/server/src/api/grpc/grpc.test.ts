@@ -131,7 +131,7 @@ test('each error has its status, and its code in the trailing metadata', async (
     cache.failure = new DcacheError(code as keyof typeof errorTable, `this is ${code}`);
     const error = await failure(call(client, cacheService.set, grpcSetRequest('k', Buffer.from('v'))));
     assert.equal(error.code, row.grpc, code);
-    assert.equal(error.details, `this is ${code}`);
+    assert.equal(error.details, cache.failure.message);
     assert.deepEqual(error.metadata.get(errorMetadata), [code]);
   }
   cache.failure = undefined;

@@ -174,10 +174,11 @@ test('each error has its status, a line of text and its code; busy and no-leader
   const client = new Client(port);
   const codes = ['busy', 'no-leader', 'unknown-outcome', 'full', 'disk-full', 'stopping', 'internal'] as const;
   for (const [i, code] of codes.entries()) {
-    cache.failure = new DcacheError(code, `this is ${code}`);
+    const error = new DcacheError(code, `this is ${code}`);
+    cache.failure = error;
     client.send(post('k', 'v'));
     await client.answers(i + 1);
-    await until('its text', () => client.text.includes(`this is ${code}\n`));
+    await until('its text', () => client.text.includes(`${error.message}\n`));
   }
   assert.deepEqual(client.statuses, [429, 503, 504, 507, 507, 503, 500]);
   for (const code of codes) assert.match(client.text, new RegExp(`dcache-error: ${code}\r`, 'i'));
