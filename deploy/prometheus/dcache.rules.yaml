@@ -41,7 +41,7 @@ groups:
         expr: max by (job) (increase(raft_leader_changes_total[10m])) > 3
         labels: { severity: warning }
         annotations:
-          summary: 'The leader of {{ $labels.job }} changes often: the network, a disk or a processor is too slow.'
+          summary: 'The leader of {{ $labels.job }} changes often: the network, a disk or a CPU is too slow.'
           runbook: docs/troubleshooting.md
       - alert: DcacheDiskFull
         expr: raft_disk_full == 1

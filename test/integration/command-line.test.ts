@@ -125,7 +125,7 @@ test(
       await three.nodes[2]!.kill();
       await eventually('two of three are enough', async () => {
         const { code, stdout } = await status();
-        return code === 0 && /^node3 .*no answer/m.test(stdout);
+        return code === 0 && /^node3 .*no response/m.test(stdout);
       });
       await three.nodes[1]!.kill();
       const { code, stderr } = await status();

@@ -114,7 +114,7 @@ test('a wrong option is a TypeError that names it', async () => {
     [{ copy: 'deep' }, /copy takes none, freeze, clone/],
     [{ listen: 'nowhere' }, /listen takes host:port/],
     [{ peers: '127.0.0.1:1' }, /peers takes an array/],
-    [{ ttl: 'soon' }, /ttl takes milliseconds or a text/],
+    [{ ttl: 'soon' }, /ttl takes milliseconds or a string/],
     [{ peerId: '' }, /peerId takes/],
     [{ deletionDelay: 0 }, /deletionDelay takes 1000 ms or more/],
   ];
@@ -122,7 +122,7 @@ test('a wrong option is a TypeError that names it', async () => {
   const { cache } = await local<number>();
   assert.throws(() => cache.set('k', 1, { ttl: 'soon' }), /ttl takes/);
   assert.throws(() => cache.set(7 as never, 1), /a key is a string, got 7/);
-  await assert.rejects(cache.getOrSet('k', 'no filler' as never), /takes a function as its filler, got a text/);
+  await assert.rejects(cache.getOrSet('k', 'no filler' as never), /takes a function as its filler, got a string/);
   assert.throws(
     () => cache.set('k', (() => 1) as never),
     (error) => error instanceof CacheError && error.code === 'not-cloneable',

@@ -31,7 +31,7 @@ test('a value that is not a number cannot be incremented, and does not change', 
   cache.set('text', 'a').set('much', Number.MAX_SAFE_INTEGER);
   const refused = (call: () => unknown, message: RegExp): void =>
     assert.throws(call, { code: 'bad-argument', message });
-  refused(() => cache.increment('text'), /'text' holds a text/);
+  refused(() => cache.increment('text'), /'text' holds a string/);
   refused(() => cache.increment('much'), /safe numbers; 'much' holds a number/);
   for (const by of ['1', Number.NaN, Number.POSITIVE_INFINITY, null])
     refused(() => cache.increment('n', by as never), /adds a finite number/);

@@ -17,12 +17,12 @@ function toMs(duration: Duration, option: string): number {
   // Some libraries read such a text as seconds.
   if (ms !== undefined && ms !== 0 && /^[-\s\d.]+$/.test(duration as string))
     throw new ArgumentError(
-      `${option} takes a number of milliseconds, or a text with a unit such as '60s', got ${show(duration)}`,
+      `${option} takes a number of milliseconds, or a string with a unit such as '60s', got ${show(duration)}`,
     );
   if (ms === undefined) {
     const isDate = Object.prototype.toString.call(duration) === '[object Date]';
     const got = isDate ? 'a Date; for a point in time, pass date - Date.now()' : show(duration);
-    throw new ArgumentError(`${option} takes milliseconds or a text such as '30s', '5 min' or '1h30m', got ${got}`);
+    throw new ArgumentError(`${option} takes milliseconds or a string such as '30s', '5 min' or '1h30m', got ${got}`);
   }
   return ms;
 }
@@ -59,6 +59,6 @@ export function toBytes(size: number | string, option: string): number {
   const exact = parts === null ? size : Number(parts[1]) * unitBytes[(parts[2] ?? 'b').toLowerCase()]!;
   const bytes = typeof exact === 'number' ? Math.floor(exact) : 0;
   if (!Number.isSafeInteger(bytes) || bytes < 1)
-    throw new ArgumentError(`${option} takes bytes from 1, or a text such as '64mb', got ${show(size)}`);
+    throw new ArgumentError(`${option} takes bytes from 1, or a string such as '64mb', got ${show(size)}`);
   return bytes;
 }

@@ -41,6 +41,6 @@ function describe(thrown: unknown): string {
   try {
     return String(thrown);
   } catch {
-    return 'an object without a text';
+    return 'an object that cannot be converted to a string';
   }
 }

@@ -140,7 +140,7 @@ export class MemoryNamespace<V> {
   deletePrefix(prefix: string): number {
     if (typeof prefix !== 'string' || prefix === '')
       throw new ArgumentError(
-        `deletePrefix takes a text of one character or more, got ${show(prefix)}; clear deletes all`,
+        `deletePrefix takes a string of one character or more, got ${show(prefix)}; clear deletes all`,
       );
     this.check(prefix);
     return this.#change((replica) => replica.deletePrefix(this.#space, prefix));

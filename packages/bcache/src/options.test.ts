@@ -148,7 +148,7 @@ test('wrong arguments and options of methods are refused, and nothing changes', 
   await assert.rejects(getOrSet({ signal: 1 }), refuses('signal', 1));
   await assert.rejects(getOrSet({ hardTimeout: '30d' }), refuses('hardTimeout'));
   await assert.rejects(getOrSet('1x'), refuses('ttl', '"1x"'));
-  await assert.rejects(cache.getOrSet('k', 'v' as never), refuses('filler', 'a text'));
+  await assert.rejects(cache.getOrSet('k', 'v' as never), refuses('filler', 'a string'));
   await assert.rejects(
     cache.getOrSet('none', (_, { setTtl }) => setTtl('soon' as never)),
     refuses('setTtl', '"soon"'),

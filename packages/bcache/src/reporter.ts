@@ -85,7 +85,7 @@ export class Reporter {
     const code = 'unchanged-value';
     if (this.#warned.has(code)) return;
     this.#warned.add(code);
-    const message = `set(${show(key)}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the time to live, use touch`;
+    const message = `set(${show(key)}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the TTL, use touch`;
     const { logger } = this.#options;
     if (logger === silentLogger) warn(code, message);
     else logger.warn({ code }, message);

@@ -30,13 +30,13 @@ export function addKeyCommands(
 ): void {
   command('increment <key>', 'add to a number, and print the sum; a missing key counts as 0')
     .option('--by <amount>', 'the amount to add; it may be negative', integer, 1n)
-    .option('--ttl <time>', 'time to live of a new key, such as 30s; an existing key keeps its own', timeToLive)
+    .option('--ttl <time>', 'TTL of a new key, such as 30s; an existing key keeps its own', timeToLive)
     .action((key: string, { by, ttl }: { by: bigint; ttl?: number }) => {
       act({ kind: 'increment', key, amount: by, ttlMs: ttl });
     });
   command(
     'touch <key> <ttl>',
-    'set the time to live of a key, or none for no limit; exit code 3 if the key does not exist',
+    'set the TTL of a key, or none for no limit; exit code 3 if the key does not exist',
   ).action((key: string, ttl: string) => act({ kind: 'touch', key, ttlMs: timeToLive(ttl) }));
   command('scan [prefix]', 'print the keys with this prefix, one per line, in any order')
     .addOption(levelOption())

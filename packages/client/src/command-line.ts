@@ -178,7 +178,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     "write a key; without a value or --file, reads standard input, which must not be empty; use '' for an empty value",
   )
     .option('--file <file>', 'the file with the value; - for standard input, which may be empty')
-    .option('--ttl <time>', 'time to live, such as 30s, 10m or 7d; none for no limit', timeToLive)
+    .option('--ttl <time>', 'TTL, such as 30s, 10m or 7d; none for no limit', timeToLive)
     .option('--if-absent', 'only if the key is missing')
     .option('--if-present', 'only if the key exists')
     .option('--if-revision <revision>', 'only if the key has this revision', revision)

@@ -92,7 +92,7 @@ export function toFailure(error: ServiceError, address: string, seen?: ConnectFa
       // The last step for which the call waited is at the end of the text. Earlier steps may be listed before it.
       return /(Waiting for LB pick|waiting for name resolution)$/.test(details)
         ? noConnection(address, error, seen ?? noAnswer)
-        : fail('unknown', 'timeout', true, 'no answer in time');
+        : fail('unknown', 'timeout', true, 'no response in time');
     case status.CANCELLED:
     case status.UNKNOWN:
     case status.INTERNAL:

@@ -40,7 +40,7 @@ export function finalError(
   if (!vague.has(error.code)) return error;
   const isOfTime = error.code !== 'internal';
   // The server's message is about a write, but this is a read.
-  const message = error.code === 'unknown-outcome' ? `${address}: no answer in time` : error.message;
+  const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
   if (repeat === 'read') return isOfTime ? new ClientError('timeout', message, { cause: error }) : error;
   const nothing = /nothing was/.test(message) ? message : `${message}; nothing was written`;
   const reason = error.reason ?? (isOfTime ? 'no-answer' : undefined);

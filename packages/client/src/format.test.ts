@@ -35,7 +35,7 @@ test('the status is a table, with a line for each server that does not answer', 
   assert.deepEqual(formatStatus([view, { id: 'node2', rpcAddr: 'h:1', error: 'unreachable' }]), [
     'id     address         role    ready  term  applied  entries  bytes    state hash',
     'node1  127.0.0.1:9200  leader  yes    3     7        2        2.0 KiB  ab',
-    'node2  h:1             no answer: unreachable',
+    'node2  h:1             no response: unreachable',
   ]);
 });
 

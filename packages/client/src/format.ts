@@ -18,7 +18,7 @@ export function formatStatus(
 ): string[] {
   const rows = [['id', 'address', 'role', 'ready', 'term', 'applied', 'entries', 'bytes', 'state hash']];
   for (const view of views) {
-    if ('error' in view) rows.push([view.id, view.rpcAddr, `no answer: ${view.error}`]);
+    if ('error' in view) rows.push([view.id, view.rpcAddr, `no response: ${view.error}`]);
     else {
       const { id, rpcAddr, role, isReady, term, appliedIndex, entries, liveBytes, stateHash } = view;
       const numbers = [term, appliedIndex, entries].map(String);

@@ -29,7 +29,7 @@ export function checkReply(reply: Reply): number {
     case ReplyType.tooLarge:
       throw new DcacheError(
         'too-large',
-        'the entry does not fit into the cache at all: it takes more than the --max-bytes with which the cluster was founded',
+        'the entry does not fit into the cache at all: it takes more than the --max-bytes with which the cluster was bootstrapped',
       );
     case ReplyType.keyReused:
       throw new DcacheError(

@@ -29,7 +29,7 @@ test('a failed join reports each address once, also if the response has another 
   const one = await start('one', { keyring: key(1) });
   const two = await start('two', { keyring: key(2) });
   await assert.rejects(two.join([one.address]), {
-    message: `no address answered: ${one.address} gave an answer that cannot be read: no installed key opens the message: the nodes have different Serf keys`,
+    message: `no address answered: ${one.address} gave a response that cannot be read: no installed key opens the message: the nodes have different Serf keys`,
   });
   await assert.rejects(two.join(['127.0.0.1:1']), {
     message: 'no address answered: 127.0.0.1:1: connect ECONNREFUSED',

@@ -325,7 +325,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const incoming = incomingQuery(query, (payload) => {
       const size = core.sizeOfResponse(query, payload);
       if (size > limit)
-        throw new SerfError('too-large', `an answer to ${query.name} takes ${size} bytes, allowed are ${limit}`);
+        throw new SerfError('too-large', `a response to ${query.name} takes ${size} bytes, allowed are ${limit}`);
       return driver.run((_, nowMs) => core.respond(nowMs, query.lTime, query.id, new Uint8Array(payload)));
     });
     if (!isInternal(query.name)) this.emit('query', incoming);

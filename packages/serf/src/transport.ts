@@ -111,7 +111,7 @@ export class Transport {
       socket.on('error', (cause) =>
         fail(new SerfError('refused', `${where}: ${cause.message.replace(` ${where}`, '')}`, { cause })),
       );
-      socket.on('close', () => fail(new SerfError('refused', `${where} closed the stream without an answer`)));
+      socket.on('close', () => fail(new SerfError('refused', `${where} closed the stream without a response`)));
       socket.on('data', (chunk) => {
         try {
           const answer = reader.push(chunk);
@@ -120,7 +120,7 @@ export class Transport {
           else settle(() => resolve(answer));
         } catch (cause) {
           fail(
-            new SerfError('protocol', `${where} gave an answer that cannot be read: ${(cause as Error).message}`, {
+            new SerfError('protocol', `${where} gave a response that cannot be read: ${(cause as Error).message}`, {
               cause,
             }),
           );

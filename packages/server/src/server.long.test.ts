@@ -205,7 +205,7 @@ test('a founder that finds a larger cluster ends with instructions, and the clus
   await until('it ends', () => ended.length > 0);
   assert.match(
     ended[0]!.message,
-    new RegExp(`this node founded cluster ${cluster} alone, but cluster .* of . nodes was`),
+    new RegExp(`this node bootstrapped cluster ${cluster} alone, but cluster .* of . nodes was`),
   );
   assert.match(ended[0]!.message, /Start it without --bootstrap and with --join, or with both/);
   assert.equal((await first.write(set('k', 'v'))).type, ReplyType.ok);
@@ -379,7 +379,7 @@ test('a fatal error without a handler is an uncaught exception', async () => {
   });
   const [code] = await once(child, 'close');
   assert.equal(code, 1);
-  assert.match(said, /Error: this node founded cluster/);
+  assert.match(said, /Error: this node bootstrapped cluster/);
 });
 
 test('with three servers in one process, each accepts any request, and the others continue when the leader stops', async () => {

@@ -235,7 +235,7 @@ export class Server implements CommandHandler {
     const { id, serfAddress } = this.#basis.settings;
     this.#basis.logger.info(
       { id, rpc: this.rpcAddr, serf: formatAddress(serfAddress.host, serfAddress.port) },
-      founds ? `founded cluster ${localNode.openLog.cluster}` : 'started',
+      founds ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
     );
   }
 

@@ -88,7 +88,7 @@ function keysOf<A extends readonly unknown[]>(
     throw new ArgumentError(`key takes a function from the arguments to a key, got ${show(key)}`);
   if (name !== undefined) {
     if (typeof name !== 'string' || name === '' || name.length > longestName)
-      throw new ArgumentError(`name takes a text of 1 to ${longestName} characters, got ${show(name)}`);
+      throw new ArgumentError(`name takes a string of 1 to ${longestName} characters, got ${show(name)}`);
     checkWellFormed('name', name);
   }
   if (key !== undefined) return name === undefined ? key : (...args) => `${name}:${key(...args)}`;

@@ -118,7 +118,7 @@ export class Link {
       socket.destroy(
         socket.connecting
           ? new CacheError('unreachable', `no connection within ${handshakeMs} ms; is a firewall in between?`)
-          : new CacheError('handshake-refused', `no answer within ${handshakeMs} ms`),
+          : new CacheError('handshake-refused', `no response within ${handshakeMs} ms`),
       ),
     );
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {

@@ -51,7 +51,7 @@ export class RateCounters {
   #nameOf(key: unknown): string {
     if (typeof key !== 'string' && typeof key !== 'number')
       throw new ArgumentError(
-        `the rate limit '${this.name}' takes a text or a number as the key of a client, got ${show(key)}`,
+        `the rate limit '${this.name}' takes a string or a number as the key of a client, got ${show(key)}`,
       );
     const text = String(key);
     const isPlain = text.length <= maxCharacters && text.isWellFormed();

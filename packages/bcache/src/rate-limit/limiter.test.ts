@@ -117,6 +117,6 @@ test('wrong arguments of a rate limiter are refused', async () => {
   refused({ window: 0 }, /window takes 1/);
   refused({ max: 5 }, /no option "max"/);
   const limiter = new RateLimiter(cache, options);
-  await assert.rejects(limiter.take(undefined as never), { code: 'bad-argument', message: /'api' takes a text/ });
+  await assert.rejects(limiter.take(undefined as never), { code: 'bad-argument', message: /'api' takes a string/ });
   await assert.rejects(limiter.take('k', 0), /cost takes an integer/);
 });

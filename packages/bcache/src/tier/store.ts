@@ -237,7 +237,7 @@ export class GuardedStore {
     }
     const end = this.#limit.begin(() => {
       const cause = this.#errors > errors ? { cause: this.#lastError } : {};
-      fail(new Error(`no answer within ${this.#limit.ms} ms`, cause));
+      fail(new Error(`no response within ${this.#limit.ms} ms`, cause));
     });
     called.then(
       (result) => {

@@ -222,7 +222,7 @@ class Decoder {
     if (tag === Tag.latin1) return bytes.toString('latin1');
     if (tag === Tag.utf8) return bytes.toString('utf8');
     if (tag === Tag.utf16) return bytes.toString('utf16le');
-    throw new BytesError(`wanted a text at offset ${this.#at} of a value, got the tag ${tag}`);
+    throw new BytesError(`wanted a string at offset ${this.#at} of a value, got the tag ${tag}`);
   }
 
   /** Copies the next bytes to memory of their own. */

@@ -15,7 +15,7 @@ test('after a call with a very short timeout, the message names the timeout and 
     /^h:1 does not answer in time; --addr takes a server's RPC port[^;]* \[no-answer\]$/,
   );
   assert.match(
-    explain(new ClientError('timeout', 'h:1: no answer in time'), 5),
+    explain(new ClientError('timeout', 'h:1: no response in time'), 5),
     /--timeout gives it 5 ms.*\[timeout\]$/,
   );
   const refused = new ClientError('unavailable', 'h:1 refuses connections', { reason: 'refused' });

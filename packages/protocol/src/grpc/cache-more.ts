@@ -36,7 +36,7 @@ export function v1TouchCommand(request: TouchRequest, limits: Limits): Command {
   const { key, session } = request;
   checkKey(key, limits);
   const expiry = expiryOf(request);
-  if (!expiry) throw new DcacheError('bad-argument', 'ttl_ms is 0; give a time to live, or no_ttl for no limit');
+  if (!expiry) throw new DcacheError('bad-argument', 'ttl_ms is 0; give a TTL, or no_ttl for no limit');
   return touchCommand(key, expiry, sessionStamp(session));
 }
 

@@ -140,7 +140,7 @@ function parseUpdate({ add, touch, ttl }: Parameters, headers: HttpHeaders): Upd
     if (add !== undefined || ttl !== undefined)
       throw new DcacheError(
         'bad-argument',
-        `touch cannot be combined with add or ttl; it takes the new time to live, such as touch=10m`,
+        `touch cannot be combined with add or ttl; it takes the new TTL, such as touch=10m`,
       );
     return { type: UpdateType.expire, expiry: toExpiry(parseTtl(touch, 'touch')), only: ExpireOnly.always };
   }

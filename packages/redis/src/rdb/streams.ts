@@ -173,7 +173,7 @@ function readNode(reader: PayloadReader): readonly StreamEntry[] {
   };
   const integer = (): bigint => {
     const text = nameOf(next());
-    if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('a text instead of a number');
+    if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('a string instead of a number');
     return BigInt(text);
   };
   const some = (count: bigint): Uint8Array[] => {

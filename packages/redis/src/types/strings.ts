@@ -237,8 +237,8 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     toCommand: ([, key, value]) => setCommand(key!, value!, never, absent),
     toReply: (reply) => Number(withWrite(reply) === ok),
   },
-  setting('setex', 'Sets the value of a key and its time to live in seconds.', 'EX'),
-  setting('psetex', 'Sets the value of a key and its time to live in milliseconds.', 'PX'),
+  setting('setex', 'Sets the value of a key and its TTL in seconds.', 'EX'),
+  setting('psetex', 'Sets the value of a key and its TTL in milliseconds.', 'PX'),
   {
     syntax: 'getset key value',
     flags: 'write denyoom fast',

@@ -58,7 +58,7 @@ export class RpcSession {
   #onRequest(request: RpcRequest): void {
     const { seq } = request;
     if (this.#waiting >= maxWaiting) {
-      this.#send(header(seq, 'Too many requests wait for their answers'));
+      this.#send(header(seq, 'Too many requests wait for their responses'));
       return;
     }
     this.#waiting++;

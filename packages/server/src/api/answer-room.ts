@@ -7,7 +7,7 @@ class Postponed extends Error {
   readonly bytes: number;
 
   constructor(bytes: number) {
-    super('there is no room for the answer yet');
+    super('there is no room for the response yet');
     this.bytes = bytes;
   }
 }
@@ -110,5 +110,5 @@ export class AnswerRoom {
 }
 
 function gone(): DcacheError {
-  return new DcacheError('timeout', 'the client disconnected before its answer was created');
+  return new DcacheError('timeout', 'the client disconnected before its response was created');
 }

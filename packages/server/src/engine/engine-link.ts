@@ -164,7 +164,7 @@ export class EngineLink {
           clock,
           leftMs + graceMs,
           reply,
-          () => new Error(`no answer within ${Math.ceil(leftMs)} ms`),
+          () => new Error(`no response within ${Math.ceil(leftMs)} ms`),
         );
       } catch (thrown) {
         const { isPassing, error } = faultOf(thrown, request.isRead);

@@ -21,7 +21,7 @@ test('an error of the engine keeps its meaning, and only a request that was cert
     [new EngineLostError('closed', true), false, false, 'unknown-outcome'],
     [new EngineLostError('refused', false), false, true, 'no-leader'],
     [new MissingReplicasError('1 of 2'), false, false, 'unknown-outcome'],
-    [new Error('no answer within 5000 ms'), false, false, 'unknown-outcome'],
+    [new Error('no response within 5000 ms'), false, false, 'unknown-outcome'],
   ] as const) {
     const fault = faultOf(thrown, isRead);
     assert.deepEqual([fault.isPassing, fault.error.code], [isPassing, code], thrown.message);

@@ -47,7 +47,7 @@ test('a founder without client writes stops when it meets a larger cluster, and 
   assert.deepEqual(ended, [], 'of one stranger it is not certain who is in the wrong place');
   see('h', 'cccc');
   assert.equal(ended.length, 1);
-  assert.match(ended[0]!, /this node founded cluster bbbb alone, but cluster cccc of 2 nodes was there already/);
+  assert.match(ended[0]!, /this node bootstrapped cluster bbbb alone, but cluster cccc of 2 nodes was there already/);
 });
 
 test('of two new founders, the one with the higher cluster id stops, unless it has client writes', () => {

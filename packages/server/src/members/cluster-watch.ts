@@ -145,7 +145,7 @@ export class ClusterWatch {
       // always stops.
       if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
       this.#end(
-        `this node founded cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; they share no data. Start it without --bootstrap and with --join, or with both, and it joins the other`,
+        `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; they share no data. Start it without --bootstrap and with --join, or with both, and it joins the other`,
       );
     } else if (log.isDurable && joins) {
       this.#aloneSinceMs ??= clock.monotonicMs();

@@ -24,7 +24,7 @@ function said(
 
 test('if the given limits differ from those of the cluster, one warning names them', () => {
   assert.deepEqual(said({ maxBytes: 2 ** 30 }, founded, founded), [
-    'the cluster was founded with --max-bytes 67108864; --max-bytes 1073741824 of this node has no effect: only a new cluster uses it',
+    'the cluster was bootstrapped with --max-bytes 67108864; --max-bytes 1073741824 of this node has no effect: only a new cluster uses it',
   ]);
   assert.match(
     said({ maxBytes: 2 ** 30, eviction: 'fifo' }, founded)[0]!,
@@ -75,7 +75,7 @@ test('a joining node reports the limits of the cluster, and the founder reports 
     servers.push(await start('silent', { addr: addrs[0], join: [addr] }));
     servers.push(await start('other', { addr: addrs[1], join: [addr], maxBytes: 2 ** 30 }));
     await until('all are ready', () => servers.every((server) => server.isReady));
-    const about = warnings.filter(([, line]) => line.includes('was founded with'));
+    const about = warnings.filter(([, line]) => line.includes('was bootstrapped with'));
     assert.deepEqual(
       about.map(([node]) => node),
       ['other'],

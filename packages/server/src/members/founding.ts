@@ -73,7 +73,8 @@ export async function isToFound(node: FoundingNode): Promise<boolean> {
       node.tell('founds');
       return true;
     }
-    if (other !== waitsFor) logger.info({ id: name, founder: other }, `waits for ${other}, which founds the cluster`);
+    if (other !== waitsFor)
+      logger.info({ id: name, founder: other }, `waits for ${other}, which bootstraps the cluster`);
     waitsFor = other;
     await pause(clock, askAgainMs);
   }

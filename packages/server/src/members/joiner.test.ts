@@ -165,7 +165,7 @@ test('a node whose only address is its own logs this and waits', () => {
 test('if the stream is closed without a response, the error names the probable reason', () => {
   const { said, joiner, fail } = make([two[0]!]);
   joiner.start();
-  fail(a, `${a} closed the stream without an answer`);
+  fail(a, `${a} closed the stream without a response`);
   assert.match(said.warn[0]!, /takes the port of the other's --addr, not its --rpc-port, and the same --encrypt key/);
 });
 

@@ -142,6 +142,6 @@ function isNew(said: Set<string>, fault: string): boolean {
 function withCause(fault: string): string {
   // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
   // bytes.
-  if (!/closed the stream without an answer/.test(fault)) return fault;
+  if (!/closed the stream without a response/.test(fault)) return fault;
   return `${fault}: it takes the port of the other's --addr, not its --rpc-port, and the same --encrypt key`;
 }

@@ -207,7 +207,7 @@ export class LocalNode {
       hasCluster,
       tell: (founder) => {
         this.serf.setTags({ ...this.#tags(), [memberTags.founder]: founder }).catch((error: unknown) => {
-          logger.warn({ err: error }, 'the founding of a cluster could not be announced');
+          logger.warn({ err: error }, 'the bootstrap of a cluster could not be announced');
         });
       },
     });

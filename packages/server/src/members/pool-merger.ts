@@ -40,7 +40,7 @@ export class PoolMerger {
     const address = this.#addressOf(stranger);
     if (address === undefined) return;
     const abort = new AbortController();
-    const cancelTimeout = this.#clock.after(tryMs, () => abort.abort(new Error(`no answer within ${tryMs} ms`)));
+    const cancelTimeout = this.#clock.after(tryMs, () => abort.abort(new Error(`no response within ${tryMs} ms`)));
     const cancelAgain = this.#clock.after(againMs, () => void this.#met.delete(name));
     this.#met.set(name, () => {
       cancelTimeout();

@@ -60,7 +60,7 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
     gauge('dcache_sessions', 'Client sessions that are open.', sessions),
     gauge(
       'dcache_revision',
-      'Writes applied since the cluster was founded. Jumps when the cluster begins again, empty.',
+      'Writes applied since the cluster was bootstrapped. Jumps when the cluster begins again, empty.',
       revision,
     ),
     counter(
@@ -165,7 +165,7 @@ function serfFamilies(serf: SerfStats): Family[] {
     ),
     gauge('serf_health_score', '0 is healthy, 7 the worst: how much this node doubts itself.', serf.healthScore),
     counter('serf_probes_total', 'Probes of other members.', serf.probes),
-    counter('serf_probes_failed_total', 'Probes without an answer.', serf.probesFailed),
+    counter('serf_probes_failed_total', 'Probes without a response.', serf.probesFailed),
     counter('serf_suspicions_total', 'Members that this node suspected.', serf.suspicionsRaised),
     counter('serf_refutes_total', 'Times that this node had to say that it is alive.', serf.refutes),
     counter(
@@ -191,7 +191,7 @@ function serfFamilies(serf: SerfStats): Family[] {
 function storeFamilies(store: StoreStats): Family[] {
   return [
     gauge('store_entries', 'Entries.', store.entries),
-    gauge('store_expiring_entries', 'Entries with a time to live.', store.expiringEntries),
+    gauge('store_expiring_entries', 'Entries with a TTL.', store.expiringEntries),
     gauge('store_live_bytes', 'Logical bytes of all entries; the limit counts these.', store.liveBytes),
     gauge('store_max_bytes', 'The limit of the logical bytes.', store.maxBytes),
     gauge('store_allocated_bytes', 'Memory taken for entries and indexes.', store.allocatedBytes),

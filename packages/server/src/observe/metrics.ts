@@ -66,7 +66,7 @@ export function requestFamilies(requests: RequestMetrics): Family[] {
   return [
     {
       name,
-      help: 'Time from the complete request head to the answer, by protocol and verb, without the time in the socket.',
+      help: 'Time from the complete request head to the response, by protocol and verb, without the time in the socket.',
       type: 'histogram',
       values: durations,
     },

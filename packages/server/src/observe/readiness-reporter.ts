@@ -54,7 +54,7 @@ export class ReadinessReporter {
     const none = inMemory ? 'neither' : `no cluster is known in --data-dir ${dataDir}, and neither`;
     logger.warn(
       { id },
-      `${none} --bootstrap nor --join was given: this node waits until a member of a cluster joins it at ${serf.address}, and refuses requests until then. To found a cluster start it with --bootstrap, to join one with --join HOST:PORT, the --addr of any member`,
+      `${none} --bootstrap nor --join was given: this node waits until a member of a cluster joins it at ${serf.address}, and refuses requests until then. To create a cluster start it with --bootstrap, to join one with --join HOST:PORT, the --serf-addr of any member`,
     );
   }
 

@@ -199,7 +199,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (options.standalone && options.join?.length)
     throw new TypeError('--standalone cannot be used with --join: such a node stays alone');
   if (options.firstStartFile && !options.bootstrap)
-    throw new TypeError('--first-start-file needs --bootstrap: only a founder uses it');
+    throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
   return {
     serfAddress,
     grpc: options.grpc ?? false,

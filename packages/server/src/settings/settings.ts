@@ -62,19 +62,19 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       name: 'bootstrap',
       kind: 'boolean',
       byDefault: 'false',
-      description: 'found a cluster, unless --join leads to one',
+      description: 'bootstrap a new cluster, unless --join leads to one',
     },
     {
       name: 'first-start-file',
       placeholder: 'file',
       description:
-        'with --bootstrap: if this file exists, delete it and found a cluster at once, without looking for an earlier one',
+        'with --bootstrap: if this file exists, delete it and bootstrap a cluster at once, without looking for an earlier one',
     },
     {
       name: 'standalone',
       kind: 'boolean',
       byDefault: 'false',
-      description: 'found a cluster at once, and never add another node to it',
+      description: 'bootstrap a cluster at once, and never add another node to it',
     },
     {
       name: 'id',
@@ -198,7 +198,7 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       kind: 'bytes',
       byDefault: '1gb',
       isFounders: true,
-      description: 'memory limit of all entries, set by the node that founds the cluster',
+      description: 'memory limit of all entries, set by the node that bootstraps the cluster',
     },
     {
       name: 'eviction',
@@ -206,19 +206,19 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       byDefault: 'sieve',
       choices: evictionPolicies,
       isFounders: true,
-      description: `eviction policy, set by the node that founds the cluster: ${evictionPolicies.join(', ')}`,
+      description: `eviction policy, set by the node that bootstraps the cluster: ${evictionPolicies.join(', ')}`,
     },
     {
       name: 'default-ttl',
       kind: 'duration',
       byDefault: '0',
-      description: 'time to live of values that are written without one; 0 for no expiry',
+      description: 'TTL of values that are written without one; 0 for no expiry',
     },
     {
       name: 'request-timeout',
       kind: 'duration',
       byDefault: '5s',
-      description: 'time limit of a request that waits for a leader or an answer',
+      description: 'time limit of a request that waits for a leader or a response',
     },
     {
       name: 'script-timeout',
@@ -236,7 +236,8 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       name: 'client-memory',
       kind: 'bytes',
       byDefault: '512mb',
-      description: 'memory for incomplete requests and for unread answers of all clients, half for each; at least 16mb',
+      description:
+        'memory for incomplete requests and for unread responses of all clients, half for each; at least 16mb',
     },
     {
       name: 'notify-keyspace-events',
