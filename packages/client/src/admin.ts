@@ -26,7 +26,7 @@ import { again } from './session.js';
 export interface SaveOptions {
   readonly signal?: AbortSignal | undefined;
   /**
-   * `linearizable`: the snapshot contains every acknowledged write. This needs a majority of the servers. `local`: the
+   * `linearizable`: the snapshot contains every acknowledged write. This needs a majority of the voters. `local`: the
    * snapshot contains what a single server has applied, without a majority. The last acknowledged writes may be
    * missing. Default `linearizable`.
    */
