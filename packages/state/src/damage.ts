@@ -12,7 +12,7 @@ const maxShownBytes = 100;
 
 export function damageMessage({ kind, key, revision }: Damage): string {
   return kind === 'long-key'
-    ? `${describeKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes. It is kept, but clients can only read and delete it, and restoring a backup leaves it out`
+    ? `${describeKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes. Clients can only read and delete it, and restoring a backup leaves it out`
     : `left out the entry with revision ${revision} of ${describeKey(key)}: SWAPDB has given this key to two entries, and the older one is kept`;
 }
 

@@ -24,7 +24,7 @@ export { movedItems } from './collections/moved-items.js';
 export { Preparations } from './collections/preparations.js';
 export { randomRanks } from './collections/random-ranks.js';
 export { type Sorting, type SortRules, sortableTypes, sortingElements } from './collections/sorted-elements.js';
-export { describeKey } from './damage.js';
+export { damageMessage, describeKey } from './damage.js';
 export { keyCountOf, maxSwapped } from './database-content.js';
 export { Directory, type Identity, readIdentity, writeIdentity } from './directory.js';
 export { type Find, type FindView, foundOf } from './found.js';

@@ -129,7 +129,7 @@ export class Admin implements AdminHandler {
     const { stateMachine, time } = this.#group;
     const { maxValueBytes } = this.#basis.settings;
     const { maxBytes } = stateMachine.store.stats();
-    const reader = SnapshotFileReader.forStore(maxBytes);
+    const reader = SnapshotFileReader.forStore(maxBytes, (message) => this.#basis.logger.warn({}, message));
     return {
       write: (chunk) => reader.write(chunk),
       finish: async (replace): Promise<RestoreResult> => {

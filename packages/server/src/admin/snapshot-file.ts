@@ -1,6 +1,7 @@
 import { concatBytes, equalBytes, utf8 } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
-import { Store, StoreError } from '@dcache/store';
+import { damageMessage } from '@dcache/state';
+import { type DamageListener, Store, StoreError } from '@dcache/store';
 
 /*
  * The format of a saved snapshot:
@@ -26,18 +27,20 @@ export function* writeSnapshotFile(stored: Iterable<Uint8Array>): Generator<Uint
  */
 export class SnapshotFileReader {
   readonly #store = new Store();
-  readonly #restorer = this.#store.restore();
+  readonly #restorer = this.#store.restore((damage) => this.#onDamage(damage));
+  readonly #onDamage: DamageListener;
   readonly #maxBytes: number;
   #head: Uint8Array | undefined = new Uint8Array();
   #bytes = 0;
 
   /** For a store with `storeBytes`. The file may be larger than that, because of its frames. */
-  static forStore(storeBytes: number): SnapshotFileReader {
-    return new SnapshotFileReader(storeBytes * 1.25 + 1_048_576);
+  static forStore(storeBytes: number, onWarning: (message: string) => void): SnapshotFileReader {
+    return new SnapshotFileReader(storeBytes * 1.25 + 1_048_576, onWarning);
   }
 
-  /** `maxBytes` limits the size of the file, and so the memory that it needs. */
-  constructor(maxBytes: number) {
+  /** `maxBytes` limits the size of the file, and so the memory that it needs. `onWarning` is called for each damaged entry. */
+  constructor(maxBytes: number, onWarning: (message: string) => void = () => {}) {
+    this.#onDamage = (damage) => onWarning(`the snapshot is damaged: ${damageMessage(damage)}`);
     this.#maxBytes = maxBytes;
   }
 

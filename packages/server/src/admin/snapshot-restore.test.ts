@@ -84,6 +84,20 @@ test('entries that have expired since the snapshot are not restored', async () =
   assert.equal(machine.read(utf8('brief')), undefined);
 });
 
+test('a key above the limit, which version 0.2.0 could write, is reported and left out', async () => {
+  const store = new Store();
+  store.set(utf8('a'), utf8('1'), { revision: 1 });
+  store.set(utf8('b'), utf8('2'), { revision: 2 });
+  store.move(utf8('b'), new Uint8Array(70_000).fill(120), 3);
+  const warnings: string[] = [];
+  const reader = SnapshotFileReader.forStore(mebibyte, (message) => warnings.push(message));
+  for (const chunk of writeSnapshotFile(store.snapshot().chunks())) reader.write(chunk);
+  const { machine, restore } = target(0);
+  assert.deepEqual(await restore.run(reader.finish(), false), { restored: 1, expired: 0, skipped: 1, evicted: 0 });
+  assert.deepEqual(machine.read(utf8('a'))?.value, utf8('1'));
+  assert.match(warnings.join('\n'), /^the snapshot is damaged: .* exceeds the limit/);
+});
+
 test('an incomplete, changed or invalid file is refused, and no part of it is used', () => {
   const bytes = file({ a: { value: new Uint8Array(5_000).fill(1) }, b: { value: utf8('2') } });
   for (let length = 0; length < bytes.length; length += 97)

@@ -7,7 +7,9 @@ import {
   DcacheError,
   type EntryWrite,
   hasTypePrefix,
+  isLibrariesKey,
   librariesKey,
+  maxLimits,
   maxTypePrefixBytes,
   type Reply,
   ReplyType,
@@ -78,6 +80,7 @@ export class SnapshotRestore {
       for (const { key, expiresAtMs, flags, valueBytes } of page) {
         const ttlMs = expiresAtMs === 0 ? 0 : expiresAtMs - nowMs();
         if (hasExpired(expiresAtMs, nowMs())) expired++;
+        else if (!isValidKey(key)) skipped++;
         else if (collectionTypeOf(flags) !== undefined) {
           const { collection } = saved.get(key)!;
           const name = `${session}-${restored + skipped}`;
@@ -128,7 +131,7 @@ export class SnapshotRestore {
     for (const page of pages(saved)) {
       for (const { key, expiresAtMs, valueBytes, flags } of page) {
         const fits = collectionTypeOf(flags) !== undefined || valueBytes <= maxValueBytes;
-        const wasSent = !hasExpired(expiresAtMs, nowMs()) && fits;
+        const wasSent = !hasExpired(expiresAtMs, nowMs()) && fits && isValidKey(key);
         if (wasSent && !store.has(key)) missing++;
       }
       await new Promise((resolve) => setImmediate(resolve));
@@ -164,6 +167,11 @@ export class SnapshotRestore {
       await pause(clock, retryMs);
     }
   }
+}
+
+/** False for the keys that version 0.2.0 has written by mistake. */
+function isValidKey(key: Uint8Array): boolean {
+  return key.length <= maxLimits.maxKeyBytes && !isLibrariesKey(key);
 }
 
 function* pages(store: Store): Generator<readonly ScanEntry[]> {

@@ -66,7 +66,7 @@ export class EngineAdmin implements AdminHandler {
     const { cache, link, clock, logger, settings } = this.#node;
     const { maxBytes, maxValueBytes } = settings;
     this.#begin();
-    const reader = SnapshotFileReader.forStore(maxBytes);
+    const reader = SnapshotFileReader.forStore(maxBytes, (message) => logger.warn({}, message));
     return {
       write: (chunk) => reader.write(chunk),
       finish: async (replace): Promise<RestoreResult> => {

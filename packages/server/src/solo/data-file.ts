@@ -70,7 +70,7 @@ export class DataFile {
 
 async function load(bytes: Uint8Array, cache: SoloCache, clock: Clock): Promise<void> {
   const { maxBytes } = cache.store.stats();
-  const reader = SnapshotFileReader.forStore(maxBytes);
+  const reader = SnapshotFileReader.forStore(maxBytes, (message) => process.emitWarning(message));
   reader.write(bytes);
   const restore = new SnapshotRestore({
     write: (command) => cache.write(command),
