@@ -85,6 +85,17 @@ test('an entry goes to one consumer of a group, until another one claims it', ()
   assert.deepEqual(run('XREADGROUP GROUP g b STREAMS s 0'), { s: [] });
 });
 
+test('XADD refuses an invalid id that ends with a star, also without a stream', () => {
+  const run = client();
+  for (const id of ['x-*', '1-1-*', '-*', '1*', '18446744073709551616-*'])
+    for (const option of ['', 'NOMKSTREAM '])
+      assert.match(String(run(`XADD s ${option}${id} f 1`)), /Invalid stream ID/);
+  assert.equal(run('XADD s 0-* f 1'), '0-1');
+  assert.equal(run('XADD s 5-18446744073709551615 f 1'), '5-18446744073709551615');
+  assert.match(String(run('XADD s 5-* f 1')), /equal or smaller/);
+  assert.equal(run('XADD s 6-* f 1'), '6-0');
+});
+
 test('a stream without entries remains, with its last id and groups', () => {
   const run = client();
   run('XADD s 7-0 f 1');

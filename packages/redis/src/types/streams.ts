@@ -1,11 +1,11 @@
-import { utf8 } from '@dcache/base';
+import { concatBytes, utf8 } from '@dcache/base';
 import { nullArray, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, Listing, Reading, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { listed, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { Stream, type StreamEntry } from './stream-data.js';
-import { idOf, idText, lastId, lastSequence, msOf, parseId, rangeOf, type StreamId, sequenceOf } from './stream-ids.js';
+import { idOf, idText, lastId, msOf, parseId, rangeOf, type StreamId } from './stream-ids.js';
 
 /** With `~`, entries are removed in blocks of this size, as in Redis. By default, one command removes 100 blocks. */
 export const blockEntries = 100;
@@ -23,6 +23,7 @@ export function entryReply({ id, fields }: StreamEntry): RespReply {
 }
 
 const star = 0x2a;
+const dash = 0x2d;
 
 function isStar(argument: Uint8Array): boolean {
   return argument.length === 1 && argument[0] === star;
@@ -92,24 +93,23 @@ function trim(
   return { count: Math.min(count, most), isOver: old <= most };
 }
 
-/** The id of a new entry: `*`, `ms-*`, or a whole one. */
-function newId(argument: Uint8Array, last: StreamId, nowMs: number): StreamId {
-  const tooSmall = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
+/** The id that XADD asks for: `*`, `ms-*`, or a whole one. A part that the stream chooses is left out. */
+function wantedId(argument: Uint8Array): { readonly ms?: bigint; readonly id?: StreamId } {
+  if (isStar(argument)) return {};
+  if (argument.at(-1) === star && argument.at(-2) === dash)
+    return { ms: msOf(parseId(concatBytes([argument.subarray(0, -1), utf8('0')]))) };
+  const id = parseId(argument);
+  if (id === 0n) throw new RespError('ERR The ID specified in XADD must be greater than 0-0');
+  return { id };
+}
+
+function newId({ ms, id }: ReturnType<typeof wantedId>, last: StreamId, nowMs: number): StreamId {
   if (last === lastId)
     throw new RespError('ERR The stream has exhausted the last possible ID, unable to add more items');
-  if (isStar(argument)) {
-    const now = idOf(BigInt(nowMs), 0n);
-    return now > last ? now : last + 1n;
-  }
-  const text = textOf(argument);
-  if (text.endsWith('-*')) {
-    const ms = msOf(parseId(utf8(text.slice(0, -2))));
-    if (ms < msOf(last) || (ms === msOf(last) && sequenceOf(last) === lastSequence)) throw new RespError(tooSmall);
-    return ms === msOf(last) ? last + 1n : idOf(ms, 0n);
-  }
-  const id = parseId(argument);
-  if (id <= last) throw new RespError(tooSmall);
-  return id;
+  const first = id ?? idOf(ms ?? BigInt(nowMs), 0n);
+  if (first > last) return first;
+  if (id === undefined && (ms === undefined || ms === msOf(last + 1n))) return last + 1n;
+  throw new RespError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
 }
 
 function add(args: Arguments, entries: Entries): RespReply {
@@ -119,13 +119,12 @@ function add(args: Arguments, entries: Entries): RespReply {
   if (!id || fields.length < 2 || fields.length % 2 !== 0)
     throw new RespError("ERR wrong number of arguments for 'xadd' command");
   // An invalid id is an error even if there is no stream.
-  if (id.at(-1) !== star && parseId(id) === 0n)
-    throw new RespError('ERR The ID specified in XADD must be greater than 0-0');
+  const wanted = wantedId(id);
   const found = Stream.find(entries, args[1]!);
   if (!found && isCareful) return undefined;
   const stream = found ?? new Stream(undefined);
   const { lastId: last, highestDeletedId, added, nextGroup } = stream.about;
-  const next = newId(id, last, entries.nowMs);
+  const next = newId(wanted, last, entries.nowMs);
   stream.putEntry(next, fields);
   stream.about = { lastId: next, highestDeletedId, added: added + 1, nextGroup };
   stream.save(entries, args[1]!, 'xadd');
