@@ -75,6 +75,11 @@ export class Lifecycle {
     return this.#isLeaving;
   }
 
+  /** Only such a node may be ready: a node that is still starting would stop without draining. */
+  get isServing(): boolean {
+    return this.#isStarted && !this.#isLeaving;
+  }
+
   async start(): Promise<void> {
     assert(this.#starting === undefined, 'a server is started once');
     this.#starting = this.#startUp();

@@ -128,6 +128,19 @@ test('a second stop has no effect, and a stopped server cannot be started', asyn
   await assert.rejects(never.start(), { code: 'stopping' });
 });
 
+test('a server is not ready while it starts, because it would stop without draining', async () => {
+  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-'));
+  folders.push(dataDir);
+  const { server } = await make('n1', { bootstrap: true, inMemory: false, dataDir });
+  let isStarted = false;
+  const starting = server.start().then(() => {
+    isStarted = true;
+  });
+  for (; !isStarted; await turn()) assert.equal(server.isReady, false);
+  await starting;
+  await until('it is ready', () => server.isReady);
+});
+
 test('before its start and after its stop, a server refuses requests with the reason', async () => {
   const { server } = await make('n1', { bootstrap: true });
   await assert.rejects(server.read(utf8('k')), { code: 'no-leader' });

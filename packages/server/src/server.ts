@@ -80,7 +80,7 @@ export class Server implements CommandHandler {
     localNode.onGossip(() => group.membership.look());
 
     const diagnostics = new NodeDiagnostics(basis, context, {
-      isReady: readinessOf(group, () => this.#lifecycle.isLeaving),
+      isReady: readinessOf(group, () => this.#lifecycle.isServing),
       servers: () => group.requests.servers(),
       report: () => reportOf(group, localNode),
       apiServer: () => this.#apiServer,

@@ -82,7 +82,7 @@ export class EngineServer {
 
   /** Whether the engine can be reached. */
   get isReady(): boolean {
-    return this.#lifecycle.isStarted && !this.#lifecycle.isLeaving && this.#link.isReady;
+    return this.#lifecycle.isServing && this.#link.isReady;
   }
 
   /** Connects to the engine and binds the port. Rejects with an error that names the address that failed. */

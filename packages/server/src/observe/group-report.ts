@@ -4,10 +4,10 @@ import type { LocalNode } from '../members/local-node.js';
 import { isReady } from './status.js';
 
 /** Returns a function that tells whether the node is ready. It remembers whether the node was ready before. */
-export function readinessOf(group: Group, isLeaving: () => boolean): () => boolean {
+export function readinessOf(group: Group, isServing: () => boolean): () => boolean {
   let wasReady = false;
   return () => {
-    const isReadyNow = isReady(group.status(), isLeaving(), wasReady, () => group.membership.isNeededAsVoter);
+    const isReadyNow = isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter);
     wasReady ||= isReadyNow;
     return isReadyNow;
   };
