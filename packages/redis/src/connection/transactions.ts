@@ -209,10 +209,10 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
       if (client.transaction) throw new RespError('ERR WATCH inside MULTI is not allowed');
       if (client.watched.size + keys.length > maxWatched)
         throw new RespError(`ERR a client can watch at most ${maxWatched} keys`);
-      const { engine, cache } = client.server;
-      const revisions = engine
-        ? await engine.revisionsOf(keys)
-        : await cache.look({}, (find) => keys.map((key) => find(key)?.revision ?? 0));
+      const { server } = client;
+      const revisions = server.engine
+        ? await server.engine.revisionsOf(keys)
+        : await server.cache.look({}, (find) => keys.map((key) => find(key)?.revision ?? 0));
       for (const [at, key] of keys.entries()) {
         const revision = revisions[at]!;
         const type = revision === 0 ? ConditionType.absent : ConditionType.revision;
