@@ -16,7 +16,7 @@ import type { ReplyRoom } from '../node/resources.js';
 import { toError } from '../syntax/errors.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { requestReader, tooLarge } from '../syntax/sizes.js';
-import { fullName } from '../syntax/subcommands.js';
+import { fullName, hasArity } from '../syntax/subcommands.js';
 import { tellMonitors } from '../types/databases.js';
 import { checked } from './admission.js';
 import { ConnectionMemory } from './connection-memory.js';
@@ -285,7 +285,9 @@ export class RespConnection implements QuickConnection {
   #start(args: Arguments): boolean {
     const { client } = this;
     const named = commands.named(args[0]!);
-    const command = client.debugger ? client.debugger.replace(named) : named;
+    const asked = client.debugger ? client.debugger.replace(named) : named;
+    // A definition may assume the number of its arguments. With another number, only `#run` sees it, and refuses it.
+    const command = asked && hasArity(asked.arity, args) ? asked : undefined;
     const claim = client.transaction ? undefined : claimOf(command, args);
     if (this.#isGone && command) {
       if (isTooLate(command, this.#goneMs, client)) this.#isEnding = true;
@@ -312,7 +314,7 @@ export class RespConnection implements QuickConnection {
     // HELLO and RESET change the protocol only for their own replies and those after them.
     if (command?.kind === 'session') this.#replies.write();
     client.server.commands++;
-    client.lastCommand = command ? fullName(command, args) : '';
+    client.lastCommand = asked ? fullName(asked, args) : '';
     client.lastMs = client.server.clock.monotonicMs();
     const slot = this.#replies.open();
     const { accounting } = client.server;
@@ -320,7 +322,7 @@ export class RespConnection implements QuickConnection {
     let reply: RespReply | Promise<RespReply>;
     this.#delayed = isDelayed ? claim : undefined;
     try {
-      reply = this.#run(command, args);
+      reply = this.#run(asked, args);
     } catch (error) {
       accounting.refused(error);
       reply = toError(error);
