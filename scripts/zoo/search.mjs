@@ -1,11 +1,12 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long FROM COUNT`
+// `search.mjs FILE core|driver|long|scripts FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
 const { simulate, simulateDriver } = await import(pathToFileURL(file).href);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
+const runs = { driver: short, long: {}, scripts: { ...short, faults: ['comeback'] } };
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));
@@ -13,9 +14,7 @@ const tell = (message) => new Promise((resolve) => process.send(message, resolve
 for (let seed = Number(from); seed < Number(from) + Number(count); seed++) {
   await tell({ seed });
   const { violation } =
-    simulation === 'core'
-      ? simulate({ seed })
-      : await simulateDriver({ ...(simulation === 'long' ? {} : short), seed });
+    simulation === 'core' ? simulate({ seed }) : await simulateDriver({ ...runs[simulation], seed });
   if (violation === undefined) continue;
   await tell({ seed, check: violation.check, message: violation.message });
   break;

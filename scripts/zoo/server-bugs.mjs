@@ -155,6 +155,7 @@ export const serverBugs = [
     name: 'appends-jobs-of-an-earlier-term',
     story: 'a leader that is elected again appends a script that its sender has given up and runs again',
     file: 'server/dist/log/group-commit.js',
+    simulation: 'scripts',
     edits: [['one.term !== undefined && one.term !== term', 'false']],
   },
   {
@@ -173,4 +174,4 @@ export const serverBugs = [
       edits: [["status === 'alive' && theirs === cluster() && ensureConnected(raftId, name)", "status === 'alive'"]],
     },
   },
-].map((bug) => ({ ...bug, simulation: bug.isSlow ? 'long' : 'driver' }));
+].map((bug) => ({ simulation: bug.isSlow ? 'long' : 'driver', ...bug }));
