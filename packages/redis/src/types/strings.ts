@@ -152,6 +152,8 @@ function setting(name: string, summary: string, unit: 'EX' | 'PX'): Definition {
     summary,
     toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, expiryOf(name, unit, time!, nowMs)),
     toReply: withWrite,
+    replaceCollection: ([first, key, time, value], entries) =>
+      setAnew([first!, key!, value!, utf8(unit), time!], entries),
   };
 }
 

@@ -28,6 +28,9 @@ export interface OverlayMeter {
 
 /** Maximum number of keys in one transaction, unless a script raises it. All are checked at once. */
 const maxKeys = 100_000;
+/** V8 takes the length of a longer string as its hash, so a `Map` needs quadratic time for such keys. */
+const maxHashedBytes = 16_383;
+const maxLongKeyBytes = 8 * 1_048_576;
 
 /** The revision of an entry that is not in the log yet. */
 const pending = -1;
@@ -54,6 +57,7 @@ export class OverlayEntries implements EntryTable {
   readonly #nowMs: number;
   readonly #drafts: Drafts;
   readonly #meter: OverlayMeter | undefined;
+  #longKeyBytes = 0;
   #lastKey: Uint8Array | undefined;
   #last: KeyState | undefined;
 
@@ -155,6 +159,15 @@ export class OverlayEntries implements EntryTable {
     }
   }
 
+  #countLongKey({ length }: Uint8Array): void {
+    if (this.#longKeyBytes + length > maxLongKeyBytes)
+      throw new DcacheError(
+        'too-large',
+        `this transaction or script uses more than ${maxLongKeyBytes} bytes of keys that are longer than ${maxHashedBytes} bytes; nothing was done, so divide it`,
+      );
+    this.#longKeyBytes += length;
+  }
+
   /** A key of a cleared database needs no check. */
   #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
@@ -167,6 +180,7 @@ export class OverlayEntries implements EntryTable {
         'too-large',
         `this transaction or script reads and writes at most ${usedKeys.max} keys; nothing was done, so divide it`,
       );
+    if (key.length > maxHashedBytes) this.#countLongKey(key);
     const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
     const found = isCleared ? undefined : this.#find(key);
     if (!isCleared)
