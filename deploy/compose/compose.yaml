@@ -21,7 +21,7 @@ x-node: &node
 services:
   node1:
     <<: *node
-    command: --id node1 --bootstrap --join node2:9000,node3:9000 --conf /etc/dcache/dcache.toml
+    command: --id node1 --join node2:9000,node3:9000 --conf /etc/dcache/dcache.toml
     ports: ['127.0.0.1:9200:9200']
     volumes: ['node1:/data']
   node2:
@@ -40,6 +40,7 @@ configs:
   settings:
     content: |
       serf-addr = "0.0.0.0:9000"
+      bootstrap-expect = 3
       http = true
       grpc = true
       resp = true

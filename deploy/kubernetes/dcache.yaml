@@ -91,15 +91,14 @@ spec:
           command: [/bin/sh, -c]
           args:
             - |
-              # Only the first may found a cluster, and only if its disk is empty and three seconds of asking the others
-              # find none. The others seek until the name has the pods, and whoever founds.
-              [ "$POD_NAME" = dcache-0 ] && set -- --bootstrap
+              # No cluster is founded before three pods with empty disks have met, however late the name resolves.
+              # --bootstrap-expect must not be above the replicas of the first start.
               # In a cluster with IPv6 the pod binds to all addresses of both kinds.
               case "$POD_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               # Until the endpoints are updated everywhere, clients still come: --drain.
               exec dcache --id "$POD_NAME" --serf-addr "$any:9000" --advertise "$POD_IP" --rpc-port 9200 --drain 10s \
                 --http --grpc --resp --in-memory=false --data-dir /data --join dcache-peers:9000 \
-                --max-bytes 1gb --auth-token-file /etc/dcache/tokens "$@"
+                --bootstrap-expect 3 --max-bytes 1gb --auth-token-file /etc/dcache/tokens
           env:
             - name: POD_NAME
               valueFrom:

@@ -192,10 +192,10 @@ test('the Kubernetes manifests are consistent, and start dcache with valid flags
     // Only the path of the tokens differs from the pod.
     const here = script.replace('/etc/dcache/tokens', tokens);
     const key = Buffer.alloc(32, 's').toString('base64');
-    for (const [name, founds, address, bound] of [
-      ['dcache-0', 'true', '10.1.2.3', '0.0.0.0:9000'],
-      ['dcache-1', 'false', '10.1.2.4', '0.0.0.0:9000'],
-      ['dcache-10', 'false', 'fd00::7', '[::]:9000'],
+    for (const [name, address, bound] of [
+      ['dcache-0', '10.1.2.3', '0.0.0.0:9000'],
+      ['dcache-1', '10.1.2.4', '0.0.0.0:9000'],
+      ['dcache-10', 'fd00::7', '[::]:9000'],
     ] as const) {
       const env = {
         PATH: `${folder}:${process.env['PATH']}`,
@@ -206,7 +206,7 @@ test('the Kubernetes manifests are consistent, and start dcache with valid flags
       const [shell, ...options] = container.command as string[];
       const { status, stdout, stderr } = spawnSync(shell!, [...options, here], { env, encoding: 'utf8' });
       assert.equal(status, 0, stderr);
-      assert.match(stdout, new RegExp(`^bootstrap = ${founds} `, 'm'));
+      assert.match(stdout, /^bootstrap-expect = 3 /m);
       assert.match(stdout, new RegExp(`^id = ${name} `, 'm'));
       assert.ok(
         `\n${stdout}`.includes(`\nadvertise = ${address} `) && `\n${stdout}`.includes(`\nserf-addr = ${bound} `),
@@ -285,7 +285,7 @@ test('dcache accepts the command line and the configuration file of the systemd 
       .split(/ +/);
     const { code, stdout, stderr } = await run(process.execPath, [dcacheBin, 'config', ...args]);
     assert.equal(code, 0, stderr);
-    assert.match(stdout, /^bootstrap = true +# file /m);
+    assert.match(stdout, /^bootstrap-expect = 3 +# file /m);
     const files = [...stdout.matchAll(/^(\S+)-file = (.*?) +# (?:file|flag)/gm)].filter(
       ([, name]) => !name!.endsWith('-ca'),
     );

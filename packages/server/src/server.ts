@@ -48,7 +48,10 @@ export class Server implements CommandHandler {
   readonly #readiness: ReadinessReporter;
   readonly #apiServer: ApiServer;
   readonly #lifecycle: Lifecycle;
+  readonly #onFatal: (error: Error) => void;
   #serfRpc: AgentRpc | undefined;
+  /** The part of the start that waits for the nodes of `bootstrapExpect`. Never rejects. */
+  #meeting: Promise<void> | undefined;
   /** A client asked the node to leave, so it leaves the cluster even if its log is on disk. */
   #leavesForGood = false;
 
@@ -57,6 +60,7 @@ export class Server implements CommandHandler {
     const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {} } = context;
     const basis = basisOf(options, context);
     this.#basis = basis;
+    this.#onFatal = onFatal;
     const { settings, guard, clock, logger, metrics, security } = basis;
     const { maxBytes, eviction } = settings;
     const sharing = settings.ioThreads > 0 ? new StoreSharing() : undefined;
@@ -129,13 +133,17 @@ export class Server implements CommandHandler {
       startUp: () => this.#startUp(),
       resign: () => {
         this.#readiness.stop();
-        return group.departure.handOver();
+        // A node that still waits for others must not found a cluster now.
+        return group.status() ? group.departure.handOver() : localNode.stop();
       },
       interrupt: () => {
         this.#readiness.stop();
         localNode.stop();
       },
-      depart: () => depart(group, localNode, logger, this.#leavesForGood),
+      depart: async () => {
+        await this.#meeting;
+        await depart(group, localNode, logger, this.#leavesForGood);
+      },
       takeDown: () => {
         this.#readiness.stop();
         return takeDown({ localNode, group, apiServer: this.#apiServer, security, serfRpc: this.#serfRpc, logger });
@@ -149,8 +157,8 @@ export class Server implements CommandHandler {
   }
 
   /**
-   * Binds both ports, decides whether to found a cluster or join one, and starts to serve. Does not wait for a leader.
-   * If a port is taken, it rejects with an error that names the address, and leaves nothing open. May be called once.
+   * Binds both ports, decides whether to found a cluster or join one, and starts to serve. Does not wait for a leader,
+   * nor for the nodes of `bootstrapExpect`. If a port is taken, it rejects with an error that names the address, and leaves nothing open. May be called once.
    */
   start(): Promise<void> {
     return this.#lifecycle.start();
@@ -225,6 +233,15 @@ export class Server implements CommandHandler {
     await localNode.setAddress(await this.#bind());
     lifecycle.checkStarting();
     this.#readiness.start();
+    if (!localNode.expectsOthers) return this.#enterCluster();
+    this.#meeting = this.#enterCluster().catch((error: Error) => {
+      if (!lifecycle.isLeaving) this.#onFatal(error);
+    });
+  }
+
+  /** Founds a cluster, or starts as a node that a leader can add. */
+  async #enterCluster(): Promise<void> {
+    const [localNode, group, lifecycle] = [this.#localNode, this.#group, this.#lifecycle];
     const founds = await localNode.settle();
     lifecycle.checkStarting();
     await group.start(founds, () => this.#configure());

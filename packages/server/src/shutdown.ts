@@ -25,7 +25,11 @@ export async function depart(
 ): Promise<void> {
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
-  if (log?.isDurable && !leavesForGood) {
+  if (group.status() === undefined) {
+    // It has still waited for the nodes of `--bootstrap-expect`.
+    logger.info({ id: name }, noCluster);
+    await attempt('leave', () => serf.leave(), logger);
+  } else if (log?.isDurable && !leavesForGood) {
     group.rest();
     await group.departure.handOver();
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);

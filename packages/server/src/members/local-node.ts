@@ -7,7 +7,9 @@ import { LocalLog } from '../log/local-log.js';
 import type { NodeBasis } from '../node-basis.js';
 import { defaultDataDir } from '../settings/options.js';
 import { ClusterWatch } from './cluster-watch.js';
+import { isChosenToFound } from './expected-nodes.js';
 import { takeFirstStart, whyUnsought } from './first-start.js';
+import { FounderVote } from './founder-vote.js';
 import { isMet, isToFound } from './founding.js';
 import { makeGossip } from './gossip.js';
 import { Joiner } from './joiner.js';
@@ -28,6 +30,8 @@ export class LocalNode {
   readonly joiner: Joiner;
   readonly poolMerger: PoolMerger;
   readonly #options: LocalNodeOptions;
+  /** Undefined without `--bootstrap-expect`. */
+  readonly #vote: FounderVote | undefined;
   #log: LocalLog | undefined;
   #watch: ClusterWatch | undefined;
   #rpcAddr = '';
@@ -38,6 +42,8 @@ export class LocalNode {
   constructor(options: LocalNodeOptions) {
     const { settings, security, takePeer, clock, logger, onFatal } = options;
     this.#options = options;
+    const { id, bootstrapExpect } = settings;
+    this.#vote = bootstrapExpect > 1 ? new FounderVote(id, bootstrapExpect, newClusterId) : undefined;
     const keepsName = (conflict: ConflictReport): boolean => this.#watch?.keepsName(conflict) ?? false;
     const serf = makeGossip(settings, { security, clock, logger, keepsName, takePeer });
     this.serf = serf;
@@ -123,12 +129,19 @@ export class LocalNode {
     if (this.#rpcAddr !== '') void this.#watch?.look();
   }
 
+  /** Whether `settle` waits for other nodes, which can take any time. */
+  get expectsOthers(): boolean {
+    return this.#vote !== undefined && this.openLog.cluster === undefined;
+  }
+
   /** Decides whether this node founds the cluster. If it does, the node belongs to a new cluster afterwards. */
   async settle(): Promise<boolean> {
     const log = this.openLog;
     const { bootstrap, firstStartFile } = this.#options.settings;
     const isFirstStart = await takeFirstStart(firstStartFile);
-    const founds = bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
+    const founds = this.#vote
+      ? await this.#isChosen(this.#vote)
+      : bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
     if (!founds || this.#isStopped) return false;
     this.#watch?.founded();
     await this.#belongTo(log.cluster ?? newClusterId());
@@ -177,6 +190,22 @@ export class LocalNode {
     const writer = new ByteWriter();
     writeIdentity(writer, { name: this.#options.settings.id, rpcAddr: this.#rpcAddr });
     return writer.copy();
+  }
+
+  async #isChosen(vote: FounderVote): Promise<boolean> {
+    if (!this.expectsOthers) return false;
+    const { settings, clock, logger } = this.#options;
+    this.joiner.start();
+    return isChosenToFound({
+      serf: this.serf,
+      name: settings.id,
+      join: settings.join,
+      vote,
+      isSettled: () => this.#isStopped || !this.expectsOthers,
+      announce: () => this.#announce('the vote for a founder'),
+      clock,
+      logger,
+    });
   }
 
   /** A node with `join` addresses founds a cluster only if the nodes there have none. */
@@ -237,7 +266,7 @@ export class LocalNode {
       ...(standalone ? { [memberTags.standalone]: 'yes' } : {}),
       ...(zone === '' ? {} : { [memberTags.zone]: zone }),
       ...(this.#options.takePeer ? { [memberTags.peers]: 'gossip' } : {}),
-      ...(cluster === undefined ? {} : { [memberTags.cluster]: cluster }),
+      ...(cluster === undefined ? this.#vote?.tags : { [memberTags.cluster]: cluster }),
       ...(this.#watch?.hasFounded ? { [memberTags.founder]: 'founded' } : {}),
       ...(this.#quorumIsLost ? { [memberTags.quorum]: 'lost' } : {}),
       ...(requiresProofs ? { [memberTags.proof]: 'required' } : {}),

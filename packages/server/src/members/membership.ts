@@ -17,7 +17,8 @@ import { settledMs, voterCount } from './voters.js';
  * `quorum` is `lost` on a remaining member of a cluster whose majority restarted without its data. `proof` is
  * `required` on a node that accepts only nodes with a token of the cluster. `voters` is the value of `--voters`, `vote` is
  * `no` with `--voter=false`, and `zone` is the value of `--zone`. `peers` is `gossip` on a node that accepts its peers on the gossip
- * port, too. `standalone` is `yes` with `--standalone`.
+ * port, too. `standalone` is `yes` with `--standalone`. `expect`, `claim` and `backs` exist only until a node with
+ * `--bootstrap-expect` has a cluster (`founder-vote.ts`).
  */
 export const memberTags = {
   rpcAddr: 'rpc_addr',
@@ -31,6 +32,9 @@ export const memberTags = {
   zone: 'zone',
   peers: 'peers',
   standalone: 'standalone',
+  expect: 'expect',
+  claim: 'claim',
+  backs: 'backs',
 } as const;
 
 export interface MembershipOptions {

@@ -26,7 +26,7 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
     leader: nameOf(status?.leader ?? 0),
     entries: stateMachine.keyCount,
     stateHash: stateMachine.stateHash(),
-    servers: group.requests.knownServers(),
+    servers: status ? group.requests.knownServers() : [],
     raft: status && { stats: group.log.node.stats(), status },
     nameOf,
     serf: () => serf.stats(),

@@ -8,7 +8,8 @@ import type { QuorumWatch } from '../members/quorum-watch.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 export interface ReadinessReporterOptions {
-  readonly settings: Pick<ResolvedOptions, 'id' | 'bootstrap' | 'inMemory' | 'dataDir'>;
+  readonly settings: Pick<ResolvedOptions, 'id' | 'bootstrap' | 'inMemory' | 'dataDir'> &
+    Partial<Pick<ResolvedOptions, 'bootstrapExpect'>>;
   readonly localNode: {
     readonly serf: Pick<Serf, 'members' | 'address'>;
     readonly joiner: Pick<Joiner, 'addresses' | 'fault'>;
@@ -129,7 +130,8 @@ export class ReadinessReporter {
     const others = this.#others().filter(({ status }) => status === 'alive');
     if (others.length === 0) return joiner.addresses.length > 0 ? '' : '; give --bootstrap or --join';
     const clusters = new Set(others.map(({ tags }) => tags.get(memberTags.cluster)).filter((one) => one));
-    if (clusters.size === 0) return ', and none of them has a cluster: start one of them with --bootstrap';
+    if (clusters.size === 0 && !this.#options.settings.bootstrapExpect)
+      return ', and none of them has a cluster: start one of them with --bootstrap';
     return clusters.size > 1 ? `, which belong to several clusters: ${[...clusters].sort().join(', ')}` : '';
   }
 }

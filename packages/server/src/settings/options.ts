@@ -27,6 +27,11 @@ export interface ServerOptions {
   readonly resp?: boolean;
   /** Found a cluster, unless the `join` addresses lead to one. */
   readonly bootstrap?: boolean;
+  /**
+   * Found a cluster when this many nodes with this option have met, unless the `join` addresses lead to one. All nodes can then
+   * have the same options. 1 is the same as `bootstrap`. Default 0: none.
+   */
+  readonly bootstrapExpect?: number;
   /** With `bootstrap`: if this file exists, delete it and found a cluster at once, without looking for an earlier one. */
   readonly firstStartFile?: string;
   /** Found a cluster at once, and never add another node to it. Default false. */
@@ -200,12 +205,14 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     throw new TypeError('--standalone cannot be used with --join: such a node stays alone');
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
+  const bootstrapExpect = expectedNodes(options);
   return {
     serfAddress,
     grpc: options.grpc ?? false,
     http: options.http ?? false,
     resp: options.resp ?? false,
-    bootstrap: Boolean(options.bootstrap || options.standalone),
+    bootstrap: Boolean(options.bootstrap || options.standalone || bootstrapExpect === 1),
+    bootstrapExpect,
     standalone: options.standalone ?? false,
     dataDir: options.dataDir ?? defaultDataDir,
     id: name(options.id ?? hostname()),
@@ -250,6 +257,16 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       Number.MAX_SAFE_INTEGER,
     ),
   };
+}
+
+function expectedNodes({ bootstrapExpect = 0, bootstrap, standalone, join }: ServerOptions): number {
+  if (integer('bootstrap-expect', bootstrapExpect, 0, 99) <= 1) return bootstrapExpect;
+  if (bootstrap || standalone)
+    throw new TypeError(
+      `--bootstrap-expect and --${bootstrap ? 'bootstrap' : 'standalone'} exclude each other: the second one founds a cluster without waiting for other nodes`,
+    );
+  if (!join?.length) throw new TypeError('--bootstrap-expect needs --join: the addresses at which the nodes meet');
+  return bootstrapExpect;
 }
 
 function entryName(text: string): string {
@@ -326,6 +343,7 @@ function checkEngine(options: ServerOptions): void {
   const excluded: readonly [flag: string, isGiven: unknown, why: string][] = [
     ['--join', options.join?.length, nodesAreAlone],
     ['--bootstrap', options.bootstrap, nodesAreAlone],
+    ['--bootstrap-expect', options.bootstrapExpect, nodesAreAlone],
     ['--standalone', options.standalone, nodesAreAlone],
     ['--in-memory=false', options.inMemory === false, nodesAreAlone],
     ['--io-threads', options.ioThreads, 'the threads read the data of this node, and it has none'],

@@ -65,6 +65,14 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       description: 'bootstrap a new cluster, unless --join leads to one',
     },
     {
+      name: 'bootstrap-expect',
+      kind: 'count',
+      placeholder: 'nodes',
+      byDefault: '0',
+      description:
+        'found a cluster when this many nodes have met, unless --join leads to one; all nodes can then have the same settings',
+    },
+    {
       name: 'first-start-file',
       placeholder: 'file',
       description:

@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { eventually, freePort } from '@dcache/testing';
+import { Server } from './server.js';
+
+test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {
+  const addresses: string[] = [];
+  for (let at = 0; at < 5; at++) addresses.push(`127.0.0.1:${await freePort()}`);
+  const servers = addresses.map(
+    (addr, at) => new Server({ id: `n${9 - at}`, http: true, addr, rpcPort: 0, join: addresses, bootstrapExpect: 3 }),
+  );
+  t.after(() => Promise.all(servers.map((server) => server.stop())));
+  for (const server of servers.slice(0, 2)) await server.start();
+  const response = await fetch(`http://${servers[0]!.rpcAddr}/key`, { method: 'POST', body: 'value' });
+  assert.equal(response.status, 503, await response.text());
+  assert.equal(servers[0]!.status().cluster, undefined);
+
+  await Promise.all(servers.slice(2).map((server) => server.start()));
+  await eventually('all are ready', () => servers.every((server) => server.isReady));
+  assert.equal(new Set(servers.map((server) => server.status().cluster)).size, 1);
+});
+
+test('a node that still waits for others can be stopped', async () => {
+  const addr = `127.0.0.1:${await freePort()}`;
+  const server = new Server({ http: true, addr, rpcPort: 0, join: [addr], bootstrapExpect: 2, drainMs: 1 });
+  await server.start();
+  await server.drain();
+  await server.stop();
+  assert.equal(server.status().cluster, undefined);
+});

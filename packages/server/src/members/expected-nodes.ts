@@ -1,0 +1,90 @@
+import { lookup } from 'node:dns/promises';
+import { type Address, type Clock, formatAddress, inTime, type Logger, pause } from '@dcache/base';
+import type { Serf } from '@dcache/serf';
+import type { FounderVote } from './founder-vote.js';
+
+/** A node with `--bootstrap-expect` that belongs to no cluster yet. */
+export interface ExpectingNode {
+  readonly serf: Pick<Serf, 'members' | 'join'>;
+  readonly name: string;
+  readonly join: readonly Address[];
+  readonly vote: FounderVote;
+  /** Whether this node has adopted a cluster, or stops. */
+  readonly isSettled: () => boolean;
+  /** Announces the tags of the vote. */
+  readonly announce: () => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Interval of the steps of the vote, in milliseconds. */
+const stepMs = 50;
+/** Interval at which the `join` addresses are resolved again, and the time limit for that, in milliseconds. */
+const resolveMs = 1_000;
+const tryMs = 5_000;
+/** When the node first logs what it waits for, and how often it does again, in milliseconds. */
+const firstSayMs = 5_000;
+const sayAgainMs = 60_000;
+
+/** Waits until a cluster exists, or until the expected nodes have chosen this one to found it. Returns true in the second case. */
+export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
+  const { serf, name, vote, clock, logger } = node;
+  const hasEnded = new AbortController();
+  // Unknown until the addresses are resolved.
+  let listed: number | undefined;
+  const search = async (): Promise<void> => {
+    while (!hasEnded.signal.aborted) {
+      const endpoints = await resolveAll(node);
+      listed = countNodes(endpoints, ownEndpoint(node));
+      if (!hasEnded.signal.aborted) contact(node, endpoints);
+      await pause(clock, resolveMs, hasEnded.signal);
+    }
+  };
+  void search();
+  let sayAtMs = clock.monotonicMs() + firstSayMs;
+  try {
+    for (; !node.isSettled(); await pause(clock, stepMs)) {
+      if (listed === undefined) continue;
+      const before = JSON.stringify(vote.tags);
+      const others = serf.members().filter((member) => member.name !== name);
+      if (vote.step(others, listed)) return true;
+      if (JSON.stringify(vote.tags) !== before) node.announce();
+      if (clock.monotonicMs() < sayAtMs) continue;
+      sayAtMs = clock.monotonicMs() + sayAgainMs;
+      logger.warn({ id: name }, `waits for a cluster: ${vote.obstacle}`);
+    }
+    return false;
+  } finally {
+    hasEnded.abort();
+  }
+}
+
+/** The number of nodes at these endpoints, with this one. A node can have an address of each family. */
+export function countNodes(endpoints: readonly string[], own: string): number {
+  const all = [...new Set([...endpoints, own])];
+  const v6 = all.filter((endpoint) => endpoint.startsWith('[')).length;
+  return Math.max(v6, all.length - v6);
+}
+
+function ownEndpoint({ serf, name }: ExpectingNode): string {
+  const { address, port } = serf.members().find((member) => member.name === name)!;
+  return formatAddress(address, port);
+}
+
+/** A name that cannot be resolved counts as one node. */
+async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
+  const resolve = ({ host, port }: Address): Promise<string[]> =>
+    inTime(clock, tryMs, lookup(host, { all: true }), () => new Error('no answer')).then(
+      (found) => found.map(({ address }) => formatAddress(address, port)),
+      () => [formatAddress(host, port)],
+    );
+  return (await Promise.all(join.map(resolve))).flat();
+}
+
+/** The `Joiner` is content once a name has led to some nodes, but the name may get more addresses later. It also logs the errors. */
+function contact({ serf }: ExpectingNode, endpoints: readonly string[]): void {
+  const alive = serf.members().filter(({ status }) => status === 'alive');
+  const known = new Set(alive.map(({ address, port }) => formatAddress(address, port)));
+  for (const endpoint of endpoints)
+    if (!known.has(endpoint)) serf.join([endpoint], { signal: AbortSignal.timeout(resolveMs) }).catch(() => {});
+}
