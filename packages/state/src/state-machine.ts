@@ -102,6 +102,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.revision;
   }
 
+  /** Lets a new state that is not replicated continue the revisions of the one that it replaces. */
+  continueAfter(revision: number): void {
+    this.#content.revision = revision;
+  }
+
   /**
    * The index of the last entry that is in the state, as in `Change.index`. Internal entries of Raft do not count.
    */

@@ -92,6 +92,20 @@ const changes: Readonly<Record<string, (text: string, server: RespServer) => Cha
   },
 };
 
+/** Returns a function that undoes all later `CONFIG SET`, except for the limits of the cache, which are in its state. */
+export function keepSettings(server: RespServer): () => void {
+  const { notifications, tracking, metrics, encodingLimits } = server;
+  const [flags, maxKeys, thresholdMs] = [notifications.flags, tracking.maxKeys, metrics.slow.thresholdMs];
+  const limits = { ...encodingLimits };
+  return () => {
+    notifications.flags = flags;
+    tracking.maxKeys = maxKeys;
+    metrics.slow.thresholdMs = thresholdMs;
+    Object.assign(encodingLimits, limits);
+    setCounting(false, server);
+  };
+}
+
 export function config(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   switch (word(args[1])) {
     case 'GET': {

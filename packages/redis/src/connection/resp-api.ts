@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import type { Clock } from '@dcache/base';
 import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { ChangeListener } from '@dcache/state';
+import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
 import type { RespClient, RespFaults, RespServer } from '../command/command.js';
 import { JobQueue } from '../execution/job-queue.js';
@@ -142,6 +143,7 @@ export class RespApi {
   readonly #connections = new Set<RespConnection>();
   readonly #clock: Clock;
   readonly #stopStarting: () => void;
+  readonly #restoreSettings: () => void;
   #stopLooking: (() => void) | undefined;
   #lastId = 0;
 
@@ -149,6 +151,7 @@ export class RespApi {
     const server = respServerOf(options, this.#clients);
     this.#server = server;
     this.#clock = options.clock;
+    this.#restoreSettings = keepSettings(server);
     this.#stopStarting = this.#clock.every(lookMs, () => {
       if (!server.isLoading) this.#stopStarting();
     });
@@ -203,6 +206,17 @@ export class RespApi {
       }
     });
     socket.resume();
+  }
+
+  /** For tests: ends pauses and waits, forgets scripts, and restores the settings. Returns at once; the connections stay open. */
+  reset(): void {
+    const server = this.#server;
+    server.pause.end();
+    for (const client of this.#clients.values()) client.waiting?.unblock(false);
+    server.scripts.cache.clear();
+    server.accounting.reset();
+    server.commands = 0;
+    this.#restoreSettings();
   }
 
   /** Closes each connection after its pending replies. An incomplete copy is useless, so the node does not wait for its client. */

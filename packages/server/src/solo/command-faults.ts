@@ -28,6 +28,8 @@ const texts: Readonly<Record<string, string>> = {
 export class CommandFaults {
   readonly #clock: Clock;
   #planned: Planned[] = [];
+  /** Functions that end the wait of a delayed command. */
+  readonly #delays = new Set<() => void>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -38,8 +40,10 @@ export class CommandFaults {
     this.#planned.push({ fault: planned, command: command?.toLowerCase(), left: count });
   }
 
+  /** Forgets the planned faults, and lets delayed commands run. */
   clear(): void {
     this.#planned = [];
+    for (const end of this.#delays) end();
   }
 
   /** Runs a command, unless a fault is due. `end` disconnects the client. */
@@ -49,8 +53,16 @@ export class CommandFaults {
     if (--next.left === 0) this.#planned.splice(this.#planned.indexOf(next), 1);
     const { fault } = next;
     if (fault.kind === 'error') throw new RespError(fault.message);
-    if (fault.kind === 'delay') return pause(this.#clock, fault.ms).then(run);
+    if (fault.kind === 'delay') return this.#delay(fault.ms).then(run);
     end();
     return new Promise(() => {});
+  }
+
+  async #delay(ms: number): Promise<void> {
+    const early = new AbortController();
+    const end = (): void => early.abort();
+    this.#delays.add(end);
+    await pause(this.#clock, ms, early.signal);
+    this.#delays.delete(end);
   }
 }

@@ -1,4 +1,4 @@
-import { Command, Option } from 'commander';
+import { Command } from 'commander';
 import { parseBytes } from '../settings/options.js';
 import { startRedis } from './redis.js';
 
@@ -15,7 +15,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     .option('--http', 'also serve HTTP on the port')
     .option('--grpc', 'also serve gRPC on the port, which the dcache client uses')
     .option('--file <path>', 'keep the data in this file; by default it is lost at the end')
-    .addOption(new Option('--max-bytes <bytes>', 'the memory limit of all entries').default('1gb'))
+    .option('--max-bytes <bytes>', 'evict entries above this size; by default, writes fail above 1gb')
     .allowExcessArguments(false)
     .exitOverride();
   try {
@@ -27,7 +27,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     const redis = await startRedis({
       port: Number(port),
       host: host!,
-      maxBytes: parseBytes(maxBytes!, 'max-bytes'),
+      ...(maxBytes === undefined ? {} : { maxBytes: parseBytes(maxBytes, 'max-bytes') }),
       keepsAlive: true,
       http,
       grpc,

@@ -15,6 +15,8 @@ export class MovingClock implements Clock {
   readonly #clock: Clock;
   readonly #timers = new Set<Timer>();
   #aheadMs = 0;
+  /** The part of `#aheadMs` that the wall clock has given back. */
+  #rewoundMs = 0;
   #cancelNext: (() => void) | undefined;
 
   constructor(clock: Clock = systemClock) {
@@ -26,7 +28,7 @@ export class MovingClock implements Clock {
   }
 
   wallMs(): number {
-    return Math.floor(this.#clock.wallMs() + this.#aheadMs);
+    return Math.floor(this.#clock.wallMs() + (this.#aheadMs - this.#rewoundMs));
   }
 
   after(delayMs: number, run: () => void): () => void {
@@ -46,6 +48,11 @@ export class MovingClock implements Clock {
     }
     this.#aheadMs += Math.max(0, endMs - this.monotonicMs());
     this.#schedule();
+  }
+
+  /** Sets the wall clock back to that of the machine. The monotonic one never goes back. */
+  rewind(): void {
+    this.#rewoundMs = this.#aheadMs;
   }
 
   /** Ends all timers. */

@@ -5,7 +5,7 @@ export interface RedisOptions {
   readonly host?: string;
   /** Clients must send it, with any user name. With `http` or `grpc`, visible ASCII characters without spaces. Default: none. */
   readonly password?: string;
-  /** Memory limit of all entries, in bytes. The least recently used ones are evicted then. Default 1 GiB. */
+  /** Memory limit of all entries, in bytes. Entries are evicted then. Default: 1 GiB without eviction, which queues ask for. */
   readonly maxBytes?: number;
   /** Number of nodes with the same data, each on a port of its own. Default 1. */
   readonly nodes?: number;
@@ -37,10 +37,13 @@ export interface TestRedis {
   readonly nodes: readonly RedisNode[];
   /**
    * Moves the clock of the server ahead, such as by `1h` or 500 milliseconds. Values expire, and commands that wait for this
-   * time end.
+   * time end. Commands that were sent before the call run before the clock moves.
    */
   advance(time: string | number): Promise<void>;
-  /** Deletes all data and all ordered faults. Connections stay open. */
+  /**
+   * Deletes all data, functions, scripts and ordered faults, restores the settings and the clock, and ends the waits of clients.
+   * Connections and their subscriptions stay.
+   */
   reset(): Promise<void>;
   /** The next command fails with this error: a code such as `LOADING` or `READONLY`, or a whole message. */
   fail(error: string, options?: FaultOptions): void;

@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { ArgumentError, formatAddress, isLoopback, type Known, silentLogger, warnOfUnknownOptions } from '@dcache/base';
-import { CommandType, DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
+import { DcacheError, defaultLimits, maxLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
 import { RespApi } from '@dcache/redis';
 import type { Authorize } from '../api/access.js';
 import { ClientResources } from '../api/client-resources.js';
@@ -15,6 +15,7 @@ import { LocalRelay } from './local-relay.js';
 import { MovingClock } from './moving-clock.js';
 import type { FaultOptions, RedisNode, RedisOptions, TestRedis } from './options.js';
 import { openProtocols, type Protocols } from './protocols.js';
+import { settle } from './settle.js';
 import { SoloCache } from './solo-cache.js';
 
 const known: Known<RedisOptions> = {
@@ -31,6 +32,7 @@ const known: Known<RedisOptions> = {
 
 interface SoloParts {
   readonly nodes: readonly SoloNode[];
+  readonly apis: readonly RespApi[];
   readonly cache: SoloCache;
   readonly clock: MovingClock;
   readonly faults: CommandFaults;
@@ -63,13 +65,27 @@ class SoloRedis implements TestRedis {
   }
 
   async advance(time: string | number): Promise<void> {
-    this.#parts.clock.advance(parseDuration(String(time), 'time'));
-    await new Promise((resolve) => setImmediate(resolve));
+    const ms = parseDuration(String(time), 'time');
+    await this.#settle();
+    this.#parts.clock.advance(ms);
+    await this.#settle();
   }
 
   async reset(): Promise<void> {
-    this.#parts.faults.clear();
-    await this.#parts.cache.write({ type: CommandType.clear });
+    const { faults, apis, clock, cache } = this.#parts;
+    await this.#settle();
+    // Commands that wait must end before the data is deleted, and so must those behind them.
+    faults.clear();
+    for (const api of apis) api.reset();
+    await this.#settle();
+    for (const api of apis) api.reset();
+    clock.rewind();
+    cache.reset();
+  }
+
+  #settle(): Promise<void> {
+    const { nodes, cache } = this.#parts;
+    return settle(() => nodes.reduce((sum, node) => sum + node.traffic, cache.index));
   }
 
   fail(error: string, options?: FaultOptions): void {
@@ -137,6 +153,11 @@ class SoloNode implements RedisNode {
     return this.#port;
   }
 
+  /** A number that changes when a client connects, sends or receives. */
+  get traffic(): number {
+    return [...this.#sockets].reduce((sum, socket) => sum + 1 + socket.bytesRead + socket.bytesWritten, 0);
+  }
+
   get isRunning(): boolean {
     return this.#server !== undefined;
   }
@@ -188,14 +209,7 @@ class SoloNode implements RedisNode {
  */
 export async function startRedis(options: RedisOptions = {}): Promise<TestRedis> {
   warnOfUnknownOptions('startRedis', options, known);
-  const {
-    host = '127.0.0.1',
-    port = 0,
-    password,
-    maxBytes = 1_073_741_824,
-    nodes: count = 1,
-    keepsAlive = false,
-  } = options;
+  const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: count = 1, keepsAlive = false } = options;
   if (!Number.isInteger(count) || count < 1 || count > 99)
     throw new ArgumentError(`nodes is ${count}; it takes an integer from 1 to 99`);
   if (!isLoopback(host) && !password)
@@ -212,7 +226,9 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       voteStatus: 'Voter',
     }));
   const leader = (): SoloNode | undefined => nodes.find(({ isRunning }) => isRunning);
-  const cache = new SoloCache(maxBytes, clock, servers);
+  const eviction = maxBytes === undefined ? 'none' : 'sieve';
+  const cache = new SoloCache({ maxBytes: maxBytes ?? 1_073_741_824, eviction }, clock, servers);
+  const apis: RespApi[] = [];
   const faults = new CommandFaults(clock);
   const relays = new Set<LocalRelay>();
   const opened: Protocols[] = [];
@@ -250,7 +266,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       guard: new InputGuard(silentLogger, clock),
       faults,
       relay: new LocalRelay(relays),
-      limits: defaultLimits,
+      limits: { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes },
       isAlive: (name) => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false,
       status: () => statusOf(at),
       version,
@@ -260,6 +276,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       notifyKeyspaceEvents: '',
       ...(password === undefined ? {} : { authorize }),
     });
+    apis.push(api);
     nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, api));
   }
   try {
@@ -282,5 +299,5 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
     clock.stop();
     throw error;
   }
-  return new SoloRedis({ nodes, cache, clock, faults, file, opened });
+  return new SoloRedis({ nodes, apis, cache, clock, faults, file, opened });
 }

@@ -2,6 +2,7 @@ import type { Clock } from '@dcache/base';
 import {
   type Command,
   type CommandHandler,
+  CommandType,
   checkCommand,
   encodeLogEntry,
   type Found,
@@ -12,7 +13,7 @@ import {
   type WriteReceiver,
 } from '@dcache/protocol/commands';
 import type { RespCache } from '@dcache/redis';
-import type { ChangeListener, Find, FindView } from '@dcache/state';
+import type { Bounds, ChangeListener, Find, FindView } from '@dcache/state';
 import { CacheStateMachine, limited, unlessExpired } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import { report } from '../log/write-receiver.js';
@@ -30,17 +31,28 @@ export class SoloCache implements RespCache, CommandHandler {
   readonly changes: ChangeFeed;
   readonly servers: () => readonly ServerInfo[];
   readonly #clock: Clock;
-  readonly #machine: CacheStateMachine;
+  readonly #bounds: Bounds;
+  #machine: CacheStateMachine;
   #index = 0;
 
-  constructor(maxBytes: number, clock: Clock, servers: () => readonly ServerInfo[]) {
+  constructor(bounds: Bounds, clock: Clock, servers: () => readonly ServerInfo[]) {
     this.servers = servers;
     this.#clock = clock;
-    const machine = new CacheStateMachine({ maxBytes });
-    this.#machine = machine;
-    this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => machine.appliedIndex });
-    machine.onChange = this.changes.take;
+    this.#bounds = bounds;
+    this.#machine = new CacheStateMachine(bounds);
+    this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => this.index });
+    this.#machine.onChange = this.changes.take;
     clock.every(expiryMs, () => this.#expire());
+  }
+
+  /** Begins with a new state, because the time of a state never goes back. Revisions continue, so that `WATCH` sees the change. */
+  reset(): void {
+    this.#apply({ type: CommandType.clear });
+    const { revision } = this;
+    this.#machine = new CacheStateMachine(this.#bounds);
+    this.#machine.continueAfter(revision);
+    this.#apply();
+    this.#machine.onChange = this.changes.take;
   }
 
   get store(): Store {

@@ -1,0 +1,18 @@
+/** A client may write in its next turn of the event loop, and the server may take two more to run the command. */
+const quietTurns = 5;
+/** Limit for clients that never pause. */
+const maxTurns = 500;
+
+/**
+ * Resolves when `activity` has not changed for some turns of the event loop. The loopback delivers at once, so the server has then
+ * run what the clients of this process have sent.
+ */
+export async function settle(activity: () => number): Promise<void> {
+  let seen = activity();
+  for (let turn = 0, quiet = 0; quiet < quietTurns && turn < maxTurns; turn++) {
+    await new Promise((resolve) => setImmediate(resolve));
+    const now = activity();
+    quiet = now === seen ? quiet + 1 : 0;
+    seen = now;
+  }
+}
