@@ -6,6 +6,7 @@ import { isBuiltin } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { bundleThread, threadFromText } from './bundle-embedded.mjs';
 import { bundleTypes } from './bundle-types.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -17,6 +18,7 @@ const libraries = {
   index: built('all/dist/index.js'),
   server: built('server/dist/index.js'),
   testing: built('server/dist/solo/testing.js'),
+  embedded: built('server/dist/embedded/index.js'),
   client: built('client/dist/index.js'),
   bcache: built('bcache/dist/index.js'),
   'bcache-keyv': built('bcache/dist/adapters/keyv.js'),
@@ -133,12 +135,11 @@ const modules = await build({
   splitting: true,
   metafile: true,
   chunkNames: 'parts/[name]-[hash]',
-  plugins: [moved, versions, builtins, { name: 'the server on demand', setup: serverOnDemand }],
+  plugins: [moved, versions, builtins, threadFromText, { name: 'the server on demand', setup: serverOnDemand }],
 });
 
-const server = await build({
+const serverAsModule = {
   ...common,
-  entryPoints: { server: serverFile, testing: testingFile, ...programs },
   format: 'esm',
   splitting: true,
   metafile: true,
@@ -149,21 +150,29 @@ const server = await build({
       'const require=__createRequire(import.meta.url),__filename=__pathOf(import.meta.url),__dirname=__folderOf(__filename);',
     ].join(''),
   },
-});
+};
+const server = await build({ ...serverAsModule, entryPoints: { server: serverFile, ...programs } });
+
+/** The server for tests has its own copy of the code, which uses no timers that a test can replace. */
+const testing = { entryPoints: { testing: testingFile }, inject: [join(root, 'scripts/real-time.js')] };
+await build({ ...serverAsModule, ...testing, chunkNames: 'testing-[name]-[hash]' });
+
+await bundleThread(common, built);
 
 // The worker thread of the log gets a bundle of its own, without the rest of the server.
 await build({ ...common, entryPoints: { 'write-worker': built('raft/dist/disk/write-worker.js') }, format: 'esm' });
 
-await build({
+const asCommonJs = {
   ...common,
-  entryPoints: libraries,
   format: 'cjs',
   outExtension: { '.js': '.cjs' },
   define: { 'import.meta.url': '__url' },
   banner: { js: "const __url=require('node:url').pathToFileURL(__filename).href;" },
   // All files share one class `Client` and one `CacheError`, so that `instanceof` works.
-  plugins: [moved, versions, { name: 'parts once', setup: partsOnce }],
-});
+  plugins: [moved, versions, threadFromText, { name: 'parts once', setup: partsOnce }],
+};
+await build({ ...asCommonJs, entryPoints: { server: serverFile, ...parts } });
+await build({ ...asCommonJs, ...testing });
 
 /**
  * In CommonJS, the index imports the server, the client and bcache from their own files instead of including copies.

@@ -48,7 +48,9 @@ const entries = {
 /** The folders of a package. Each may import only from those before it. Tests and the files beside the folders may import all. */
 const folderOrders = {
   redis: 'node syntax shared command execution types rdb scripts admin connection'.split(' '),
-  server: 'settings security log peers members watch near group observe page api admin io engine solo'.split(' '),
+  server: 'settings security log peers members watch near group observe page api admin io engine solo embedded'.split(
+    ' ',
+  ),
 };
 const maxFolderFiles = 40;
 /**

@@ -17,6 +17,9 @@ test('the server for tests passes the tests of ioredis and Keyv', () => passes('
 
 test('programs for Redis run on a cluster', () => passes('interop-programs.mjs'));
 
+test('an application with an embedded Redis grows, restarts and shrinks without a loss', () =>
+  passes('interop-embedded.mjs'));
+
 test('the recipes run with the installed package', () => passes('interop-recipes.mjs'));
 
 test('several workers of Next.js build an app, and two servers share what they render, fetch and resize', () =>

@@ -64,7 +64,7 @@ function isLoopback(addr: Uint8Array): boolean {
  */
 const lookups = new Map<string, Promise<LookupAddress[]>>();
 
-function lookUp(host: string): Promise<LookupAddress[]> {
+export function lookUp(host: string): Promise<LookupAddress[]> {
   const known = lookups.get(host);
   if (known !== undefined) return known;
   const asked = lookup(host, { all: true }).finally(() => lookups.delete(host));

@@ -29,7 +29,7 @@ export type { Coordinate, Endpoint, PushPullState, SwimMessage, Tags } from './c
 export type { Member, MemberStatus } from './core/roster.js';
 export { SerfCore, type SerfCoreSetup } from './core/serf.js';
 export { SerfError, type SerfErrorCode } from './errors.js';
-export { listenAddresses } from './host.js';
+export { listenAddresses, lookUp } from './host.js';
 export type { JoinOptions } from './join.js';
 export type { KeyManager, KeyReport } from './keys.js';
 export { Serf, type SerfEvents } from './node.js';

@@ -22,3 +22,4 @@ export type { ServerStatus } from './observe/status.js';
 export { Server } from './server.js';
 export type { ServerContext, ServerParts } from './server-context.js';
 export type { ServerOptions } from './settings/options.js';
+export type { WrittenOptions } from './settings/program-options.js';

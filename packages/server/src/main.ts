@@ -37,7 +37,7 @@ export async function main(args: readonly string[]): Promise<number | undefined>
     const Node = await nodeFor(options);
     if (action === 'config') {
       // The constructor opens no ports or connections, but refuses the same settings as a start.
-      new Node(options);
+      new Node(options, { namesFlags: true });
       for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
       return 0;
     }
@@ -49,6 +49,7 @@ export async function main(args: readonly string[]): Promise<number | undefined>
     for (const warning of warnings) logger.warn({ id: options.id }, warning);
     server = new Node(options, {
       logger,
+      namesFlags: true,
       logsRequests: logger.isLevelEnabled('debug'),
       droppedLogLines: () => output.dropped,
       onFatal: (error) => end(logger, error),

@@ -15,6 +15,12 @@ export interface ServerContext {
    * another cluster. By default the error is thrown as an uncaught exception.
    */
   readonly onFatal?: (error: Error) => void;
+  /** Called when a cluster in memory has lost its majority and begins again, empty. Also while a new node catches up with that. */
+  readonly onDataLost?: () => void;
+  /** A token that clients must send and that allows everything, instead of those of `authTokenFile`. Not with `ioThreads`. */
+  readonly token?: string;
+  /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
+  readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */
   readonly onLeft?: () => void;
 }

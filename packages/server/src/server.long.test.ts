@@ -81,7 +81,7 @@ test('an error names the port that is in use, and nothing remains open', async (
   const before = handles();
   const rpcPort = Number(first.rpcAddr.split(':')[1]);
   const { server: second } = await make('n2', { rpcPort });
-  await assert.rejects(second.start(), new RegExp(`127\\.0\\.0\\.1:${rpcPort} \\(--rpc-port\\) is in use`));
+  await assert.rejects(second.start(), new RegExp(`127\\.0\\.0\\.1:${rpcPort} \\(rpcPort\\) is in use`));
   const { server: third } = await make('n3', { addr });
   await assert.rejects(third.start(), (error: Error) => error.message.includes(addr));
   await until('its port is free again', () => handles() <= before);

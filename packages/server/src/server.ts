@@ -11,7 +11,7 @@ import {
   type ServerInfo,
 } from '@dcache/protocol/commands';
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
-import { CacheStateMachine } from '@dcache/state';
+import { CacheStateMachine, renewedBy } from '@dcache/state';
 import { StoreSharing } from '@dcache/store';
 import { Admin } from './admin/admin.js';
 import { withRescue } from './admin/rescue.js';
@@ -29,7 +29,7 @@ import { ReadinessReporter } from './observe/readiness-reporter.js';
 import type { ServerStatus } from './observe/status.js';
 import { featureLevel } from './peers/handshake.js';
 import { type ServerContext, throwFatal } from './server-context.js';
-import type { ServerOptions } from './settings/options.js';
+import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from './settings/program-options.js';
 import { depart, takeDown } from './shutdown.js';
 import { WatchService } from './watch/watch-service.js';
 
@@ -49,16 +49,18 @@ export class Server implements CommandHandler {
   readonly #apiServer: ApiServer;
   readonly #lifecycle: Lifecycle;
   readonly #onFatal: (error: Error) => void;
+  readonly #namesFlags: boolean;
   #serfRpc: AgentRpc | undefined;
   /** The part of the start that waits for the nodes of `bootstrapExpect`. Never rejects. */
   #meeting: Promise<void> | undefined;
-  /** A client asked the node to leave, so it leaves the cluster even if its log is on disk. */
+  /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
   #leavesForGood = false;
 
   /** Throws a `TypeError` for an invalid option. Opens no ports or connections. */
-  constructor(options: ServerOptions, context: ServerContext = {}) {
+  constructor(options: WrittenOptions, context: ServerContext = {}) {
     const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {} } = context;
-    const basis = basisOf(options, context);
+    const basis = checkedBasis(options, context);
+    this.#namesFlags = context.namesFlags ?? false;
     this.#basis = basis;
     this.#onFatal = onFatal;
     const { settings, guard, clock, logger, metrics, security } = basis;
@@ -82,6 +84,7 @@ export class Server implements CommandHandler {
     });
     this.#group = group;
     localNode.onGossip(() => group.membership.look());
+    if (context.onDataLost) onRenewal(group, context.onDataLost);
 
     const diagnostics = new NodeDiagnostics(basis, context, {
       isReady: readinessOf(group, () => this.#lifecycle.isServing),
@@ -91,10 +94,7 @@ export class Server implements CommandHandler {
     });
     this.#diagnostics = diagnostics;
     this.#readiness = new ReadinessReporter({ ...basis, localNode, group, isReady: () => diagnostics.isReady });
-    const admin = new Admin(group, diagnostics, basis, () => {
-      this.#leavesForGood = true;
-      void this.stop().then(onLeft, onFatal);
-    });
+    const admin = new Admin(group, diagnostics, basis, () => void this.leave().then(onLeft, onFatal));
     const watches = new WatchService({
       watches: group.changes.watches,
       clock,
@@ -161,7 +161,7 @@ export class Server implements CommandHandler {
    * nor for the nodes of `bootstrapExpect`. If a port is taken, it rejects with an error that names the address, and leaves nothing open. May be called once.
    */
   start(): Promise<void> {
-    return this.#lifecycle.start();
+    return this.#lifecycle.start().catch((error) => Promise.reject(this.#namesFlags ? error : withOptionNames(error)));
   }
 
   /**
@@ -180,6 +180,17 @@ export class Server implements CommandHandler {
    */
   stop(): Promise<void> {
     return this.#lifecycle.stop();
+  }
+
+  /** As `stop`, but a node with a log on disk leaves the cluster, too. If it is started again, the leader adds it again. */
+  leave(): Promise<void> {
+    this.#leavesForGood = true;
+    return this.stop();
+  }
+
+  /** Serves a Redis client whose connection the program has accepted. Needs `resp`, and a node that has started. */
+  acceptRedisClient(socket: Socket): void {
+    this.#apiServer.acceptRedisClient(socket);
   }
 
   /** Reloads certificates and tokens. Invalid ones are logged, and the old ones stay in use. */
@@ -284,4 +295,27 @@ export class Server implements CommandHandler {
     const { maxBytes, eviction } = this.#basis.settings;
     await this.#group.router.write({ type: CommandType.configure, maxBytes, eviction });
   }
+}
+
+function checkedBasis(written: WrittenOptions, context: ServerContext): NodeBasis {
+  try {
+    const options = fromProgram(written);
+    const basis = basisOf(options, context);
+    const warning = unusedDataDir(options);
+    if (warning !== undefined && context.logger) context.logger.warn({ id: basis.settings.id }, warning);
+    else if (warning !== undefined) process.emitWarning(warning);
+    return basis;
+  } catch (error) {
+    throw context.namesFlags ? error : withOptionNames(error);
+  }
+}
+
+/** Calls `listener` when the cluster has begun again, which raises the revision to the next multiple of `renewedBy`. (ADR 87) */
+function onRenewal({ changes }: Group, listener: () => void): void {
+  let renewals = 0;
+  changes.listen(({ kind, revision }) => {
+    if (kind !== 'replaced' || Math.floor(revision / renewedBy) <= renewals) return;
+    renewals = Math.floor(revision / renewedBy);
+    queueMicrotask(listener);
+  });
 }

@@ -19,11 +19,11 @@ test('a start that finds ports in use names all of them and their flags', async 
   try {
     await assert.rejects(start(), {
       code: 'address-in-use',
-      message: `127.0.0.1:${rpcPort} (--rpc-port) and 127.0.0.1:${serfPort} (--addr) are in use by another process; choose other ports with these flags, or stop that process`,
+      message: `127.0.0.1:${rpcPort} (rpcPort) and 127.0.0.1:${serfPort} (addr) are in use by another process; choose other ports, or stop that process`,
     });
     tcp.close();
     await once(tcp, 'close');
-    await assert.rejects(start(), { message: new RegExp(`^127.0.0.1:${serfPort} \\(--addr\\) is in use by another`) });
+    await assert.rejects(start(), { message: new RegExp(`^127.0.0.1:${serfPort} \\(addr\\) is in use by another`) });
   } finally {
     tcp.close();
     udp.close();

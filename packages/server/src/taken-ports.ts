@@ -31,8 +31,7 @@ export async function describeTakenPorts(
     if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (${port.flag})`);
   // The other process may have ended meanwhile.
   if (taken.length === 0) return error;
-  const [are, others] =
-    taken.length === 1 ? ['is', 'another port with this flag'] : ['are', 'other ports with these flags'];
+  const [are, others] = taken.length === 1 ? ['is', 'another port'] : ['are', 'other ports'];
   const message = `${taken.join(' and ')} ${are} in use by another process; choose ${others}, or stop that process`;
   return Object.assign(new Error(message, { cause: error }), { code: 'address-in-use' });
 }

@@ -222,6 +222,12 @@ export class ApiServer {
     }
   }
 
+  /** Serves a Redis client that has connected to another port. */
+  acceptRedisClient(socket: Socket): void {
+    if (this.#resp) this.#resp.accept(this.#options.guard.socket(socket));
+    else socket.destroy();
+  }
+
   /** Closes every connection. */
   end(): void {
     this.#history.close();

@@ -310,6 +310,6 @@ test('an older Node.js refuses I/O threads with a message that says what to do',
   const options = { resp: true, ioThreads: 2 };
   assert.throws(
     () => new Server(options),
-    /--io-threads needs Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
+    /ioThreads needs Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
   );
 });

@@ -128,6 +128,13 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
     throw new Error(`${dataDir} belongs to node ${found}, not to ${name}; give --id ${found} or another --data-dir`);
 }
 
+/** The name of the node to which the directory belongs. Undefined if it has none yet. */
+export async function storedName(dataDir: string): Promise<string | undefined> {
+  const bytes = await readSmallFile(nodeFileSystem, dataDir, nameFile);
+  const { name } = bytes === undefined ? {} : parseName(fromUtf8(bytes));
+  return typeof name === 'string' ? name : undefined;
+}
+
 /** The content of the file, whatever it is. Empty if it cannot be parsed. */
 function parseName(text: string): { readonly format?: unknown; readonly name?: unknown } {
   try {

@@ -1,6 +1,5 @@
-import { lookup } from 'node:dns/promises';
 import { type Address, type Clock, formatAddress, inTime, type Logger, pause } from '@dcache/base';
-import type { Serf } from '@dcache/serf';
+import { lookUp, type Serf } from '@dcache/serf';
 import type { FounderVote } from './founder-vote.js';
 
 /** A node with `--bootstrap-expect` that belongs to no cluster yet. */
@@ -74,7 +73,7 @@ function ownEndpoint({ serf, name }: ExpectingNode): string {
 /** A name that cannot be resolved counts as one node. */
 async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
   const resolve = ({ host, port }: Address): Promise<string[]> =>
-    inTime(clock, tryMs, lookup(host, { all: true }), () => new Error('no answer')).then(
+    inTime(clock, tryMs, lookUp(host), () => new Error('no answer')).then(
       (found) => found.map(({ address }) => formatAddress(address, port)),
       () => [formatAddress(host, port)],
     );

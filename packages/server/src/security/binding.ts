@@ -22,7 +22,7 @@ export function checkBindings(options: ResolvedOptions): void {
     {
       flag: 'addr',
       host: serfAddress.host,
-      isProtected: serverTlsCertFile !== undefined || authTokenFile !== undefined,
+      isProtected: serverTlsCertFile !== undefined || authTokenFile !== undefined || options.token !== undefined,
       protection: 'TLS or tokens',
       flags: '--server-tls-cert-file and --server-tls-key-file, or --auth-token-file',
     },

@@ -11,7 +11,8 @@ export class ClientSecurity {
   constructor(options: ResolvedOptions, nowMs: number) {
     const files = tlsFiles(options);
     this.tls = files && new Tls(files, options.id, nowMs);
-    this.tokens = options.authTokenFile === undefined ? undefined : new Tokens(options.authTokenFile);
+    const source = options.token === undefined ? options.authTokenFile : { token: options.token };
+    this.tokens = source === undefined ? undefined : new Tokens(source);
   }
 
   /** Reads the files again. Throws as the constructor does, and then keeps the old contents. */

@@ -82,7 +82,7 @@ export class Security {
 
   /** The current contents of the files. If a file is missing because it is being replaced, nothing has changed. */
   #look(): string {
-    const files = [...(this.tls?.files ?? []), ...(this.tokens ? [this.tokens.file] : [])];
+    const files = [...(this.tls?.files ?? []), ...(this.tokens?.files ?? [])];
     try {
       return files.map((file) => readFileSync(file, 'utf8')).join('\0');
     } catch {

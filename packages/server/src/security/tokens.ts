@@ -22,18 +22,23 @@ interface Content {
 
 /** The tokens that clients must send. The time of a check does not depend on their number. */
 export class Tokens {
-  readonly #file: string;
+  readonly #source: string | { readonly token: string };
   readonly #holders = new Set<Holder>();
   #content: Content;
 
-  /** Throws a `TypeError` that names the file and the line. */
-  constructor(file: string) {
-    this.#file = file;
-    this.#content = contentOf(readTokenFile(file));
+  /** Takes a file, or one token that may write. Throws a `TypeError` that names the file and the line. */
+  constructor(source: string | { readonly token: string }) {
+    this.#source = source;
+    this.#content = this.#read();
   }
 
-  get file(): string {
-    return this.#file;
+  get files(): readonly string[] {
+    return typeof this.#source === 'string' ? [this.#source] : [];
+  }
+
+  #read(): Content {
+    const source = this.#source;
+    return contentOf(typeof source === 'string' ? readTokenFile(source) : [{ ...source, access: 'write' }]);
   }
 
   /**
@@ -50,7 +55,7 @@ export class Tokens {
    * and then keeps the old tokens.
    */
   reload(): void {
-    this.#content = contentOf(readTokenFile(this.#file));
+    this.#content = this.#read();
     for (const holder of [...this.#holders]) {
       if (allows(this.#content.accesses.get(holder.digest), holder.access)) continue;
       this.#holders.delete(holder);

@@ -82,13 +82,13 @@ export function checkOptionNames(options: ServerOptions): void {
 }
 
 /** The option for a setting: `rpcPort` for `rpc-port`. Options for durations end in their unit. */
-function optionName(setting: Setting): string {
+export function optionName(setting: Setting): string {
   const camel = camelCase(setting.alias ?? setting.name);
   return setting.kind === 'duration' ? `${camel}Ms` : camel;
 }
 
 /** Spaces around a value come from files, quotes and lists, and are ignored. */
-function parseSetting(setting: Setting, written: Written): unknown {
+export function parseSetting(setting: Setting, written: Written): unknown {
   const { name, kind } = setting;
   if (kind === 'list')
     return [written].flat().flatMap((part) =>

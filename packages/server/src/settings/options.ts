@@ -36,9 +36,9 @@ export interface ServerOptions {
   readonly firstStartFile?: string;
   /** Found a cluster at once, and never add another node to it. Default false. */
   readonly standalone?: boolean;
-  /** Folder for the Raft log and snapshots. Default `<tmp>/dcache`. */
+  /** Folder for the Raft log and snapshots. Needs `inMemory: false`. Default `<tmp>/dcache`. */
   readonly dataDir?: string;
-  /** Name of this node in the cluster. Default: the host name. */
+  /** Name of this node in the cluster. Default: the host name; with `addr` for a node in memory that joins from another port. */
   readonly id?: string;
   /** Keep the Raft log in memory. Default true. */
   readonly inMemory?: boolean;
@@ -180,6 +180,8 @@ type Optional = (typeof optional)[number];
 export interface ResolvedOptions
   extends Required<Omit<ServerOptions, 'addr' | 'join' | 'advertise' | 'serfRpc' | Optional>>,
     Pick<ServerOptions, Optional> {
+  /** As in `ServerContext`. */
+  readonly token?: string | undefined;
   /** The limits that were given, without defaults. They are needed to report that an existing cluster has others. */
   readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined };
   readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined;

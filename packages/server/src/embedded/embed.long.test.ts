@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { execFile, execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { promisify } from 'node:util';
+import { silentLogger } from '@dcache/base';
+import { eventually, freePort } from '@dcache/testing';
+import { Redis } from 'ioredis';
+import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from './index.js';
+
+const secret = 'a-secret/of:all@instances';
+const entry = JSON.stringify(new URL('./index.js', import.meta.url).href);
+const ioredis = JSON.stringify(createRequire(import.meta.url).resolve('ioredis'));
+const run = promisify(execFile);
+const folders = mkdtempSync(join(tmpdir(), 'dcache-embedded-'));
+process.on('exit', () => rmSync(folders, { recursive: true, force: true }));
+
+async function start(t: TestContext, options: EmbeddedOptions): Promise<{ redis: EmbeddedRedis; client: Redis }> {
+  const redis = await embedRedis({ logger: silentLogger, drainMs: 0, ...options });
+  const client = new Redis(redis.url, { maxRetriesPerRequest: null }).on('error', () => {});
+  t.after(() => {
+    client.disconnect();
+    return redis.stop();
+  });
+  return { redis, client };
+}
+
+test('errors name the options', async () => {
+  const wrong: readonly [EmbeddedOptions, RegExp][] = [
+    [{ listen: '7946' }, /^listen is .7946.; it takes host:port/],
+    [{ listen: '0.0.0.0:7946' }, /give all instances the same secret/],
+    [{ listen: '127.0.0.1:7946', peers: 'localhost' }, /^peers needs expect/],
+    [{ expect: 3 }, /needs peers/],
+    [{ secret: 'short' }, /^secret takes 16/],
+    [{ maxBytes: '64 apples' }, /^maxBytes is "64 apples"/],
+  ];
+  for (const [options, message] of wrong) await assert.rejects(embedRedis(options), { message });
+});
+
+test('a full node evicts nothing, asks for the secret, and keeps its address from a second one', async (t) => {
+  const listen = `127.0.0.1:${await freePort()}`;
+  const { redis, client } = await start(t, { listen, secret, maxBytes: '2mb' });
+  await client.set('job', '1');
+  await assert.rejects(async () => {
+    for (let n = 0; n < 100; n++) await client.set(`large ${n}`, Buffer.alloc(100_000));
+  }, /OOM/);
+  assert.equal(await client.get('job'), '1');
+  const stranger = new Redis(redis.port, redis.host, { enableReadyCheck: false });
+  await assert.rejects(stranger.get('job'), /NOAUTH/).finally(() => stranger.disconnect());
+  await assert.rejects(embedRedis({ listen }), { code: 'address-in-use', message: /\(listen\) is in use/ });
+});
+
+test('the node serves while the application blocks, and its stop waits for the clients', async (t) => {
+  const { redis, client } = await start(t, { drainMs: 60_000 });
+  await client.ping();
+  const write = `const c = new (require(${ioredis}))(process.argv[1]); c.set('from', 'outside').then(() => c.quit());`;
+  execFileSync(process.execPath, ['-e', write, redis.url], { timeout: 60_000 });
+  const stopped = redis.stop();
+  assert.equal(await client.blpop('empty', 0.3), null);
+  assert.equal(await client.get('from'), 'outside');
+  await client.quit();
+  await stopped;
+});
+
+test('a signal ends the wait for other instances', async () => {
+  const listen = `127.0.0.1:${await freePort()}`;
+  const signal = AbortSignal.timeout(1_000);
+  await assert.rejects(embedRedis({ listen, peers: listen, expect: 3, signal, logger: silentLogger }), {
+    name: 'TimeoutError',
+  });
+});
+
+test('users of one folder share a node, and the next one takes it over', async (t) => {
+  const dataDir = join(folders, 'shared');
+  const first = await start(t, { dataDir, secret });
+  const second = await start(t, { dataDir, secret });
+  await second.client.set('session', 'kept');
+  assert.equal(await first.client.get('session'), 'kept');
+  await assert.rejects(embedRedis({ dataDir, secret: `${secret}2` }), /with another secret/);
+  await assert.rejects(embedRedis({ dataDir, secret, listen: '127.0.0.1:0' }), /its own dataDir/);
+  await first.redis.stop();
+  assert.equal(await second.client.get('session'), 'kept');
+});
+
+test('workers of node:cluster share their data without settings, also through a reload and a kill', async () => {
+  const program = join(folders, 'workers.mjs');
+  writeFileSync(
+    program,
+    `import cluster from 'node:cluster';
+    import { once } from 'node:events';
+    import Redis from ${ioredis};
+    import { embedRedis } from ${entry};
+    if (cluster.isPrimary) {
+      const counts = [];
+      const fork = async () => { const worker = cluster.fork(); counts.push((await once(worker, 'message'))[0]); return worker; };
+      const end = (worker, signal) => { worker.process.kill(signal); return once(worker, 'exit'); };
+      const [a, b] = [await fork(), await fork()];
+      await end(a, 'SIGINT');
+      const c = await fork();
+      await end(b, 'SIGKILL');
+      const d = await fork();
+      await Promise.all([end(c, 'SIGINT'), end(d, 'SIGINT')]);
+      console.log(counts.join());
+    } else {
+      const redis = await embedRedis();
+      const client = new Redis(redis.url).on('error', () => {});
+      process.on('SIGINT', () => { client.disconnect(); redis.stop().then(() => process.exit()); });
+      await client.sadd('workers', process.pid);
+      process.send(await client.scard('workers'));
+    }`,
+  );
+  const { stdout } = await run(process.execPath, [program], { env: { TMPDIR: folders } });
+  assert.equal(stdout, '1,2,3,4\n');
+});
+
+test('the remaining instance is told when the others have lost their memory', async (t) => {
+  const peers = [0, 0, 0].map(String);
+  for (const at of peers.keys()) peers[at] = `127.0.0.1:${await freePort()}`;
+  const options = JSON.stringify({ peers, expect: 3, secret });
+  const code = `const { embedRedis } = await import(${entry});
+    await Promise.all(${JSON.stringify(peers.slice(1))}.map((listen) => embedRedis({ ...${options}, listen })));
+    console.log('ready');`;
+  const others = (): { readonly kill: () => Promise<unknown>; readonly ready: Promise<unknown> } => {
+    const running = run(process.execPath, ['--input-type=module', '-e', code]);
+    const ended = running.catch(() => {});
+    const kill = (): Promise<unknown> => {
+      running.child.kill('SIGKILL');
+      return ended;
+    };
+    t.after(kill);
+    return { kill, ready: new Promise((resolve) => running.child.stdout!.once('data', resolve)) };
+  };
+  const before = others();
+  const { redis, client } = await start(t, { peers, expect: 3, secret, listen: peers[0] });
+  let losses = 0;
+  redis.on('data-lost', () => losses++);
+  await before.ready;
+  await client.set('session', '1');
+  assert.equal(losses, 0);
+  await before.kill();
+  await others().ready;
+  await eventually('the loss is reported', () => losses === 1);
+  await eventually('the cluster is empty', async () => (await client.get('session')) === null);
+  client.disconnect();
+  await redis.stop();
+});

@@ -1,0 +1,17 @@
+/**
+ * A Redis inside the application. Each instance of the application is a node, so there is nothing else to operate.
+ *
+ * ```ts
+ * import { embedRedis } from 'dcache/embedded';
+ *
+ * const redis = await embedRedis({ dataDir: './data' });
+ * const client = new Redis(redis.url);
+ * await client.set('hello', 'world');
+ * await client.quit();
+ * await redis.stop();
+ * ```
+ *
+ * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`.
+ */
+export { embedRedis } from './embed.js';
+export type { EmbeddedEvents, EmbeddedOptions, EmbeddedRedis } from './options.js';

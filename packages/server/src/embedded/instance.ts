@@ -1,0 +1,138 @@
+import { createHmac } from 'node:crypto';
+import { hostname } from 'node:os';
+import { type Logger, pause, systemClock } from '@dcache/base';
+import { maxLimits } from '@dcache/protocol/commands';
+import { Server } from '../server.js';
+import { idAt, type WrittenOptions } from '../settings/program-options.js';
+import { ClientDoor } from './client-door.js';
+import { linkTo } from './owner-link.js';
+import type { Plan, Report } from './plan.js';
+import { SharedFolder } from './shared-folder.js';
+
+/** Intervals at which a process looks whether its node is ready, and whether the node of another one is. In milliseconds. */
+const readyMs = 10;
+const ownerMs = 100;
+/** After this time, a process logs that it waits for another one, in milliseconds. */
+const sayAfterMs = 10_000;
+
+/** What one process contributes: it runs the node, or leads its clients to the process that does, and takes over from that one. */
+export class Instance {
+  readonly #plan: Plan;
+  readonly #logger: Logger;
+  readonly #report: (report: Report) => void;
+  readonly #door = new ClientDoor();
+  readonly #ending = new AbortController();
+  readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
+  #failure: Error | undefined;
+  #hasServed = false;
+
+  constructor(plan: Plan, logger: Logger, report: (report: Report) => void) {
+    this.#plan = plan;
+    this.#logger = logger;
+    this.#report = report;
+  }
+
+  /** Serves until `stop`. Rejects if the node cannot start or continue. */
+  async run(): Promise<void> {
+    try {
+      const folder = await SharedFolder.of(this.#plan);
+      await (folder ? this.#share(folder) : this.#runNode(undefined));
+    } finally {
+      this.#door.close();
+    }
+    if (this.#failure) throw this.#failure;
+  }
+
+  /** The clients are served until they have disconnected, also by a node that this process takes over meanwhile. */
+  stop(): void {
+    void this.#door.drain(this.#plan.drainMs).then(() => this.#ending.abort());
+  }
+
+  async #share(folder: SharedFolder): Promise<void> {
+    const { signal } = this.#ending;
+    for (let waitedMs = 0; !signal.aborted; waitedMs += ownerMs) {
+      const release = await folder.lock();
+      if (release) return this.#runNode(folder).finally(release);
+      if (await this.#followOwner(folder)) waitedMs = 0;
+      else await pause(systemClock, ownerMs, signal);
+      if (waitedMs === sayAfterMs)
+        this.#logger.warn(
+          {},
+          `waits for the process that has the lock of ${folder.path}; processes with the same dataDir are one instance`,
+        );
+    }
+  }
+
+  /** Returns false if no other process serves. */
+  async #followOwner(folder: SharedFolder): Promise<boolean> {
+    const { listen, secret } = this.#plan;
+    const owner = await folder.owner();
+    const link = owner && (await linkTo(owner, secret));
+    if (!link) return false;
+    if (owner.listen !== listen)
+      throw new Error(
+        `process ${owner.pid} uses dataDir ${folder.path} with listen ${owner.listen ?? 'unset'}; stop it first, or give each instance its own dataDir`,
+      );
+    await this.#serve(link.relay, link.closed);
+    link.close();
+    return true;
+  }
+
+  async #runNode(folder: SharedFolder | undefined): Promise<void> {
+    const { listen, secret } = this.#plan;
+    const { signal } = this.#ending;
+    const server = new Server(await serverOptions(this.#plan, folder), {
+      logger: this.#logger,
+      namesFlags: true,
+      ...(secret === undefined ? {} : { token: secret }),
+      onDataLost: () => this.#hasServed && this.#report({ kind: 'data-lost' }),
+      onFatal: (error) => {
+        this.#failure ??= error;
+        this.#ending.abort();
+      },
+    });
+    // Also ends a start that waits for other nodes.
+    void this.#ended.then(() => server.leave()).catch(() => {});
+    try {
+      await server.start();
+      while (!server.isReady && !signal.aborted) await pause(systemClock, readyMs);
+      if (signal.aborted) return;
+      await folder?.announce({ pid: process.pid, address: server.rpcAddr, listen });
+      await this.#serve((socket) => server.acceptRedisClient(socket), this.#ended);
+      await folder?.withdraw();
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    } finally {
+      // Also with a folder: nobody knows whether this instance returns, and the others must keep a majority.
+      await server.leave();
+    }
+  }
+
+  async #serve(accept: Parameters<ClientDoor['leadTo']>[0], until: Promise<void>): Promise<void> {
+    this.#door.leadTo(accept);
+    if (!this.#hasServed) this.#report({ kind: 'ready', port: await this.#door.open() });
+    this.#hasServed = true;
+    await Promise.race([until, this.#ended]);
+    this.#door.leadTo(undefined);
+  }
+}
+
+async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Promise<WrittenOptions> {
+  const { listen: addr = '127.0.0.1:0', advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = plan;
+  return {
+    resp: true,
+    id: folder ? await folder.id(hostname().slice(0, 64)) : idAt(addr),
+    addr,
+    rpcPort: streamPort,
+    join: peers,
+    bootstrapExpect: expect,
+    eviction: plan.eviction ?? 'none',
+    maxValueBytes: maxLimits.maxValueBytes,
+    // Only clients of HTTP and gRPC can watch.
+    watchBytes: '256kb',
+    ...(folder && { inMemory: false, dataDir: folder.path }),
+    ...(advertise === undefined ? {} : { advertise }),
+    ...(maxBytes === undefined ? {} : { maxBytes }),
+    ...(secret === undefined ? {} : { encrypt: createHmac('sha256', secret).update('gossip key').digest('base64') }),
+  };
+}

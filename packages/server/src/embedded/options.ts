@@ -1,0 +1,54 @@
+import type { Logger } from '@dcache/base';
+
+export interface EmbeddedOptions {
+  /** Folder for the data. Processes with the same folder share one node. Default: the data is in memory. */
+  readonly dataDir?: string | undefined;
+  /** Address at which the instances meet, `host:port`, for TCP and UDP. Default none: this instance is alone. */
+  readonly listen?: string | undefined;
+  /** Address at which other instances reach this one, `host` or `host:port`. Default: that of `listen`, or of this machine. */
+  readonly advertise?: string | undefined;
+  /** The `listen` addresses of other instances, or a DNS name of all. Without a port, that of `listen` is used. Default none. */
+  readonly peers?: string | readonly string[] | undefined;
+  /** No cluster is founded before this many instances have met. Required with `peers`. 0 only joins an existing cluster. */
+  readonly expect?: number | undefined;
+  /**
+   * Encrypts gossip, proves the instances to each other, and is the password of clients. At least 16 visible ASCII characters.
+   * Required if other machines can reach `listen`.
+   */
+  readonly secret?: string | undefined;
+  /** TCP port on which the instances replicate, for firewalls. Default 0: a free port. */
+  readonly streamPort?: number | undefined;
+  /** Memory limit of all keys, in bytes or as text such as `'64mb'`. That of the first cluster counts. Default 1 GiB. */
+  readonly maxBytes?: number | string | undefined;
+  /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
+  readonly eviction?: 'none' | 'sieve' | undefined;
+  /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000. */
+  readonly drainMs?: number | undefined;
+  /** Receives the log. Default: warnings and errors go to the console. */
+  readonly logger?: Logger | undefined;
+  /** Ends the wait for other instances; `embedRedis` then rejects. No effect after it has resolved. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface EmbeddedEvents {
+  /** Most instances have lost their memory at the same time, so the cluster has begun again without any key. */
+  readonly 'data-lost': () => void;
+  /** The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. */
+  readonly error: (error: Error) => void;
+}
+
+/** A Redis in this process. */
+export interface EmbeddedRedis {
+  /** The address for the clients of this process, with the password. It stays the same until `stop`. */
+  readonly url: string;
+  readonly host: string;
+  readonly port: number;
+  /** The `secret`, if there is one. */
+  readonly password: string | undefined;
+  on<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
+  once<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
+  off<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
+  /** Waits until the clients of this process have disconnected, hands over the leadership, and leaves the cluster. */
+  stop(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}

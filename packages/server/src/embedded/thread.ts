@@ -1,0 +1,42 @@
+/** The entry point of the worker thread. */
+import { parentPort, workerData } from 'node:worker_threads';
+import type { Logger } from '@dcache/base';
+import { inOptionNames } from '../settings/program-options.js';
+import { Instance } from './instance.js';
+import type { LogLevel, Plan, Report } from './plan.js';
+
+const plan = workerData as Plan;
+const report = (message: Report): void => parentPort!.postMessage(message);
+
+/** The options of the server that have other names here. */
+const renamed = { addr: 'listen', join: 'peers', bootstrapExpect: 'expect', rpcPort: 'streamPort', encrypt: 'secret' };
+
+const log = (level: LogLevel) => (fields: object, text: string) => {
+  const message = inOptionNames(text, renamed);
+  try {
+    report({ kind: 'log', level, fields, message });
+  } catch {
+    // A field cannot be copied to another thread.
+    report({ kind: 'log', level, fields: {}, message });
+  }
+};
+// The debug log would fill the queue of a blocked application.
+const logger: Logger = {
+  debug: () => {},
+  info: plan.logsDetails ? log('info') : () => {},
+  warn: log('warn'),
+  error: log('error'),
+};
+
+const instance = new Instance(plan, logger, report);
+parentPort!.on('message', () => instance.stop());
+// As in `main.ts`: a rejected promise is the result of one operation.
+process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation failed'));
+instance
+  .run()
+  .catch((cause: NodeJS.ErrnoException) => {
+    const Kind = cause instanceof TypeError ? TypeError : Error;
+    report({ kind: 'ended', error: new Kind(inOptionNames(cause.message, renamed)), code: cause.code });
+  })
+  // Ends only this thread.
+  .finally(() => process.exit());

@@ -1,0 +1,66 @@
+import { hostname } from 'node:os';
+import { isLoopback, parseAddress, show } from '@dcache/base';
+import { optionName, parseSetting } from './effective.js';
+import { defaultAddr, type ServerOptions } from './options.js';
+import { settingNamed, settings } from './settings.js';
+
+/** `ServerOptions`, in which numbers and lists may also be text as in the configuration: `'64mb'`, `'30s'`, `'a:9000,b:9000'`. */
+export type WrittenOptions = {
+  readonly [Name in keyof ServerOptions]:
+    | Exclude<ServerOptions[Name], undefined>
+    | (NonNullable<ServerOptions[Name]> extends number | readonly string[] ? string : never);
+};
+
+/** Converts what a program has written to options. Throws a `TypeError` that names the flag. */
+export function fromProgram(written: WrittenOptions): ServerOptions {
+  const parsed: Record<string, unknown> = { ...written };
+  for (const setting of settings) {
+    const value = parsed[optionName(setting)];
+    if (value === undefined || value === null || setting.kind === 'text' || setting.kind === 'boolean') continue;
+    if (typeof value === 'string') parsed[optionName(setting)] = parseSetting(setting, value);
+    else if (setting.kind === 'list' && !Array.isArray(value))
+      throw new TypeError(`--${setting.name} is ${show(value)}; it takes an array of strings`);
+  }
+  const options = parsed as ServerOptions;
+  return options.id === undefined && mayShareHost(options) ? { ...options, id: idAt(options.addr!) } : options;
+}
+
+/**
+ * Whether the host name is likely to be the id of another node, because this one joins others from an address that is not the
+ * usual one of its machine. A folder and a certificate belong to an id, so those nodes keep theirs.
+ */
+function mayShareHost({ addr = defaultAddr, join, inMemory = true, serverTlsCertFile }: ServerOptions): boolean {
+  const address = parseAddress(addr);
+  if (!address || addr === defaultAddr || !join?.length || !inMemory || serverTlsCertFile) return false;
+  return isLoopback(address.host) || address.port !== parseAddress(defaultAddr)!.port;
+}
+
+/** An id that no other running node has, and that stays the same after a restart at this address. */
+export function idAt(addr: string): string {
+  const suffix = parseAddress(addr)?.port === 0 ? `${process.pid}-${Math.random().toString(36).slice(2, 8)}` : addr;
+  return `${hostname().slice(0, 64)}-${suffix.slice(-63)}`;
+}
+
+/** The warning for a folder that is not used. */
+export function unusedDataDir({ dataDir, inMemory }: ServerOptions): string | undefined {
+  if (dataDir === undefined || inMemory !== undefined) return undefined;
+  return `dataDir ${dataDir} has no effect: the log is kept in memory, and all data is lost when all nodes stop; give inMemory: false to keep it on disk, or inMemory: true to confirm this`;
+}
+
+/** Replaces the flags in a message by the options of a program. `renamed` has other names for some of these. */
+export function inOptionNames(message: string, renamed: Readonly<Record<string, string>> = {}): string {
+  return message.replace(/(?<![\w/-])--([a-z][a-z-]*)(=(?=true|false))?/g, (flag, name: string, equals?: string) => {
+    const setting = settingNamed(name);
+    if (!setting) return flag;
+    const option = optionName(setting);
+    return `${renamed[option] ?? option}${equals ? ': ' : ''}`;
+  });
+}
+
+/** Changes the message of an error as `inOptionNames` does. */
+export function withOptionNames(error: unknown): unknown {
+  if (!(error instanceof Error) || !error.message.includes('--')) return error;
+  const message = inOptionNames(error.message);
+  const stack = error.stack?.replace(error.message, () => message);
+  return Object.assign(error, { message, stack });
+}

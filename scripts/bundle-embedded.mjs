@@ -1,0 +1,71 @@
+// The worker thread of `dcache/embedded` as one text. The bundler of an application does not follow the path of a worker or of a
+// WebAssembly file, so the module contains all that the thread needs.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+
+const codeFile = 'embedded-thread.cjs';
+
+/** A plugin that replaces a text in one file. */
+function replacing(filter, from, to) {
+  const setup = ({ onLoad }) =>
+    onLoad({ filter }, ({ path }) => {
+      const text = readFileSync(path, 'utf8');
+      if (!text.includes(from)) throw new Error(`${path} no longer has ${from}: update scripts/bundle-embedded.mjs`);
+      return { contents: text.replace(from, () => to) };
+    });
+  return { name: `replace ${from}`, setup };
+}
+
+/** An embedded node serves only Redis clients, in one thread. It never loads these modules. */
+const unused = {
+  name: 'unused parts',
+  setup({ onResolve }) {
+    onResolve(
+      { filter: /^(prom-client|@opentelemetry\/api)$|\/(grpc\/grpc|io\/thread-port)\.js$/ },
+      ({ path, kind }) => (kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined),
+    );
+  },
+};
+
+/** Writes the code of the thread to lib/. `common` are the options of all bundles, and `built` finds a built file. */
+export async function bundleThread(common, built) {
+  const textOf = async (file, options) => {
+    const small = { write: false, minifyWhitespace: true };
+    return (await build({ ...common, entryPoints: [built(file)], ...small, ...options })).outputFiles[0].text;
+  };
+  const writer = Buffer.from(await textOf('raft/dist/disk/write-worker.js', { format: 'esm' })).toString('base64');
+  const lua = readFileSync(built('lua/dist/lua.wasm')).toString('base64');
+  const code = await textOf('server/dist/embedded/thread.js', {
+    format: 'cjs',
+    define: { 'import.meta.url': '"file:///dcache/embedded.js"' },
+    plugins: [
+      unused,
+      replacing(
+        /raft\/dist\/disk\/write-worker\.js$/,
+        "new URL('./write-worker.js', import.meta.url)",
+        `new URL('data:text/javascript;base64,${writer}')`,
+      ),
+      replacing(
+        /lua\/dist\/vm\.js$/,
+        "readFileSync(new URL('./lua.wasm', import.meta.url))",
+        `Buffer.from('${lua}', 'base64')`,
+      ),
+      ...common.plugins,
+    ],
+  });
+  writeFileSync(join(common.outdir, codeFile), `module.exports = ${JSON.stringify(code)};\n`);
+}
+
+/** Starts the thread from its text. Bundlers would take the argument of a visible `new Worker` for a path. */
+export const threadFromText = {
+  name: 'the thread from its text',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /\/embedded-thread\.cjs$/ }, ({ path }) => ({ path, external: true }));
+    onLoad({ filter: /server\/dist\/embedded\/start-thread\.js$/ }, () => ({
+      contents: `import code from './${codeFile}';
+        export const startThread = (options) =>
+          Reflect.construct(process.getBuiltinModule('node:worker_threads').Worker, [code, { ...options, eval: true }]);`,
+    }));
+  },
+};

@@ -1,0 +1,179 @@
+// Takes examples/embedded through the life of an application. Run by scripts/interop-embedded.mjs.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join, resolve } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { io } from 'socket.io-client';
+
+const skip = process.platform !== 'linux' && 'only Linux has all of 127.0.0.0/8';
+const hosts = ['127.59.0.1', '127.59.0.2', '127.59.0.3'];
+
+/** Below the ports that the system gives to connections, so that it stays free while an instance restarts. */
+async function freePort() {
+  for (;;) {
+    const port = 10_000 + Math.floor(Math.random() * 10_000);
+    const server = createServer().listen(port);
+    const isFree = await once(server, 'listening').catch(() => false);
+    await new Promise((done) => server.close(done));
+    if (isFree) return port;
+  }
+}
+
+class Deployment {
+  folder = mkdtempSync(resolve('run-'));
+  running = new Map();
+  log = '';
+
+  static async create(t, isOnDisk) {
+    const made = Object.assign(new Deployment(), { isOnDisk, gossipPort: await freePort() });
+    t.after(async () => {
+      await Promise.all([...made.running.keys()].map((at) => made.end(at, 'SIGKILL')));
+      rmSync(made.folder, { recursive: true });
+    });
+    return made;
+  }
+
+  publishName() {
+    writeFileSync(join(this.folder, 'part'), JSON.stringify(hosts));
+    renameSync(join(this.folder, 'part'), join(this.folder, 'hosts'));
+  }
+
+  /** Resolves when the instance serves. */
+  async start(at, isAlone = false) {
+    const port = await freePort();
+    const env = {
+      PORT: port,
+      SECRET: 'a-secret/of:all@instances',
+      NODE_OPTIONS: '--require ./late-dns.cjs',
+      HOSTS_FILE: join(this.folder, 'hosts'),
+      ...(this.isOnDisk && { DATA_DIR: join(this.folder, `data${at}`) }),
+      ...(!isAlone && { LISTEN: `${hosts[at]}:${this.gossipPort}`, PEERS: 'web.test' }),
+    };
+    const child = spawn(process.execPath, ['server.mjs'], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    child.stderr.on('data', (text) => {
+      this.log += `${at}: ${text}`;
+    });
+    const instance = { child, url: `http://127.0.0.1:${port}`, exit: once(child, 'exit'), isUp: false };
+    this.running.set(at, instance);
+    await this.until(`instance ${at} serves`, () => this.ask(at, 'GET', '/sent'));
+    instance.isUp = true;
+  }
+
+  async end(at, signal = 'SIGTERM') {
+    const { child, exit } = this.running.get(at);
+    this.running.get(at).isUp = false;
+    child.kill(signal);
+    const [code] = await exit;
+    this.running.delete(at);
+    if (signal === 'SIGTERM') assert.equal(code, 0, this.log);
+  }
+
+  get up() {
+    return [...this.running].filter(([, { isUp }]) => isUp).map(([at]) => at);
+  }
+
+  /** Undefined if the request fails. */
+  async ask(at, method, path, cookie = '') {
+    try {
+      const request = { method, headers: { cookie, connection: 'close' }, signal: AbortSignal.timeout(20_000) };
+      const response = await fetch(this.running.get(at).url + path, request);
+      return response.ok ? { body: await response.json(), cookie: response.headers.get('set-cookie') } : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  async until(what, check) {
+    for (const endMs = Date.now() + 90_000; Date.now() < endMs; await sleep(100)) {
+      const result = await check();
+      if (result) return result;
+    }
+    assert.fail(`not in time: ${what}\n${this.log}`);
+  }
+
+  /** The number of instances that grant this lock. */
+  async holders(name) {
+    const answers = await Promise.all(this.up.map((at) => this.ask(at, 'POST', `/lock/${name}`)));
+    return answers.filter((answer) => answer?.body).length;
+  }
+}
+
+test('instances whose name resolves late wait, and then are one cluster', { skip }, async (t) => {
+  const web = await Deployment.create(t, false);
+  const started = Promise.all(hosts.map((_, at) => web.start(at)));
+  await web.until('all wait', () => hosts.every((_, at) => web.log.includes(`${at}: dcache: waits for a cluster`)));
+  assert.deepEqual(web.up, []);
+  web.publishName();
+  await started;
+  assert.equal(await web.holders('report'), 1);
+
+  const socket = io(web.running.get(0).url, { transports: ['websocket'] });
+  t.after(() => socket.close());
+  const heard = new Set();
+  socket.on('sent', (to) => heard.add(to));
+  await once(socket, 'connect');
+  // The workers of all instances take these jobs.
+  for (let n = 0; n < 12; n++) assert.ok(await web.ask(n % 3, 'POST', `/mail/${n}`), web.log);
+  await web.until('the events of all instances arrive', () => heard.size === 12);
+});
+
+test('no job, session or lock is lost from 1 to 3 instances, in restarts, and back to 1', { skip }, async (t) => {
+  const web = await Deployment.create(t, true);
+  web.publishName();
+  await web.start(0, true);
+  const { cookie } = await web.ask(0, 'POST', '/login/Ada');
+  assert.equal(await web.holders('first'), 1);
+
+  const accepted = [];
+  let maxHolders = 0;
+  let isBusy = true;
+  t.after(() => {
+    isBusy = false;
+  });
+  const load = (async () => {
+    for (let n = 0; isBusy; n++, await sleep(100)) {
+      if (await web.ask(web.up[n % web.up.length], 'POST', `/mail/${n}`)) accepted.push(String(n));
+      maxHolders = Math.max(maxHolders, await web.holders(n));
+    }
+  })();
+  const check = async (step) => {
+    const before = accepted.length;
+    await web.until(`jobs are accepted after ${step}`, () => accepted.length > before + 2);
+    for (const at of web.up) {
+      const { body } = await web.until(`${at} answers`, () => web.ask(at, 'GET', '/me', cookie.split(';')[0]));
+      assert.equal(body, 'Ada', step);
+    }
+    assert.equal(await web.holders('first'), 0, step);
+  };
+  await check('the start');
+
+  await web.end(0);
+  await Promise.all(hosts.map((_, at) => web.start(at)));
+  await check('the growth');
+  for (const at of hosts.keys()) {
+    await web.end(at);
+    await web.start(at);
+  }
+  await check('a rolling restart');
+  await web.end(1, 'SIGKILL');
+  await check('kill -9');
+  await web.start(1);
+  await web.end(0);
+  await web.end(2);
+  await check('the shrinking');
+  await web.end(1);
+  await web.start(1, true);
+  await check('a start without peers');
+
+  isBusy = false;
+  await load;
+  assert.equal(maxHolders, 1);
+  await web.until('all jobs have run', async () => {
+    const sent = new Set((await web.ask(1, 'GET', '/sent'))?.body);
+    return accepted.every((to) => sent.has(to));
+  });
+});
