@@ -24,6 +24,8 @@ redis.on('data-lost', () => console.error('all sessions and jobs are lost'));
 const report = (error) => console.error(error.message);
 const client = new Redis(redis.url).on('error', report);
 const subscriber = client.duplicate().on('error', report);
+// ioredis fails its ready check if a subscription overtakes it.
+await subscriber.ping();
 const sessions = await createClient({ url: redis.url }).on('error', report).connect();
 
 const app = express();
