@@ -91,7 +91,7 @@ spec:
           command: [/bin/sh, -c]
           args:
             - |
-              # No cluster is founded before three pods with empty disks have met, however late the name resolves.
+              # No cluster is bootstrapped before three pods with empty disks have met, however late the name resolves.
               # --bootstrap-expect must not be above the replicas of the first start.
               # In a cluster with IPv6 the pod binds to all addresses of both kinds.
               case "$POD_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
