@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
+import { silentLogger } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { Server } from './server.js';
 
@@ -27,4 +29,27 @@ test('a node that still waits for others can be stopped', async () => {
   await server.drain();
   await server.stop();
   assert.equal(server.status().cluster, undefined);
+});
+
+test('no cluster is bootstrapped while a listed node accepts connections but is silent', async (t) => {
+  const addresses: string[] = [];
+  for (let at = 0; at < 3; at++) addresses.push(`127.0.0.1:${await freePort()}`);
+  const sockets: Socket[] = [];
+  const frozen = createServer((socket) => sockets.push(socket.on('error', () => {})));
+  frozen.listen(Number(addresses[2]!.split(':')[1]), '127.0.0.1');
+  const end = (): void => {
+    frozen.close();
+    for (const socket of sockets) socket.destroy();
+  };
+  t.after(end);
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  const options = { http: true, rpcPort: 0, join: addresses, bootstrapExpect: 2 };
+  const servers = addresses.slice(0, 2).map((addr, at) => new Server({ ...options, id: `n${at}`, addr }, { logger }));
+  t.after(() => Promise.all(servers.map((server) => server.stop())));
+  for (const server of servers) await server.start();
+  await eventually('a node says why it waits', () => warnings.some((one) => one.startsWith('waits for a cluster')));
+  assert.equal(servers[0]!.status().cluster, undefined);
+  end();
+  await eventually('all are ready', () => servers.every((server) => server.isReady));
 });

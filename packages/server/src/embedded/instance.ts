@@ -7,6 +7,7 @@ import { idAt, type WrittenOptions } from '../settings/program-options.js';
 import { ClientDoor } from './client-door.js';
 import { linkTo } from './owner-link.js';
 import type { Plan, Report } from './plan.js';
+import { othersHaveMajority } from './remaining-voters.js';
 import { SharedFolder } from './shared-folder.js';
 
 /** Intervals at which a process looks whether its node is ready, and whether the node of another one is. In milliseconds. */
@@ -91,8 +92,16 @@ export class Instance {
         this.#ending.abort();
       },
     });
+    // It leaves also with a folder: nobody knows whether this instance returns, and the others must keep a majority.
+    const leave = async (): Promise<void> =>
+      folder && !(await othersHaveMajority(server)) ? server.stop() : server.leave();
+    let leaving: Promise<void> | undefined;
+    const end = (): Promise<void> => {
+      leaving ??= leave();
+      return leaving;
+    };
     // Also ends a start that waits for other nodes.
-    void this.#ended.then(() => server.leave()).catch(() => {});
+    void this.#ended.then(end).catch(() => {});
     try {
       await server.start();
       while (!server.isReady && !signal.aborted) await pause(systemClock, readyMs);
@@ -103,8 +112,7 @@ export class Instance {
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
-      // Also with a folder: nobody knows whether this instance returns, and the others must keep a majority.
-      await server.leave();
+      await end();
     }
   }
 

@@ -21,6 +21,8 @@ const stepMs = 50;
 /** Interval at which the `join` addresses are resolved again, and the time limit for that, in milliseconds. */
 const resolveMs = 1_000;
 const tryMs = 5_000;
+/** How long the chosen node waits for listed nodes that do not respond, because they may have a cluster. In milliseconds. */
+const maxSilentMs = 30_000;
 /** When the node first logs what it waits for, and how often it does again, in milliseconds. */
 const firstSayMs = 5_000;
 const sayAgainMs = 60_000;
@@ -31,26 +33,34 @@ export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
   const hasEnded = new AbortController();
   // Unknown until the addresses are resolved.
   let listed: number | undefined;
+  let endpoints: readonly string[] = [];
+  /** The endpoints at which the last attempt has ended before its time limit. */
+  const responsive = new Set<string>();
   const search = async (): Promise<void> => {
     while (!hasEnded.signal.aborted) {
-      const endpoints = await resolveAll(node);
+      endpoints = await resolveAll(node);
       listed = countNodes(endpoints, ownEndpoint(node));
-      if (!hasEnded.signal.aborted) contact(node, endpoints);
+      if (!hasEnded.signal.aborted) contact(node, endpoints, responsive);
       await pause(clock, resolveMs, hasEnded.signal);
     }
   };
   void search();
+  let chosenMs: number | undefined;
   let sayAtMs = clock.monotonicMs() + firstSayMs;
   try {
     for (; !node.isSettled(); await pause(clock, stepMs)) {
       if (listed === undefined) continue;
       const before = JSON.stringify(vote.tags);
       const others = serf.members().filter((member) => member.name !== name);
-      if (vote.step(others, listed)) return true;
+      const isChosen = vote.step(others, listed);
+      const silent = isChosen ? unmet(node, endpoints).filter((endpoint) => !responsive.has(endpoint)) : [];
+      chosenMs = isChosen ? (chosenMs ?? clock.monotonicMs()) : undefined;
+      if (chosenMs !== undefined && (silent.length === 0 || clock.monotonicMs() > chosenMs + maxSilentMs)) return true;
       if (JSON.stringify(vote.tags) !== before) node.announce();
       if (clock.monotonicMs() < sayAtMs) continue;
       sayAtMs = clock.monotonicMs() + sayAgainMs;
-      logger.warn({ id: name }, `waits for a cluster: ${vote.obstacle}`);
+      const obstacle = isChosen ? `no response from ${silent.join(', ')}, which may have one` : vote.obstacle;
+      logger.warn({ id: name }, `waits for a cluster: ${obstacle}`);
     }
     return false;
   } finally {
@@ -80,10 +90,17 @@ async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
   return (await Promise.all(join.map(resolve))).flat();
 }
 
-/** The `Joiner` is content once a name has led to some nodes, but the name may get more addresses later. It also logs the errors. */
-function contact({ serf }: ExpectingNode, endpoints: readonly string[]): void {
+function unmet({ serf }: ExpectingNode, endpoints: readonly string[]): string[] {
   const alive = serf.members().filter(({ status }) => status === 'alive');
   const known = new Set(alive.map(({ address, port }) => formatAddress(address, port)));
-  for (const endpoint of endpoints)
-    if (!known.has(endpoint)) serf.join([endpoint], { signal: AbortSignal.timeout(resolveMs) }).catch(() => {});
+  return endpoints.filter((endpoint) => !known.has(endpoint));
+}
+
+/** The `Joiner` is content once a name has led to some nodes, but the name may get more addresses later. It also logs the errors. */
+function contact(node: ExpectingNode, endpoints: readonly string[], responsive: Set<string>): void {
+  for (const endpoint of unmet(node, endpoints)) {
+    const signal = AbortSignal.timeout(resolveMs);
+    const note = (): void => void (signal.aborted ? responsive.delete(endpoint) : responsive.add(endpoint));
+    node.serf.join([endpoint], { signal }).then(note, note);
+  }
 }
