@@ -3,7 +3,7 @@
 //
 //   --seeds N     maximum number of seeds per bug (default 1000); a bug that needs more has escaped
 //   --only NAME   test only this bug; may be repeated
-//   --quick       test only the ten bugs that are found fastest
+//   --quick       test only the bugs that are found fastest
 //   --commands    test only the bugs of Redis commands, which `npm run fuzz:commands` must find
 //   --check       only check that the changes still fit the code
 //   --jobs N      number of parallel runs (default: one per processor)
@@ -29,7 +29,7 @@ const bugs = [...raftBugs, ...serverBugs, ...changeBugs, ...commandBugs];
 const quick = new Set([
   ...['matches-its-own-end', 'commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'half-commits'],
   ...['follows-an-old-leader', 'counts-old-terms', 'leader-counts-itself-at-once'],
-  ...['snapshot-forgets-the-sessions', 'snapshot-forgets-the-keys'],
+  ...['snapshot-forgets-the-sessions', 'snapshot-forgets-the-keys', 'appends-jobs-of-an-earlier-term'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;

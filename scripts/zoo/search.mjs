@@ -6,7 +6,7 @@ const [file, simulation, from, count] = process.argv.slice(2);
 const { simulate, simulateDriver } = await import(pathToFileURL(file).href);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
-const runs = { driver: short, long: {}, scripts: { ...short, faults: ['comeback'] } };
+const runs = { driver: short, long: {}, scripts: { faultEveryMs: 1_000, faults: ['comeback'] } };
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));

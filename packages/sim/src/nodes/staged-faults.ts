@@ -119,10 +119,11 @@ export class StagedFaults {
     node.slowWorkUntil(node.clock.monotonicMs() + workMs);
     const send = async (...words: string[]): Promise<unknown> =>
       runCommand(commands.get(words[0]!)!, words.map(utf8), node.connect());
-    const numbers = Array.from({ length: 64 }, (_, at) => String(at));
+    // More than the `fewItems` of `long-writes.ts`.
+    const numbers = Array.from({ length: 4_100 }, (_, at) => String(at));
     // The accounts have another type, so the update changes nothing.
     send('sadd', 'set', ...numbers)
-      .then(() => send('sunionstore', 'union', ...numbers.map(() => 'set'), ...newAccounts(1).keys))
+      .then(() => send('sunionstore', 'union', 'set', ...newAccounts(1).keys))
       .catch(() => {});
     const ids = [...members.keys()];
     this.#later(scheduler.between(300, 800), () => {
