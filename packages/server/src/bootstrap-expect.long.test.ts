@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLogger } from '@dcache/base';
+import { silentLogger, systemClock } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
+import { newClusterId } from './log/cluster-id.js';
+import { LocalLog } from './log/local-log.js';
+import { beginFounding } from './members/founding-file.js';
 import { Server } from './server.js';
 
 test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {
@@ -52,4 +58,21 @@ test('no cluster is bootstrapped while a listed node accepts connections but is 
   assert.equal(servers[0]!.status().cluster, undefined);
   end();
   await eventually('all are ready', () => servers.every((server) => server.isReady));
+});
+
+test('the chosen node continues if it has crashed before the first entry of its cluster', async (t) => {
+  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-'));
+  const log = await LocalLog.open({ inMemory: false, dataDir, name: 'n0', clock: systemClock, logger: silentLogger });
+  const cluster = newClusterId();
+  await beginFounding(log, cluster);
+  await log.adopt(cluster);
+  await log.storage.close();
+  const addr = `127.0.0.1:${await freePort()}`;
+  const options = { id: 'n0', http: true, addr, rpcPort: 0, join: [addr], bootstrapExpect: 3 };
+  const server = new Server({ ...options, inMemory: false, dataDir });
+  t.after(() => server.stop().then(() => rm(dataDir, { recursive: true })));
+  await server.start();
+  await eventually('it is ready', () => server.isReady);
+  assert.equal(server.status().cluster, cluster);
+  assert.ok(!(await readdir(dataDir)).includes('bootstrapping'));
 });

@@ -21,6 +21,7 @@ import { Group } from './group/group.js';
 import { peersOf } from './group/peer-links.js';
 import { basisOf, Lifecycle } from './lifecycle.js';
 import { FoundingBounds } from './members/founding-bounds.js';
+import { endFounding } from './members/founding-file.js';
 import { LocalNode } from './members/local-node.js';
 import type { NodeBasis } from './node-basis.js';
 import { readinessOf, reportOf } from './observe/group-report.js';
@@ -256,6 +257,7 @@ export class Server implements CommandHandler {
     const founds = await localNode.settle();
     lifecycle.checkStarting();
     await group.start(founds, () => this.#configure());
+    if (this.#basis.settings.bootstrapExpect) await endFounding(localNode.openLog);
     lifecycle.checkStarting();
     // Also on a founder: an address that it could not reach may belong to a cluster, and the gossip pool must learn of
     // it.

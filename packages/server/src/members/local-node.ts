@@ -11,6 +11,7 @@ import { isChosenToFound } from './expected-nodes.js';
 import { takeFirstStart, whyUnsought } from './first-start.js';
 import { FounderVote } from './founder-vote.js';
 import { isMet, isToFound } from './founding.js';
+import { beginFounding, isFoundingUnfinished } from './founding-file.js';
 import { makeGossip } from './gossip.js';
 import { Joiner } from './joiner.js';
 import { mayHaveNeighbours } from './local-gossip.js';
@@ -144,7 +145,9 @@ export class LocalNode {
       : bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
     if (!founds || this.#isStopped) return false;
     this.#watch?.founded();
-    await this.#belongTo(log.cluster ?? newClusterId());
+    const cluster = log.cluster ?? newClusterId();
+    if (this.#vote) await beginFounding(log, cluster);
+    await this.#belongTo(cluster);
     return true;
   }
 
@@ -193,7 +196,7 @@ export class LocalNode {
   }
 
   async #isChosen(vote: FounderVote): Promise<boolean> {
-    if (!this.expectsOthers) return false;
+    if (!this.expectsOthers) return isFoundingUnfinished(this.openLog);
     const { settings, clock, logger } = this.#options;
     this.joiner.start();
     return isChosenToFound({

@@ -1,0 +1,25 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fromUtf8, utf8 } from '@dcache/base';
+import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
+import type { LocalLog } from '../log/local-log.js';
+
+/*
+ * The chosen node stores the id of its cluster before the first entry. After a crash between the two, the others adopt this id and
+ * do not vote again. So this file exists meanwhile, and tells the node to continue. (ADR 112)
+ */
+const name = 'bootstrapping';
+
+export async function beginFounding({ isDurable, dataDir }: LocalLog, cluster: string): Promise<void> {
+  if (isDurable) await replaceFile(nodeFileSystem, dataDir, name, utf8(cluster));
+}
+
+export async function isFoundingUnfinished({ isDurable, dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
+  if (!isDurable || hasHistory) return false;
+  const bytes = await readSmallFile(nodeFileSystem, dataDir, name);
+  return bytes !== undefined && fromUtf8(bytes) === cluster;
+}
+
+export async function endFounding({ isDurable, dataDir }: LocalLog): Promise<void> {
+  if (isDurable) await rm(join(dataDir, name), { force: true });
+}
