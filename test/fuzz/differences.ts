@@ -29,6 +29,8 @@ const openResults: readonly RegExp[] = [
   /^Z(UNION|INTER)(STORE \S*)? 3 (?!.* AGGREGATE M)|^Z(UNION|INTER).* WEIGHTS(?: \S*)* [+-]?(0|INF)/,
   // `~` trims by the blocks of the server. The counters of a stream stop at 2^53.
   /^X(ADD|TRIM) .* ~ |^X.* (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/,
+  // In Redis, only a single star matches the empty text.
+  /^(KEYS|.?SCAN .* MATCH) \*\*+( |$)/,
   // The sum of this TTL and the time overflows in Redis.
   /^RESTORE \S* \d{19}/,
 ];

@@ -80,6 +80,11 @@ function hello(args: Arguments, client: RespClient): RespReply {
   ]);
 }
 
+function pong(args: Arguments): RespReply {
+  if (args.length > 2) throw new RespError("ERR wrong number of arguments for 'ping' command");
+  return args[1] ?? new RespSimple('PONG');
+}
+
 export const connectionCommands: readonly RespCommand[] = define('connection', [
   {
     syntax: 'ping [message]',
@@ -88,11 +93,10 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     isForSubscribers: true,
     right: 'read',
     session: (args, self) => {
-      if (args.length > 2) throw new RespError("ERR wrong number of arguments for 'ping' command");
-      if (self.isSubscribed && self.writer.version === 2) return ['pong', args[1] ?? ''];
-      return args[1] ?? new RespSimple('PONG');
+      const reply = pong(args);
+      return self.isSubscribed && self.writer.version === 2 ? ['pong', args[1] ?? ''] : reply;
     },
-    runInScript: ([, text]) => text ?? new RespSimple('PONG'),
+    runInScript: pong,
   },
   {
     syntax: 'echo message',
