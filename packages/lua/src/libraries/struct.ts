@@ -36,7 +36,7 @@ local function floatBytes(value, size, fraction)
     local rest = digits - whole
     digits = (rest > 0.5 or (rest == 0.5 and whole % 2 == 1)) and whole + 1 or whole
     if digits == 2 ^ fraction then exponent, digits = exponent + 1, 0 end
-    if exponent >= most then exponent, digits = max, 0 end
+    if exponent >= max then exponent, digits = max, 0 end
   end
   -- The highest two bytes have the sign and the exponent. The others would lose bits in one number.
   local low = fraction - (size * 8 - 16)
@@ -51,7 +51,7 @@ local function floatFrom(bytes, fraction)
   local sign = top >= 32768 and -1 or 1
   local exponent = floor(top % 32768 / 2 ^ low)
   local digits = top % 2 ^ low * 2 ^ (fraction - low) + integerFrom(sub(bytes, 1, -3))
-  if exponent == most then return digits == 0 and sign * huge or 0 / 0 end
+  if exponent == max then return digits == 0 and sign * huge or 0 / 0 end
   if exponent == 0 then return sign * ldexp(digits, 2 - (max + 1) / 2 - fraction) end
   return sign * ldexp(1 + digits / 2 ^ fraction, exponent - (max - 1) / 2)
 end
@@ -74,7 +74,7 @@ do -- struct
       elseif kind == '>' then isLittle = false
       elseif kind == '!' then
         max = number(8)
-        if max == 0 or max % 1 ~= 0 or 2 ^ select(2, frexp(max)) / 2 ~= most then error('alignment is not a power of 2', 3) end
+        if max == 0 or max % 1 ~= 0 or 2 ^ select(2, frexp(max)) / 2 ~= max then error('alignment is not a power of 2', 3) end
       elseif kind ~= ' ' then
         local size = sizes[kind]
         if kind == 'i' or kind == 'I' then
