@@ -19,7 +19,7 @@ describe('pipelined scripts', ofCluster, () => {
   let wire: RespWire;
 
   before(async () => {
-    cluster = await Cluster.start(3, ['--resp']);
+    cluster = await Cluster.start(3, ['--resp', '--script-timeout', '200ms']);
     wires = cluster.nodes.map(({ rpcPort }) => new RespWire(rpcPort));
     wire = wires[1]!;
   });

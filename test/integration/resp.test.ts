@@ -20,7 +20,7 @@ describe('a cluster that speaks RESP', () => {
   let clients: Redis[];
 
   before(async () => {
-    cluster = await Cluster.start(3, ['--resp']);
+    cluster = await Cluster.start(3, ['--resp', '--script-timeout', '200ms']);
     clients = cluster.nodes.map((node) => clientOf(node.rpcPort));
   });
 
@@ -117,7 +117,7 @@ describe('a cluster that speaks RESP', () => {
     // On a busy machine, a script can exceed its time limit. Then it has changed nothing.
     const run = (client: Redis): Promise<unknown> =>
       client.eval(add, 1, 'scripted').catch((error: Error) => {
-        if (!/ran for more than 1000 ms/.test(error.message)) throw error;
+        if (!/ran for more than 200 ms/.test(error.message)) throw error;
         return run(client);
       });
     const replies = await Promise.all(clients.flatMap((client) => Array.from({ length: 100 }, () => run(client))));
@@ -130,7 +130,7 @@ describe('a cluster that speaks RESP', () => {
   test('an endless script does not affect other clients', async () => {
     const ended = clients[0]!.eval("redis.call('SET', 'never', 1) while true do end", 0);
     await Promise.all([
-      assert.rejects(ended, /ran for more than 1000 ms/),
+      assert.rejects(ended, /ran for more than 200 ms/),
       ...clients.map((client, at) => client.set(`other${at}`, 1)),
       // Some of these scripts may be in the same log entry as the endless one.
       ...clients.map((client) => client.eval("return redis.call('INCR', 'beside')", 0)),
