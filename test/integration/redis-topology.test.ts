@@ -84,6 +84,36 @@ test('reads that a client spreads are answered by all nodes', async () => {
   });
 });
 
+test('CLIENT LIST shows the clients of all nodes and their keys, and UNBLOCK and KILL find them by their ids', async () => {
+  const workers = cluster.nodes.map(connect);
+  const ids = await Promise.all(workers.map((one) => one.client('ID')));
+  const waits = workers.map((one) => one.blpop('jobs', 'a b,c', 0));
+  const admin = connect(cluster.nodes[0]!);
+  const lines = await eventually('three waiting clients', async () => {
+    const found = String(await admin.client('LIST')).match(/^.* flags=b .*$/gm);
+    return found?.length === 3 && found;
+  });
+  assert.deepEqual(
+    lines.map((line) => /^id=(\d+) .* node=(\S+) waits-for=(\S+)$/.exec(line)?.slice(1).join(' ')).sort(),
+    cluster.nodes.map(({ name }, at) => `${ids[at]} ${name} jobs,a%20b%2Cc`).sort(),
+  );
+  assert.equal(new Set(ids).size, 3);
+  for (const [at, id] of ids.entries()) {
+    assert.match(String(await admin.call('CLIENT', 'LIST', 'ID', id)), new RegExp(`^id=${id} .*\\n$`));
+    assert.deepEqual([await admin.call('CLIENT', 'UNBLOCK', id), await waits[at]], [1, null]);
+    assert.equal(await admin.call('CLIENT', 'KILL', 'ID', id), 1);
+    await eventually('the client is gone', async () => (await admin.call('CLIENT', 'LIST', 'ID', id)) === '');
+  }
+});
+
+test('CLIENT LIST is complete if the list of another node needs several messages', async () => {
+  const named = Array.from({ length: 5 }, () => connect(cluster.nodes[1]!));
+  for (const one of named) await one.client('SETNAME', `long${'x'.repeat(600_000)}`);
+  const list = String(await connect(cluster.nodes[0]!).client('LIST'));
+  assert.equal(list.match(/ name=longx/g)?.length, 5);
+  for (const one of named) one.disconnect();
+});
+
 test('when the leader is killed, the other nodes publish +switch-master', async () => {
   const leader = await cluster.leader();
   const [follower] = (await cluster.followers()) as [Node];

@@ -261,6 +261,8 @@ export interface Transaction {
 
 /** A command that waits for data, such as BLPOP. */
 export interface Waiting {
+  /** In the form of the store. */
+  readonly keys?: readonly Uint8Array[] | undefined;
   /** Ends the wait as if its time were over, or with an error. */
   unblock(isError: boolean): void;
   /**
@@ -419,6 +421,8 @@ export interface RespServer {
   /** Throws `unsupported` unless `hasCache`. */
   readonly cache: RespCache;
   readonly clients: ReadonlyMap<number, RespClient>;
+  /** The ids of the clients count up from here. Each node of a cluster has its own range of 2^32. */
+  readonly firstClientId: number;
   readonly status: () => NodeStatus;
   /** Whether the node has not been ready since its start. */
   readonly isLoading: boolean;

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import type { Clock } from '@dcache/base';
 import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { ChangeListener } from '@dcache/state';
+import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
 import type { RespClient, RespFaults, RespServer } from '../command/command.js';
@@ -44,7 +45,7 @@ export interface RespApiOptions
       | 'metrics'
       | 'refusedClients'
     >,
-    Partial<Pick<RespServer, 'authorize' | 'hold'>> {
+    Partial<Pick<RespServer, 'authorize' | 'hold' | 'firstClientId'>> {
   /** The cache, or what is known about the data of an engine. */
   readonly data: RespCache | RespData;
   readonly relay: RespRelay;
@@ -97,6 +98,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     }),
     time: new ServerTime(clock),
     clients,
+    firstClientId: options.firstClientId ?? 1,
     waits: new Waits(() => server),
     authorize,
     startedMs: clock.monotonicMs(),
@@ -115,7 +117,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     subscriptions.onInterest = (...interest) => engine.listen(...interest);
   }
   relay.onMessage = (message) => hear(server, message);
-  relay.onQuestion = (parts) => answerPubsub(server, parts);
+  relay.onQuestion = (parts) => answerClients(server, parts) ?? answerPubsub(server, parts);
   return server;
 }
 
@@ -145,11 +147,12 @@ export class RespApi {
   readonly #stopStarting: () => void;
   readonly #restoreSettings: () => void;
   #stopLooking: (() => void) | undefined;
-  #lastId = 0;
+  #nextId: number;
 
   constructor(options: RespApiOptions) {
     const server = respServerOf(options, this.#clients);
     this.#server = server;
+    this.#nextId = server.firstClientId;
     this.#clock = options.clock;
     this.#restoreSettings = keepSettings(server);
     this.#stopStarting = this.#clock.every(lookMs, () => {
@@ -177,7 +180,7 @@ export class RespApi {
 
   /** Serves a connection. A socket with the field `respConnection` gets it there. */
   accept(socket: Socket & { respConnection?: unknown }): void {
-    const connection = new RespConnection(socket, ++this.#lastId, this.#server);
+    const connection = new RespConnection(socket, this.#nextId++, this.#server);
     const { client } = connection;
     if ('respConnection' in socket) socket.respConnection = connection;
     this.#server.accepted++;

@@ -86,6 +86,7 @@ export class Waits {
         if (!waiter.isTaking) waiter.end(reply);
       };
       client.waiting = {
+        keys: plan.keys,
         unblock: (isError) =>
           finish(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : nullArray),
         leave: (reason) => {

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
@@ -121,6 +121,8 @@ export class ApiServer {
         data: options.data,
         relay: options.relay,
         status: () => diagnostics.status(),
+        // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
+        firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,
         maxClients: clientLimit(maxConnections),
         refusedClients: () => this.stats().refused,
         ...(options.isAlive ? { isAlive: options.isAlive } : {}),

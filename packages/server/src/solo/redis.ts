@@ -269,6 +269,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       limits: { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes },
       isAlive: (name) => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false,
       status: () => statusOf(at),
+      firstClientId: at * 2 ** 32 + 1,
       version,
       clock,
       logger: silentLogger,

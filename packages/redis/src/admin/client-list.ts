@@ -1,0 +1,244 @@
+/**
+ * The subcommands of CLIENT that concern other clients. The ids of clients are unique in the cluster. A node passes such a command
+ * to the other nodes, and each runs it on its own clients.
+ */
+import type { NodeStatus } from '@dcache/protocol';
+import { keyWithoutDatabase, ok, parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespServer } from '../command/command.js';
+import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+
+type Node = Pick<NodeStatus, 'id' | 'rpcAddr'>;
+
+/** The field `waits-for` shows this many keys, and this many bytes of each. */
+const maxShownKeys = 8;
+const maxShownBytes = 128;
+/** A node sends at most this much of its list to another node, in bytes: about 2,500 clients. */
+const maxPageBytes = 1_000_000;
+/** The first part of a question to the other nodes. The second one is the id after which a list continues. */
+const question = 'client';
+
+/** Writes bytes that would end a field or a key as `%` and two hexadecimal digits. */
+function escaped(bytes: Uint8Array): string {
+  return Buffer.from(bytes)
+    .toString('latin1')
+    .replace(/[^!-~]|[%,=]/g, (one) => `%${one.charCodeAt(0).toString(16).padStart(2, '0').toUpperCase()}`);
+}
+
+function keysOf({ waiting }: RespClient): string {
+  const keys = waiting?.keys?.slice(0, maxShownKeys) ?? [];
+  return keys.map((key) => escaped(keyWithoutDatabase(key).subarray(0, maxShownBytes))).join(',');
+}
+
+/** One client in the form of `CLIENT LIST`. Client libraries require all of these fields. */
+export function describe(client: RespClient, node: Node): string {
+  const { requests, replies } = client.buffered();
+  const queuedBytes = client.transaction?.bytes ?? 0;
+  const nowMs = client.server.clock.monotonicMs();
+  const { id, address, name, sinceMs, lastMs, transaction, lastCommand, writer, libraryName, libraryVersion } = client;
+  const fields = {
+    id,
+    addr: address,
+    // I/O threads do not tell it.
+    laddr: client.localAddress || node.rpcAddr,
+    name,
+    age: Math.floor((nowMs - sinceMs) / 1_000),
+    idle: Math.floor((nowMs - lastMs) / 1_000),
+    flags: client.server.monitors.has(client)
+      ? 'O'
+      : client.waiting || client.isPaused
+        ? 'b'
+        : transaction
+          ? 'x'
+          : client.isSubscribed
+            ? 'P'
+            : 'N',
+    db: client.database,
+    sub: client.subscriptions.channel.size,
+    psub: client.subscriptions.pattern.size,
+    ssub: client.subscriptions.shard.size,
+    multi: transaction ? transaction.queue.length : -1,
+    watch: client.watched.size,
+    qbuf: requests,
+    // Buffers have no unused part here, and arguments are views of `qbuf`.
+    ...{ 'qbuf-free': 0, 'argv-mem': 0, 'multi-mem': queuedBytes },
+    // All unread replies are in one buffer. Redis divides them into `obl` and a list of `oll` parts.
+    ...{ obl: replies, oll: 0, omem: 0, 'tot-mem': requests + queuedBytes + replies },
+    cmd: lastCommand || 'NULL',
+    user: 'default',
+    redir: client.tracking?.redirect ?? -1,
+    resp: writer.version,
+    'lib-name': libraryName,
+    'lib-ver': libraryVersion,
+    node: escaped(Buffer.from(node.id)),
+    'waits-for': keysOf(client),
+  };
+  return Object.entries(fields)
+    .map(([field, value]) => `${field}=${value}`)
+    .join(' ');
+}
+
+/** Throws a `RespError` for a type that Redis does not have. */
+function typeTest(type: Uint8Array): (one: RespClient) => boolean {
+  switch (word(type)) {
+    case 'NORMAL':
+      return (one) => !one.isSubscribed;
+    case 'PUBSUB':
+      return (one) => one.isSubscribed;
+    case 'MASTER':
+    case 'REPLICA':
+    case 'SLAVE':
+      return () => false;
+    default:
+      throw new RespError(`ERR Unknown client type '${textOf(type)}'`);
+  }
+}
+
+/** Undefined if the argument is not an id. */
+function idOf(argument: Uint8Array): number | undefined {
+  const id = parseInteger(argument);
+  return id !== undefined && id > 0n ? Number(id) : undefined;
+}
+
+/** The ids of `CLIENT LIST ID id ...`. Undefined for the other forms. */
+function idsIn(args: Arguments): ReadonlySet<number> | undefined {
+  if (args.length <= 3 || word(args[2]) !== 'ID') return undefined;
+  return new Set(
+    args.slice(3).map((one) => {
+      const id = idOf(one);
+      if (id === undefined) throw new RespError('ERR Invalid client ID');
+      return id;
+    }),
+  );
+}
+
+/** The clients of this node that `CLIENT LIST [TYPE type] [ID id ...]` selects, in the order of their ids. */
+function listed(args: Arguments, { clients }: RespServer): readonly RespClient[] {
+  const all = [...clients.values()];
+  if (args.length === 4 && word(args[2]) === 'TYPE') return all.filter(typeTest(args[3]!));
+  const ids = idsIn(args);
+  if (!ids && args.length !== 2) throw syntaxError();
+  return all.filter(({ id }) => ids?.has(id) ?? true);
+}
+
+/** Returns the clients of all nodes that answer, those of this node first. */
+export function list(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
+  const node = server.status();
+  const own = listed(args, server);
+  const text = own.map((one) => `${describe(one, node)}\n`).join('');
+  return own.length === idsIn(args)?.size ? text : listOfOthers(args, server).then((more) => text + more);
+}
+
+/** Asks until no node has more. The first question is for all nodes; each later one is for the node that has given the id. */
+async function listOfOthers(args: Arguments, server: RespServer): Promise<string> {
+  const pages: string[] = [];
+  for (const positions = ['']; positions.length > 0; )
+    for (const [page, last] of await askOthers(args, server, positions.pop())) {
+      if (page) pages.push(textOf(page));
+      if (last) positions.push(textOf(last));
+    }
+  return pages.join('');
+}
+
+/** A part of the list, and the id of its last client if there are more. */
+function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
+  if (after !== 0 && (after < server.firstClientId || after >= server.firstClientId + 2 ** 32)) return [];
+  const node = server.status();
+  let text = '';
+  for (const one of listed(args, server)) {
+    if (one.id > after) text += `${describe(one, node)}\n`;
+    if (text.length >= maxPageBytes) return [Buffer.from(text), Buffer.from(String(one.id))];
+  }
+  return [Buffer.from(text)];
+}
+
+/** Returns the test for an option of CLIENT KILL. */
+function killTest(option: string, value: Uint8Array, server: RespServer): (one: RespClient) => boolean {
+  const text = textOf(value);
+  switch (option) {
+    case 'ID': {
+      const id = idOf(value);
+      if (id === undefined) throw new RespError('ERR client-id should be greater than 0');
+      return (one) => one.id === id;
+    }
+    case 'ADDR':
+      return (one) => one.address === text;
+    case 'LADDR': {
+      const { rpcAddr } = server.status();
+      return (one) => text === rpcAddr || text === one.localAddress;
+    }
+    case 'USER':
+      if (text !== 'default') throw new RespError(`ERR No such user '${text}'`);
+      return () => true;
+    case 'TYPE':
+      return typeTest(value);
+    default:
+      throw syntaxError();
+  }
+}
+
+/** Disconnects the clients of this node that CLIENT KILL selects, and returns their number. */
+function killHere(args: Arguments, server: RespServer, self?: RespClient): number {
+  const isOldForm = args.length === 3;
+  let skipsMe = !isOldForm;
+  const tests = isOldForm ? [killTest('ADDR', args[2]!, server)] : [];
+  for (let at = 2; at < args.length && !isOldForm; at += 2) {
+    const [option, value] = [word(args[at]), args[at + 1]];
+    if (!value) throw syntaxError();
+    if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsMe = word(value) === 'YES';
+    else tests.push(killTest(option, value, server));
+  }
+  const ended = [...server.clients.values()].filter(
+    (one) => tests.every((test) => test(one)) && !(skipsMe && one === self),
+  );
+  for (const one of ended) one.end();
+  return ended.length;
+}
+
+/** An id or an address finds its client on any node. Without them, only clients of this node are disconnected. */
+export function kill(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
+  const isOldForm = args.length === 3;
+  const toReply = (count: number): RespReply => {
+    if (isOldForm && count === 0) throw new RespError('ERR No such client');
+    return isOldForm ? ok : count;
+  };
+  const count = killHere(args, self.server, self);
+  const isNamed = isOldForm || args.some((one, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(one)));
+  return count > 0 || !isNamed ? toReply(count) : countOfOthers(args, self.server).then(toReply);
+}
+
+function unblockHere(args: Arguments, { clients }: RespServer): number {
+  const waiting = clients.get(Number(integer(args[2])))?.waiting;
+  waiting?.unblock(word(args[3]) === 'ERROR');
+  return Number(waiting !== undefined);
+}
+
+/** `CLIENT UNBLOCK id [TIMEOUT | ERROR]` */
+export function unblock(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
+  if (args.length === 4 && !['TIMEOUT', 'ERROR'].includes(word(args[3])))
+    throw new RespError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
+  return server.clients.has(Number(integer(args[2]))) ? unblockHere(args, server) : countOfOthers(args, server);
+}
+
+function askOthers(args: Arguments, { relay }: RespServer, position = ''): Promise<readonly Arguments[]> {
+  return relay.ask([Buffer.from(question), Buffer.from(position), ...args]);
+}
+
+async function countOfOthers(args: Arguments, server: RespServer): Promise<number> {
+  const answers = await askOthers(args, server);
+  return answers.reduce((sum, [count]) => sum + (count ? Number(textOf(count)) : 0), 0);
+}
+
+/** Runs CLIENT for another node. Undefined if the question is about something else. */
+export function answerClients(server: RespServer, [kind, position, ...args]: Arguments): Arguments | undefined {
+  if (!kind || !position || textOf(kind) !== question) return undefined;
+  switch (word(args[1])) {
+    case 'LIST':
+      return pageOf(args, server, Number(textOf(position)));
+    case 'KILL':
+      return [Buffer.from(String(killHere(args, server)))];
+    case 'UNBLOCK':
+      return [Buffer.from(String(unblockHere(args, server)))];
+    default:
+      return [];
+  }
+}
