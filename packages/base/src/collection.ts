@@ -144,3 +144,13 @@ export function collectionTypeOf(flags: number): CollectionType | undefined {
 export function collectionFlags(type: CollectionType): number {
   return type << typeShift;
 }
+
+/**
+ * The ranks of the items that clients see. A stream also has items about itself and its groups; the members of its entries begin
+ * with the byte 1.
+ */
+export function visibleRanks(collection: Collection): { readonly at: number; readonly count: number } {
+  if (collection.type !== CollectionType.stream) return { at: 0, count: collection.size };
+  const at = collection.countBefore(Uint8Array.of(1), false);
+  return { at, count: collection.countBefore(Uint8Array.of(2), false) - at };
+}

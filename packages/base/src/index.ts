@@ -43,6 +43,7 @@ export {
   type KeptCollection,
   noBytes,
   type Ranks,
+  visibleRanks,
 } from './collection.js';
 export { type CompletedCommand, type CompletedFlag, completionScript, completionShells } from './completion.js';
 export { Copies, copyBytes } from './copies.js';

@@ -80,7 +80,7 @@ export {
   isInternalPath,
   parseHttpRequest,
 } from './http/http.js';
-export { encodeKey } from './http/key.js';
+export { decodeKey, encodeKey } from './http/key.js';
 export type { HttpKeysRequest } from './http/keys.js';
 export { maxIdempotencyKeyBytes, parseIdempotencyKey } from './idempotency-key.js';
 export { itemsValue, readItems } from './items-codec.js';

@@ -1,3 +1,4 @@
+import { visibleRanks } from '@dcache/base';
 import type { Engine } from './engine.js';
 import { StoreError } from './errors.js';
 import { integer } from './options.js';
@@ -62,7 +63,8 @@ export function scanFrom(
     }
     const key = bytes.slice(engine.record.keyAt, engine.record.valueAt);
     const collection = engine.collections.open(id, engine.record, engine.read(id));
-    entries.push(collection ? { key, ...metaOf(engine, id), items: collection.size } : { key, ...metaOf(engine, id) });
+    const about = collection && { items: visibleRanks(collection).count };
+    entries.push({ key, ...metaOf(engine, id), ...about });
     return true;
   };
   for (let hash = place; hash < 2 ** 32; ) {

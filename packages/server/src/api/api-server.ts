@@ -21,7 +21,7 @@ import { HttpApi } from './http/http.js';
 import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
-import { type ClientPort, clientLimit, makePort, type PortOptions } from './port.js';
+import { type ClientPort, clientLimit, makePort, ownClients, type PortOptions } from './port.js';
 
 export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly handler: CommandHandler;
@@ -74,6 +74,7 @@ export class ApiServer {
   #http: HttpApi | undefined;
   #grpc: GrpcApi | undefined;
   #resp: RespApi | undefined;
+  #acceptOwn: ((socket: Socket) => void) | undefined;
 
   constructor(options: ApiServerOptions) {
     this.#options = options;
@@ -102,20 +103,13 @@ export class ApiServer {
     const checkHost = checkHostOf(settings, security);
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads);
-    if (settings.http)
-      this.#http = new HttpApi({
-        ...api,
-        idleTimeoutMs: settings.httpIdleTimeoutMs,
-        internal: (path) => answerInternal(path, diagnostics, this.#history),
-        ...(options.views ? { views: options.views } : {}),
-        ...(checkHost ? { checkHost } : {}),
-      });
     if (settings.grpc) {
       const { GrpcApi } = await import('./grpc/grpc.js');
       this.#grpc = new GrpcApi({ ...api, ...(options.near ? { near: options.near } : {}), admin, clock });
     }
     if (settings.resp) {
-      const { RespApi } = await import('@dcache/redis');
+      const { RespApi, definitions } = await import('@dcache/redis');
+      options.metrics.addRedisCommands(definitions);
       this.#resp = new RespApi({
         ...api,
         data: options.data,
@@ -134,6 +128,19 @@ export class ApiServer {
         notifyKeyspaceEvents: settings.notifyKeyspaceEvents,
       });
     }
+    if (settings.http) {
+      const resp = this.#resp;
+      const accept = (socket: Socket): void => resp?.accept(guard.socket(socket));
+      const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...api, accept });
+      this.#http = new HttpApi({
+        ...api,
+        rest,
+        idleTimeoutMs: settings.httpIdleTimeoutMs,
+        internal: (path) => answerInternal(path, diagnostics, this.#history, rest !== undefined),
+        ...(options.views ? { views: options.views } : {}),
+        ...(checkHost ? { checkHost } : {}),
+      });
+    }
     const warning = openFilesWarning(openFiles, settings.ioThreads);
     if (warning !== undefined) logger.warn({ openFiles }, warning);
     const port: PortOptions = {
@@ -148,6 +155,7 @@ export class ApiServer {
       maxConnections,
       logger,
     };
+    this.#acceptOwn = ownClients(port);
     const apis = { http: this.#http, grpc: this.#grpc, resp: this.#resp, resources: api.resources };
     return (await options.makePort?.(port, apis)) ?? makePort(port);
   }
@@ -224,9 +232,9 @@ export class ApiServer {
     }
   }
 
-  /** Serves a Redis client that has connected to another port. */
+  /** Serves a Redis client that has connected to another port, also over HTTP if the node serves that. */
   acceptRedisClient(socket: Socket): void {
-    if (this.#resp) this.#resp.accept(this.#options.guard.socket(socket));
+    if (this.#acceptOwn) this.#acceptOwn(socket);
     else socket.destroy();
   }
 

@@ -115,6 +115,20 @@ class ClientShare {
   }
 }
 
+/** Returns the function that serves Redis clients from a port of the program itself. Undefined without Redis commands. */
+export function ownClients(options: PortOptions): ((socket: Socket) => void) | undefined {
+  const { guard, http, resp: redis } = options;
+  if (!redis) return undefined;
+  const acceptRedis = (socket: Socket): void => redis(guard.socket(socket));
+  if (!http) return acceptRedis;
+  const routes: Route[] = [
+    { name: 'http', matcher: http1, accept: (socket) => http(guard.socket(socket)) },
+    { name: 'resp', matcher: resp, accept: acceptRedis },
+  ];
+  const mux = new Mux({ routes, allowsSilence: true, maxSniffBytes: options.maxKeyBytes * 3 + 16_384 });
+  return (socket) => mux.route(socket, routes);
+}
+
 /** Creates the one port, which selects a protocol for each connection. With TLS the selection happens inside TLS. */
 export function makePort(options: PortOptions): Mux {
   let mux: Mux;

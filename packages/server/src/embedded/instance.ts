@@ -129,6 +129,7 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
   const { listen: addr = '127.0.0.1:0', advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = plan;
   return {
     resp: true,
+    http: plan.http ?? false,
     id: folder ? await folder.id(hostname().slice(0, 64)) : idAt(addr),
     addr,
     rpcPort: streamPort,

@@ -22,6 +22,8 @@ export interface EmbeddedOptions {
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
   readonly eviction?: 'none' | 'sieve' | undefined;
+  /** Also serves HTTP on the port, with Redis commands under `/-/redis`. Default false. */
+  readonly http?: boolean | undefined;
   /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000. */
   readonly drainMs?: number | undefined;
   /** Receives the log. Default: warnings and errors go to the console. */

@@ -29,6 +29,7 @@ const known: Known<EmbeddedOptions> = {
   streamPort: true,
   maxBytes: true,
   eviction: true,
+  http: true,
   drainMs: true,
   logger: true,
   signal: true,
@@ -37,7 +38,7 @@ const known: Known<EmbeddedOptions> = {
 /** Throws an `ArgumentError` that names the option. An empty string counts as not given, as from an unset variable. */
 export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   warnOfUnknownOptions('embedRedis', options, known);
-  const { expect, streamPort, maxBytes, eviction, drainMs = 5_000 } = options;
+  const { expect, streamPort, maxBytes, eviction, http = false, drainMs = 5_000 } = options;
   const [dataDir, listen, advertise, secret] = (['dataDir', 'listen', 'advertise', 'secret'] as const).map((name) => {
     const value = options[name] ?? '';
     if (typeof value !== 'string') throw new ArgumentError(`${name} takes a string, got a ${typeof value}`);
@@ -61,9 +62,10 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     throw new ArgumentError(`listen is ${show(listen)}, which others can reach: give all instances the same secret`);
   if (!Number.isSafeInteger(drainMs) || drainMs < 0)
     throw new ArgumentError(`drainMs is ${show(drainMs)}; it takes milliseconds, 0 or more`);
+  if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
   const logsDetails = options.logger !== undefined;
   const own = { dataDir, listen, advertise, secret, peers, drainMs, hasSiblings, logsDetails };
-  return { ...own, expect, streamPort, maxBytes, eviction };
+  return { ...own, expect, streamPort, maxBytes, eviction, http };
 }
 
 function peersOf(peers: string | readonly string[], port: number | undefined): string[] {

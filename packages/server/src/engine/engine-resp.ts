@@ -12,6 +12,7 @@ import type { Arguments, EngineUser, Queued, RespCommand, RespEngine, Subscripti
 import { keysIn, setDebugMode, withKeys, word } from '@dcache/redis';
 import { nameOf } from '@dcache/state';
 import type { EngineLink } from './engine-link.js';
+import { LockingFlag } from './locking-flag.js';
 import { ownPrefix, revisionFrom } from './names.js';
 import { watchScript } from './scripts.js';
 import { checkShared, checkTransaction, runOnShards } from './shards.js';
@@ -34,6 +35,7 @@ const subscribing = { channel: 'subscribe', pattern: 'psubscribe', shard: 'ssubs
 export class EngineResp implements RespEngine {
   readonly #link: EngineLink;
   readonly #limits: Limits;
+  readonly #lockingFlag = new LockingFlag();
   onMessage: RespEngine['onMessage'] = () => {};
 
   constructor(link: EngineLink, limits: Limits) {
@@ -56,11 +58,11 @@ export class EngineResp implements RespEngine {
 
   async run(command: RespCommand, stored: Arguments, client: EngineUser): Promise<RespReply> {
     if (command.name === 'script' && word(stored[1]) === 'DEBUG') return setDebugMode(stored, client);
-    const args = withoutPrefixes(command, stored, client.database);
+    const args = this.#lockingFlag.remove(command.name, withoutPrefixes(command, stored, client.database));
     try {
       for (let tries = 1; ; tries++) {
         const reply = withoutOwn(command.name, toReply(await this.#send(command, args, client)));
-        if (reply !== ownKey) return reply;
+        if (reply !== ownKey) return this.#lockingFlag.reply(command.name, stored, reply);
         if (tries === maxRandom) return undefined;
       }
     } catch (error) {
@@ -90,7 +92,11 @@ export class EngineResp implements RespEngine {
   async transact(queue: readonly Queued[], checks: readonly Check[], version: RespVersion): Promise<RespReply> {
     if (queue.length === 0 && checks.length === 0) return [];
     const commands = queue.map(({ command, args, database }) => ({
-      args: limited(command, withoutPrefixes(command, args, database), this.#limits),
+      args: limited(
+        command,
+        this.#lockingFlag.remove(command.name, withoutPrefixes(command, args, database)),
+        this.#limits,
+      ),
       database,
     }));
     for (const { command, args } of queue) checkShared(command, args);

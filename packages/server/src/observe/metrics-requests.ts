@@ -9,6 +9,9 @@ export const requestBoundsSeconds: readonly number[] = [
   0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
 
+/** Requests of HTTP and gRPC that do not write. */
+const readingVerbs = /^(get(_|$)|head$|scan$)/;
+
 /** The durations of all requests with one protocol and verb. Counting allocates no memory. */
 export class RequestSeries {
   readonly protocol: string;
@@ -63,6 +66,7 @@ export class RequestMetrics {
   readonly #tracing: Tracing | undefined;
   /** Set if every request is logged. */
   readonly #debug: Logger | undefined;
+  readonly #redisEffects = new Map<string, 'read' | 'write'>();
   #lastId = 0;
   /** The keys of Redis commands are counted by `Accounting`, because they can be many and belong to a database. */
   readonly frequencies: KeyFrequencies;
@@ -91,6 +95,19 @@ export class RequestMetrics {
 
   get series(): readonly RequestSeries[] {
     return this.#series;
+  }
+
+  /** Tells `effectOf` the Redis commands, which only some nodes load. */
+  addRedisCommands(commands: readonly { readonly name: string; readonly kind: string }[]): void {
+    for (const { name, kind } of commands)
+      if (kind === 'read' || name.endsWith('_ro')) this.#redisEffects.set(name, 'read');
+      else if (kind !== 'session' || name.endsWith('publish')) this.#redisEffects.set(name, 'write');
+  }
+
+  /** Undefined for commands about the connection or the server, such as PING and INFO. */
+  effectOf({ protocol, verb }: RequestSeries): 'read' | 'write' | undefined {
+    if (protocol === 'resp') return this.#redisEffects.get(verb);
+    return readingVerbs.test(verb) ? 'read' : 'write';
   }
 
   /** Number of errors by protocol and code since the start. */

@@ -36,6 +36,8 @@ export interface Overview {
   }[];
   readonly totals: RequestTotals;
   readonly errors: number;
+  /** The parts of `errors`. */
+  readonly errorKinds: readonly { readonly protocol: string; readonly code: string; readonly count: number }[];
   readonly hits: number;
   readonly misses: number;
   readonly store: NodeStats['store'];
@@ -74,8 +76,7 @@ export function overview(source: OverviewSource): Overview {
       isDiskFull: isSelf ? status.isDiskFull : progress && progress.hasRoom === false,
     };
   };
-  let errors = 0;
-  for (const { count } of requests.errors()) errors += count;
+  const errorKinds = [...requests.errors()];
   return {
     version: stats.version,
     monotonicMs: source.monotonicMs,
@@ -84,7 +85,8 @@ export function overview(source: OverviewSource): Overview {
     members: servers.map(member),
     requests: requests.series.map(({ protocol, verb, count, sumSeconds }) => ({ protocol, verb, count, sumSeconds })),
     totals: requestTotals(requests),
-    errors,
+    errors: errorKinds.reduce((sum, { count }) => sum + count, 0),
+    errorKinds,
     hits: requests.hits,
     misses: requests.misses,
     store: stats.store,

@@ -12,6 +12,11 @@ test('the history has the counters of the last hour, and ends when it is closed'
   const history = new RequestHistory(metrics, clock);
   history.start();
   metrics.of('http', 'get').observe(0.5, 3);
+  metrics.addRedisCommands([
+    { name: 'mget', kind: 'read' },
+    { name: 'ping', kind: 'session' },
+  ]);
+  metrics.of('resp', 'ping').observe(8);
   metrics.of('resp', 'mget').observe(0.25);
   metrics.of('http', 'set').observe(1, 2);
   metrics.observeRead(true);

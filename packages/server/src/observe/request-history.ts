@@ -7,7 +7,7 @@ export interface RequestTotals {
   readonly writes: number;
   readonly hits: number;
   readonly misses: number;
-  /** The time of all requests, in seconds. */
+  /** The time of all reads and writes, in seconds. */
   readonly seconds: number;
 }
 
@@ -16,16 +16,16 @@ export interface RequestSample extends RequestTotals {
   readonly monotonicMs: number;
 }
 
-const readVerbs: ReadonlySet<string> = new Set(['get', 'head', 'get_many', 'mget', 'exists']);
-
-export function requestTotals({ series, hits, misses }: RequestMetrics): RequestTotals {
+export function requestTotals(metrics: RequestMetrics): RequestTotals {
   let [reads, writes, seconds] = [0, 0, 0];
-  for (const { verb, count, sumSeconds } of series) {
-    if (readVerbs.has(verb)) reads += count;
-    else writes += count;
-    seconds += sumSeconds;
+  for (const series of metrics.series) {
+    const effect = metrics.effectOf(series);
+    if (effect === undefined) continue;
+    if (effect === 'read') reads += series.count;
+    else writes += series.count;
+    seconds += series.sumSeconds;
   }
-  return { reads, writes, hits, misses, seconds };
+  return { reads, writes, hits: metrics.hits, misses: metrics.misses, seconds };
 }
 
 const intervalMs = 5_000;

@@ -12,7 +12,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     .option('--port <port>', 'the port; 0 for a free one', String(redisPort))
     .option('--host <address>', 'the address', '127.0.0.1')
     .option('--password <text>', 'the password that clients must send; by default none')
-    .option('--http', 'also serve HTTP on the port')
+    .option('--http', 'also serve HTTP on the port, with Redis commands under /-/redis')
     .option('--grpc', 'also serve gRPC on the port, which the dcache client uses')
     .option('--file <path>', 'keep the data in this file; by default it is lost at the end')
     .option('--max-bytes <bytes>', 'evict entries above this size; by default, writes fail above 1gb')

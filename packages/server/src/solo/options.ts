@@ -9,7 +9,7 @@ export interface RedisOptions {
   readonly maxBytes?: number;
   /** Number of nodes with the same data, each on a port of its own. Default 1. */
   readonly nodes?: number;
-  /** Also serves HTTP on the same port. Default false. */
+  /** Also serves HTTP on the same port, with Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean;
   /** Also serves gRPC on the same port, which the dcache client uses. Default false. */
   readonly grpc?: boolean;

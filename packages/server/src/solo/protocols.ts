@@ -2,8 +2,9 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { silentLogger, systemClock } from '@dcache/base';
 import type { Route } from '@dcache/mux';
-import { DcacheError, defaultLimits } from '@dcache/protocol/commands';
+import { DcacheError, defaultLimits, maxLimits } from '@dcache/protocol/commands';
 import type { Authorize } from '../api/access.js';
+import { ClientResources } from '../api/client-resources.js';
 import type { ServerStatus } from '../observe/status.js';
 import type { RedisOptions } from './options.js';
 import type { SoloCache } from './solo-cache.js';
@@ -74,9 +75,10 @@ export async function openProtocols(options: ProtocolsOptions): Promise<Protocol
     closing.push(() => grpc.close(0));
   }
   if (asked.http) {
-    const [{ HttpApi }, { hostCheck }] = await Promise.all([
+    const [{ HttpApi }, { hostCheck }, { RestApi }] = await Promise.all([
       import('../api/http/http.js'),
       import('../api/http/origin.js'),
+      import('../api/rest/rest-api.js'),
     ]);
     const pages: Readonly<Record<string, () => unknown>> = {
       '/-/live': () => ({ live: true }),
@@ -84,8 +86,11 @@ export async function openProtocols(options: ProtocolsOptions): Promise<Protocol
       '/-/servers': cache.servers,
       '/-/status': status,
     };
+    const resources = new ClientResources();
     const http = new HttpApi({
       ...api,
+      resources,
+      rest: new RestApi({ ...api, limits: maxLimits, resources, accept: (socket) => resp.accept(socket) }),
       // Without a password, the pages in a browser on this machine must not reach the data.
       ...(authorize ? {} : { checkHost: hostCheck([]) }),
       internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),

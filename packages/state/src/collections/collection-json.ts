@@ -1,5 +1,5 @@
-import { type Collection, CollectionType, fromUtf8, type Item, utf8 } from '@dcache/base';
-import { DcacheError, type Found, typedValue, wrongType } from '@dcache/protocol/commands';
+import { ByteReader, type Collection, CollectionType, fromUtf8, type Item, utf8, visibleRanks } from '@dcache/base';
+import { DcacheError, type Found, typedValue } from '@dcache/protocol/commands';
 
 /** Limit for the logical size of a collection that is returned as one value, in bytes. Its JSON takes about ten milliseconds. */
 export const maxJsonBytes = 1_048_576;
@@ -14,14 +14,15 @@ export function asValue(found: Found | undefined): Found | undefined {
   if (collection.bytes > maxJsonBytes)
     throw new DcacheError(
       'too-large',
-      `the key has a collection of ${collection.size} items, which is too large for one answer; read it in parts with a Redis client`,
+      `the key has a collection of ${visibleRanks(collection).count} items, which is too large for one answer; read it in parts with a Redis client`,
     );
   const { revision, expiresAtMs } = found;
   return { ...typedValue('application/json', utf8(jsonOf(collection))), revision, expiresAtMs };
 }
 
 function jsonOf(collection: Collection): string {
-  const parts = collection.range(0, collection.size).map((one) => itemText(one, collection.type));
+  const { at, count } = visibleRanks(collection);
+  const parts = collection.range(at, count).map((one) => itemText(one, collection.type));
   return collection.type === CollectionType.hash ? `{${parts.join(',')}}` : `[${parts.join(',')}]`;
 }
 
@@ -34,11 +35,20 @@ function itemText({ member, value, score }: Item, type: CollectionType): string 
     case CollectionType.list:
       return textOf(value);
     case CollectionType.stream:
-      throw wrongType();
+      return entryText(member, value);
     case CollectionType.sortedSet:
       // JSON has no infinite numbers.
       return `{"member":${textOf(member)},"score":${Number.isFinite(score) ? score : `"${score > 0 ? '' : '-'}inf"`}}`;
   }
+}
+
+/** The member of an entry is one byte and the two halves of its id. Its value has fields and values in turns. */
+function entryText(member: Uint8Array, value: Uint8Array): string {
+  const id = new DataView(member.buffer, member.byteOffset + 1, 16);
+  const fields: string[] = [];
+  for (const reader = new ByteReader(value); reader.remaining > 0; )
+    fields.push(`${textOf(reader.bytes())}:${textOf(reader.bytes())}`);
+  return `{"id":"${id.getBigUint64(0)}-${id.getBigUint64(8)}","fields":{${fields.join(',')}}}`;
 }
 
 function textOf(bytes: Uint8Array): string {

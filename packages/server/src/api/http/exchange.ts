@@ -19,12 +19,28 @@ export interface BodyParts {
 
 export type AnswerBody = string | Uint8Array | BodyParts;
 
+/** The address of a client. */
+export interface HttpClient {
+  readonly address: string | undefined;
+  readonly port: number | undefined;
+}
+
+/** Calls `listener` when `stream` closes, or now if it is destroyed. Returns a function that stops this. */
+export function whenClosed(stream: Writable, listener: () => void): () => void {
+  if (stream.destroyed) listener();
+  else stream.once('close', listener);
+  return () => void stream.off('close', listener);
+}
+
 /** One request and its answer, independent of the parser. */
 export interface HttpExchange {
   readonly method: string;
   /** The target as in the request line. */
   readonly target: string;
   readonly headers: HttpHeaders;
+  readonly client: HttpClient;
+  /** Calls `listener` if the client disconnects. Returns a function that stops this; call it when the answer is sent. */
+  onClose(listener: () => void): () => void;
   /** The whole request has arrived. */
   readonly isComplete: boolean;
   /** The memory that a large answer needs until the client has accepted it. */
@@ -98,6 +114,16 @@ export class NodeExchange implements HttpExchange {
   get headers(): HttpHeaders {
     const { headers } = this.#request;
     return this.#absolute ? { ...headers, host: this.#absolute.host } : headers;
+  }
+
+  get client(): HttpClient {
+    const { remoteAddress: address, remotePort: port } = this.#request.socket;
+    return { address, port };
+  }
+
+  onClose(listener: () => void): () => void {
+    // A response that waits behind others reports no end of its connection.
+    return whenClosed(this.#request.socket, listener);
   }
 
   get isComplete(): boolean {

@@ -3,7 +3,7 @@ import type { Writable } from 'node:stream';
 import type { AnswerRoom } from '../answer-room.js';
 import type { ClientResources } from '../client-resources.js';
 import { AnswerWriter, stallMs } from './answer-writer.js';
-import type { AnswerBody, AnswerHeaders, HttpExchange } from './exchange.js';
+import { type AnswerBody, type AnswerHeaders, type HttpClient, type HttpExchange, whenClosed } from './exchange.js';
 import type { GetClient, HttpGetFastPath, OpenView } from './get-fast-path.js';
 import type { HeaderLines, PlainRequest, PlainRequests } from './plain-request.js';
 import { answerHead, closing, writtenAnswer } from './responses.js';
@@ -133,6 +133,14 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
 
   get headers(): PlainRequest['headers'] {
     return this.#request!.headers;
+  }
+
+  get client(): HttpClient {
+    return { address: this.#socket.remoteAddress, port: this.#socket.remotePort };
+  }
+
+  onClose(listener: () => void): () => void {
+    return whenClosed(this.#socket, listener);
   }
 
   get isComplete(): boolean {

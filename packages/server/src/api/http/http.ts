@@ -9,7 +9,8 @@ import { type ParseError, refuseBrokenRequest, refuseLongTarget } from './broken
 import { NodeExchange } from './exchange.js';
 import type { HttpFastPath } from './fast-path.js';
 import type { ValueViews } from './get-fast-path.js';
-import { type HeadFault, headFault } from './head.js';
+import { absoluteTarget, type HeadFault, headFault } from './head.js';
+import { isRestTarget } from './internal.js';
 import { answerEarly } from './linger.js';
 import { plainPath } from './plain-path.js';
 import { errorHeaders, refusal } from './responses.js';
@@ -126,7 +127,8 @@ export class HttpApi {
     this.#server.on('checkContinue', (request, response) => {
       if (this.#refusesHead(request, response)) return;
       // Without this answer, the client does not send a body that is too large.
-      if (Number(request.headers['content-length'] ?? 0) <= options.limits.maxValueBytes) response.writeContinue();
+      const maxBytes = (isRest(request) && options.rest?.maxBodyBytes) || options.limits.maxValueBytes;
+      if (Number(request.headers['content-length'] ?? 0) <= maxBytes) response.writeContinue();
       this.#queue(request, response);
     });
     const { handler, views, limits, nowMs, authorize, checkHost, metrics } = options;
@@ -216,7 +218,7 @@ export class HttpApi {
       socket.destroy();
       return;
     }
-    const weight = method === 'GET' || method === 'HEAD' ? 0 : 1;
+    const weight = (method === 'GET' || method === 'HEAD') && !isRest(request) ? 0 : 1;
     const mayOvertake = connection.pending.size === 0 || weight + connection.unsafe === 0;
     connection.newest = response;
     // Later requests on this connection still need an answer.
@@ -274,6 +276,11 @@ export class HttpApi {
     const text = `CONNECT is not supported; use ${allowedMethods}`;
     endWith(socket, refusal(405, 'method-not-allowed', text, { allow: allowedMethods }));
   }
+}
+
+/** Whether a request has Redis commands, which can write with any method. */
+function isRest({ url = '' }: IncomingMessage): boolean {
+  return isRestTarget(absoluteTarget(url)?.path ?? url);
 }
 
 /** Answers a request that must be refused, although `node:http` would accept it. */

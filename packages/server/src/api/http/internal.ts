@@ -34,9 +34,18 @@ export function isOpenPath(path: string): boolean {
 /** Probes of load balancers, which use GET, HEAD or OPTIONS. */
 const probes: ReadonlySet<string> = new Set(['/-/live', '/-/ready']);
 
+/** Redis commands are below this path, and take these methods. */
+export const restPath = '/-/redis';
+export const restMethods = 'GET, POST, PUT';
+
+export function isRestTarget(target: string): boolean {
+  return target.startsWith(restPath) && '/?'.includes(target[restPath.length] ?? '/');
+}
+
 /** The `Allow` header for one of the server's own paths. */
 export function allowedInternally(path: string): string {
   if (path === '/-/keys') return 'GET, HEAD, DELETE';
+  if (isRestTarget(path)) return restMethods;
   if (path === '/-/watch') return 'GET';
   return probes.has(path) ? 'GET, HEAD, OPTIONS' : 'GET, HEAD';
 }
@@ -46,6 +55,7 @@ export async function answerInternal(
   path: string,
   diagnostics: Diagnostics,
   history: RequestHistory,
+  servesRedis = false,
 ): Promise<InternalAnswer | undefined> {
   switch (path) {
     case '/-/live':
@@ -61,7 +71,7 @@ export async function answerInternal(
     case '/-/status':
       return { status: 200, body: diagnostics.status() };
     case '/-/overview':
-      return { status: 200, body: diagnostics.overview() };
+      return { status: 200, body: { ...diagnostics.overview(), servesRedis } };
     case '/-/history':
       return { status: 200, body: { samples: history.samples } };
     case '/-/metrics': {

@@ -93,3 +93,15 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
       `a web page of ${JSON.stringify(origin.slice(0, 100))} may not use this server at ${JSON.stringify((host ?? '').slice(0, 100))}; only pages of the server's own address may`,
     );
 }
+
+/**
+ * The checks for Redis commands, where a GET can write too. Browsers send no Origin with the GET of a link or an image, so without
+ * tokens they must use POST. With tokens, the server's own page may have any name: a name that points here gives no page a token.
+ */
+export function checkCommandOrigin(method: string, headers: HttpHeaders, hasTokens: boolean): void {
+  const [origin, host] = [headers['origin']?.toString(), headers['host']?.toString()];
+  if (hasTokens && (origin === `https://${host}` || origin === `http://${host}`)) return;
+  checkOrigin(origin, host);
+  if (!hasTokens && method === 'GET' && (isBrowser(headers) || headers['sec-fetch-site'] !== undefined))
+    throw new DcacheError('forbidden', 'without a token, a browser must send commands with POST');
+}

@@ -21,7 +21,7 @@ import type { RequestSeries } from '../../observe/metrics-requests.js';
 import type { ApiOptions } from '../api-options.js';
 import type { AnswerHeaders, HttpExchange } from './exchange.js';
 import { withIdempotency } from './idempotency.js';
-import { allowedInternally, type InternalAnswer, isOpenPath } from './internal.js';
+import { allowedInternally, type InternalAnswer, isOpenPath, isRestTarget, restPath } from './internal.js';
 import { answerKeys } from './keys.js';
 import { checkFetchSite, checkOrigin, isBrowser, ownPagesOnly } from './origin.js';
 import { errorHeaders } from './responses.js';
@@ -30,6 +30,8 @@ import { answerWatch } from './watch.js';
 export interface HttpServiceOptions extends Omit<ApiOptions, 'resources'> {
   /** Answers the server's own paths, `/-/…`. Undefined if there is no such page. */
   readonly internal: (path: string) => InternalAnswer | undefined | Promise<InternalAnswer | undefined>;
+  /** Answers `/-/redis`. Undefined if the node has no Redis commands. */
+  readonly rest?: { readonly maxBodyBytes: number; serve(exchange: HttpExchange): Promise<void> } | undefined;
   /** Throws if `Host` is not a name of this server. Default: accepts any name. */
   readonly checkHost?: (host: string | undefined) => void;
 }
@@ -63,8 +65,11 @@ export class HttpService {
     let request: HttpRequest | undefined;
     let error: DcacheError | undefined;
     try {
-      request = this.#parse(exchange);
-      await this.#answer(request, exchange, id);
+      if (isRestTarget(exchange.target)) await this.#serveCommands(exchange);
+      else {
+        request = this.#parse(exchange);
+        await this.#answer(request, exchange, id);
+      }
     } catch (thrown) {
       // `node:http` reports that a request without a body is complete only after this turn.
       await undefined;
@@ -93,22 +98,32 @@ export class HttpService {
 
   #refuse(exchange: HttpExchange, thrown: unknown, id: number | undefined): DcacheError {
     const error = toDcacheError(thrown);
-    if (error.code === 'internal')
-      this.#options.logger.error({ err: thrown, url: exchange.target }, 'a request failed');
+    // The target of a command can contain a token and values.
+    const url = isRestTarget(exchange.target) ? restPath : exchange.target;
+    if (error.code === 'internal') this.#options.logger.error({ err: thrown, url }, 'a request failed');
     refuse(exchange, error, id);
     return error;
   }
 
   #parse({ method, target, headers }: HttpExchange): HttpRequest {
     const request = parseHttpRequest(method, target, headers, this.#options.limits);
-    const host = textOf(headers, 'host');
-    if (this.#options.checkHost) {
-      this.#options.checkHost(host);
-      checkFetchSite(headers);
-    }
-    checkOrigin(textOf(headers, 'origin'), host);
+    this.#checkHost(headers);
+    checkOrigin(textOf(headers, 'origin'), textOf(headers, 'host'));
     this.#authorize(headers, request);
     return request;
+  }
+
+  #checkHost(headers: HttpHeaders): void {
+    if (!this.#options.checkHost) return;
+    this.#options.checkHost(textOf(headers, 'host'));
+    checkFetchSite(headers);
+  }
+
+  #serveCommands(exchange: HttpExchange): Promise<void> {
+    const { rest } = this.#options;
+    this.#checkHost(exchange.headers);
+    if (!rest) throw new DcacheError('unsupported', 'this node has no Redis commands; start it with --resp');
+    return rest.serve(exchange);
   }
 
   async #answer(request: HttpRequest, exchange: HttpExchange, id: number | undefined): Promise<void> {
@@ -233,15 +248,17 @@ function pathOf(target: string): string {
 /** Errors after which a client can try the request again. */
 const retryable: ReadonlySet<string> = new Set(['busy', 'overloaded', 'no-leader', 'not-ready']);
 
-/** Answers with one line of text. The connection stays open, unless a part of the body has not been read. */
+/** Answers with one line of text, or in JSON for Redis commands. The connection stays open, unless a part of the body has not been read. */
 function refuse(exchange: HttpExchange, error: DcacheError, id: number | undefined): void {
   if (exchange.hasAnswered) {
     exchange.abort();
     return;
   }
   const { isComplete } = exchange;
-  const body = `${error.message}\n`;
+  const isRest = isRestTarget(exchange.target);
+  const body = `${isRest ? JSON.stringify({ error: `ERR ${error.message}` }) : error.message}\n`;
   const headers = errorHeaders(error.code, body);
+  if (isRest) headers['content-type'] = 'application/json; charset=utf-8';
   if (error.code === 'unauthenticated') headers['www-authenticate'] = 'Bearer';
   if (error.code === 'method-not-allowed')
     headers['allow'] = isInternalPath(exchange.target) ? allowedInternally(pathOf(exchange.target)) : allowedMethods;

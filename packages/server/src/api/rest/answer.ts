@@ -1,0 +1,69 @@
+import { once } from 'node:events';
+import type { Writable } from 'node:stream';
+import { systemClock } from '@dcache/base';
+import type { AnswerHeaders, HttpExchange } from '../http/exchange.js';
+import { EventFormat, type Format } from './formats.js';
+
+/** A longer body is sent while it is created, and its connection closes after it. In characters. */
+const maxHeldLength = 1_048_576;
+/** Interval of the comments that keep a subscription open in proxies, in milliseconds. */
+const keepAliveMs = 15_000;
+
+const statuses: Readonly<Record<string, number>> = { NOAUTH: 401, WRONGPASS: 401, NOPERM: 403, LOADING: 503 };
+
+function headersOf(contentType: string): AnswerHeaders {
+  return { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
+}
+
+/** Answers with an error of Redis. */
+export function answerError(exchange: HttpExchange, error: string): void {
+  const code = error.split(' ', 1)[0]!;
+  const body = Buffer.from(`${JSON.stringify({ error })}\n`);
+  const headers = { ...headersOf('application/json; charset=utf-8'), 'content-length': body.length };
+  exchange.answer(Object.hasOwn(statuses, code) ? statuses[code]! : 400, headers, body);
+}
+
+/** Sends what a format creates: at once if it is small, otherwise as fast as the client reads. */
+export class RestAnswer {
+  readonly #exchange: HttpExchange;
+  readonly #format: Format;
+  #stream: Writable | undefined;
+  #stopKeepAlive: (() => void) | undefined;
+
+  constructor(exchange: HttpExchange, format: Format) {
+    this.#exchange = exchange;
+    this.#format = format;
+  }
+
+  /** Call it when the format has new text. Returns a promise if the client must read first. */
+  flush(): Promise<unknown> | undefined {
+    const format = this.#format;
+    const isEvents = format instanceof EventFormat;
+    if (format.isDone || format.text === '') return undefined;
+    if (!this.#stream) {
+      if (!isEvents && format.text.length <= maxHeldLength) return undefined;
+      const stream = this.#exchange.stream(200, { ...headersOf(format.contentType), 'x-accel-buffering': 'no' });
+      this.#stream = stream;
+      if (isEvents)
+        this.#stopKeepAlive = systemClock.every(keepAliveMs, () => stream.writableNeedDrain || stream.write(':\n\n'));
+    }
+    const hasRoom = this.#stream.write(format.text, format.encoding);
+    format.text = '';
+    return hasRoom ? undefined : once(this.#stream, 'drain');
+  }
+
+  /** Sends the rest. Returns false, and sends nothing, if replies are missing. */
+  end(): boolean {
+    const [exchange, format] = [this.#exchange, this.#format];
+    this.#stopKeepAlive?.();
+    if (!format.isDone && !this.#stopKeepAlive) return false;
+    if (this.#stream) this.#stream.end(format.text, format.encoding);
+    else if (format.error !== undefined) answerError(exchange, format.error);
+    else {
+      const body = Buffer.from(format.text, format.encoding);
+      exchange.room.hold(body.length);
+      exchange.answer(200, { ...headersOf(format.contentType), 'content-length': body.length }, body);
+    }
+    return true;
+  }
+}

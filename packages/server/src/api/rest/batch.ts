@@ -1,0 +1,71 @@
+import { commands } from '@dcache/redis';
+import type { Words } from './request.js';
+
+const needsConnection = 'it changes a connection, which HTTP does not keep; use a Redis client';
+const because = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
+
+/** The commands that make no sense without a connection, or whose replies are not one for each command. */
+const reasons: ReadonlyMap<string, string> = new Map([
+  ...because('send the commands of a transaction to /-/redis/multi-exec', 'multi exec discard'),
+  ...because('use a script, or a Redis client', 'watch unwatch'),
+  ...because('name the database in the path, such as /-/redis/3', 'select'),
+  ...because('send the token in the header Authorization: Bearer TOKEN', 'auth'),
+  ...because('subscribe with a path, such as /-/redis/subscribe/CHANNEL', 'subscribe psubscribe ssubscribe'),
+  ...because('a subscription ends with its request', 'unsubscribe punsubscribe sunsubscribe'),
+  ...because('request the path /-/redis/monitor', 'monitor'),
+  ...because('it waits; use a Redis client', 'wait waitaof'),
+  ...because(needsConnection, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
+  ...because(needsConnection, 'client|reply client|tracking client|caching client|setname'),
+  // A Redis connection ends at these words, because it takes them for HTTP.
+  ...because('there is no such command', 'post host:'),
+]);
+
+function lowerCase(word: string | undefined): string {
+  return word?.slice(0, 32).toLowerCase() ?? '';
+}
+
+/** Whether the options of XREAD or XREADGROUP contain BLOCK. */
+function blocks(words: Words): boolean {
+  for (let at = 1; at < words.length; at++) {
+    const option = lowerCase(words[at]);
+    if (option === 'block' || option === 'streams') return option === 'block';
+    if (option === 'group') at += 2;
+  }
+  return false;
+}
+
+/** The error for a command that cannot run over HTTP. */
+function refusalOf(words: Words): string | undefined {
+  if (words.length === 0) return 'ERR the command is empty';
+  const name = lowerCase(words[0]);
+  const refused = (shown: string, reason: string): string => `ERR '${shown}' does not work over HTTP: ${reason}`;
+  for (const one of [name, `${name}|${lowerCase(words[1])}`])
+    if (reasons.has(one)) return refused(one, reasons.get(one)!);
+  if (!commands.get(name)?.canWait) return undefined;
+  if (!name.startsWith('xread')) return refused(name, 'it waits; use the command without B, or a Redis client');
+  return blocks(words) ? refused(name, 'it waits; leave out BLOCK, or use a Redis client') : undefined;
+}
+
+/** A command in RESP, with one character for each byte. */
+export function encodeCommand(words: Words): string {
+  let text = `*${words.length}\r\n`;
+  for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
+  return text;
+}
+
+/** The commands of one request. */
+export class Batch {
+  /** The commands that may run, in RESP. */
+  text = '';
+  /** The number of all commands. */
+  count = 0;
+  /** The errors of the commands that may not run, by their positions. */
+  readonly refusals: Map<number, string> = new Map();
+
+  add(words: Words): void {
+    const refusal = refusalOf(words);
+    if (refusal === undefined) this.text += encodeCommand(words);
+    else this.refusals.set(this.count, refusal);
+    this.count++;
+  }
+}

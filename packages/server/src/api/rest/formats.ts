@@ -1,0 +1,198 @@
+import { StringDecoder } from 'node:string_decoder';
+import type { Batch } from './batch.js';
+import type { ReplyVisitor } from './reply-scanner.js';
+
+/** Turns replies into the body of an answer, while they arrive. */
+export interface Format extends ReplyVisitor {
+  readonly contentType: string;
+  readonly encoding: 'utf8' | 'latin1';
+  /** The part of the body that has not been sent. */
+  text: string;
+  /** Set if the request has failed as a whole. Then `text` is not sent. */
+  readonly error?: string | undefined;
+  readonly isDone: boolean;
+}
+
+export function fromLatin1(line: string): string {
+  return Buffer.from(line, 'latin1').toString();
+}
+
+/** One `{"result"}` or `{"error"}` for each command; in an array unless the request has a single command. */
+export class JsonFormat implements Format {
+  readonly contentType = 'application/json; charset=utf-8';
+  readonly encoding = 'utf8';
+  text = '';
+  error: string | undefined;
+  isDone = false;
+  readonly #batch: Pick<Batch, 'count' | 'refusals'>;
+  readonly #isMany: boolean;
+  readonly #isBase64: boolean;
+  readonly #decoder: StringDecoder;
+  /** The last character of each open element; empty if it needs none. */
+  readonly #closers: string[] = [];
+  #isFirst = true;
+  #results = 0;
+
+  constructor(batch: Pick<Batch, 'count' | 'refusals'>, isMany: boolean, isBase64: boolean) {
+    this.#batch = batch;
+    this.#isMany = isMany;
+    this.#isBase64 = isBase64;
+    this.#decoder = new StringDecoder(isBase64 ? 'base64' : 'utf8');
+    if (isMany) this.text = '[';
+    this.#skipRefused();
+  }
+
+  open(kind: string, line: string, depth: number): void {
+    if (!this.#isFirst) this.text += ',';
+    if (kind === '-') {
+      this.#addError(fromLatin1(line), depth);
+      this.#closers.push('');
+      return;
+    }
+    if (depth === 0) this.text += '{"result":';
+    let closer = '';
+    if (kind === ':') this.text += line;
+    else if (kind === '+') this.text += this.#status(line, depth);
+    else if (line === '-1') this.text += 'null';
+    else {
+      this.text += kind === '*' ? '[' : '"';
+      closer = kind === '*' ? ']' : '"';
+    }
+    this.#closers.push(depth === 0 ? `${closer}}` : closer);
+    this.#isFirst = true;
+  }
+
+  part(bytes: Buffer): void {
+    const text = this.#decoder.write(bytes);
+    this.text += this.#isBase64 ? text : JSON.stringify(text).slice(1, -1);
+  }
+
+  close(depth: number): void {
+    const closer = this.#closers.pop()!;
+    this.text += closer[0] === '"' ? this.#decoder.end() + closer : closer;
+    this.#isFirst = false;
+    if (depth > 0) return;
+    this.#results++;
+    this.#skipRefused();
+  }
+
+  /** Clients decode every string but an OK that is the whole result. */
+  #status(line: string, depth: number): string {
+    const isPlain = !this.#isBase64 || (line === 'OK' && depth === 0);
+    return JSON.stringify(Buffer.from(line, 'latin1').toString(isPlain ? 'utf8' : 'base64'));
+  }
+
+  #addError(error: string, depth: number): void {
+    if (depth === 0 && !this.#isMany) this.error = error;
+    else this.text += JSON.stringify({ error });
+  }
+
+  #skipRefused(): void {
+    const { refusals, count } = this.#batch;
+    for (; refusals.has(this.#results); this.#results++) {
+      if (!this.#isFirst) this.text += ',';
+      this.#isFirst = false;
+      this.#addError(refusals.get(this.#results)!, 0);
+    }
+    this.isDone = this.#results === count;
+    if (this.isDone) this.text += this.#isMany ? ']\n' : '\n';
+  }
+}
+
+/** Skips the replies to queued commands. The elements of the reply to EXEC are the results. */
+export class TransactionFormat extends JsonFormat {
+  #queued: number;
+  /** The error of the first command that was not queued. It says more than EXECABORT. */
+  #cause: string | undefined;
+
+  constructor(batch: Pick<Batch, 'count' | 'refusals'>, isBase64: boolean) {
+    super(batch, true, isBase64);
+    this.#queued = batch.count;
+  }
+
+  override open(kind: string, line: string, depth: number): void {
+    if (depth > 0) super.open(kind, line, depth - 1);
+    else if (kind === '-') this.#cause ??= fromLatin1(line);
+  }
+
+  override close(depth: number): void {
+    if (depth > 0) super.close(depth - 1);
+    else if (this.#queued-- === 0 && !this.isDone) {
+      this.error = this.#cause ?? 'EXECABORT the transaction was discarded';
+      this.isDone = true;
+    }
+  }
+}
+
+/** The replies as a Redis client gets them. */
+export class RespFormat implements Format {
+  readonly contentType = 'application/octet-stream';
+  readonly encoding = 'latin1';
+  text = '';
+  readonly #batch: Pick<Batch, 'count' | 'refusals'>;
+  #isBulk = false;
+  #replies = 0;
+
+  constructor(batch: Pick<Batch, 'count' | 'refusals'>) {
+    this.#batch = batch;
+    this.#skipRefused();
+  }
+
+  get isDone(): boolean {
+    return this.#replies === this.#batch.count;
+  }
+
+  open(kind: string, line: string): void {
+    this.text += `${kind}${line}\r\n`;
+    this.#isBulk = kind === '$' && line !== '-1';
+  }
+
+  part(bytes: Buffer): void {
+    this.text += bytes.toString('latin1');
+  }
+
+  close(depth: number): void {
+    if (this.#isBulk) this.text += '\r\n';
+    this.#isBulk = false;
+    if (depth > 0) return;
+    this.#replies++;
+    this.#skipRefused();
+  }
+
+  #skipRefused(): void {
+    const { refusals } = this.#batch;
+    while (refusals.has(this.#replies)) this.text += `-${refusals.get(this.#replies++)}\r\n`;
+  }
+}
+
+/** One server-sent event for each reply, with its elements joined by commas: `data: message,news,hello`. */
+export class EventFormat implements Format {
+  readonly contentType = 'text/event-stream; charset=utf-8';
+  readonly encoding = 'latin1';
+  text = '';
+  error: string | undefined;
+  #elements: string[] = [];
+
+  get isDone(): boolean {
+    return this.error !== undefined;
+  }
+
+  open(kind: string, line: string): void {
+    if (kind === '-') this.error = fromLatin1(line);
+    else if (kind === '$') this.#elements.push('');
+    else if (kind !== '*') this.#elements.push(line === 'OK' ? '"OK"' : line);
+  }
+
+  part(bytes: Buffer): void {
+    this.#elements[this.#elements.length - 1] += bytes.toString('latin1');
+  }
+
+  close(depth: number): void {
+    if (depth > 0) return;
+    // Upstash's client takes each line that begins with `data: ` for a message. Further lines of a message lack the space, so that
+    // a publisher cannot forge one. Browsers join the lines, and remove one space from each.
+    const lines = this.#elements.join().replace(/(?:\r\n|\r|\n)( ?)/g, '\ndata:$1$1');
+    this.text += `data: ${lines}\n\n`;
+    this.#elements = [];
+  }
+}

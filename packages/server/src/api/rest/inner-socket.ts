@@ -1,0 +1,87 @@
+import { Duplex } from 'node:stream';
+import type { Share, SharedBudget } from '@dcache/base';
+import type { HttpClient } from '../http/exchange.js';
+
+/** Like a real socket, this one passes so many bytes at once. Other clients are served before the next ones. */
+const chunkBytes = 65_536;
+
+/**
+ * The socket of the Redis connection that serves one HTTP request. `send` gives it commands, and `onReplies` gets what it writes.
+ * While the promise of `onReplies` is pending, the connection sees a client that does not read.
+ */
+export class InnerSocket extends Duplex {
+  readonly remoteAddress: string | undefined;
+  readonly remotePort: number | undefined;
+  bytesRead = 0;
+  bytesWritten = 0;
+  onReplies: (chunk: Buffer) => Promise<unknown> | undefined = () => undefined;
+  readonly #budget: SharedBudget;
+  /** The memory of `#unsent`, if that is large. */
+  #share: Share | undefined;
+  #unsent: Buffer = Buffer.alloc(0);
+  #turnBytes = 0;
+
+  constructor({ address, port }: HttpClient, budget: SharedBudget) {
+    super({ allowHalfOpen: true });
+    this.remoteAddress = address;
+    this.remotePort = port;
+    this.#budget = budget;
+    this.on('error', () => {});
+  }
+
+  /** `text` has one character for each byte. All earlier commands must have their replies. */
+  send(text: string): void {
+    this.#unsent = Buffer.from(text, 'latin1');
+    if (text.length > chunkBytes) {
+      this.#share ??= this.#budget.open(() => this.destroy());
+      this.#share.hold(text.length);
+    }
+    this.#pass();
+  }
+
+  /** The HTTP connection has the timeouts. */
+  setTimeout(): this {
+    return this;
+  }
+
+  destroySoon(): void {
+    this.end();
+  }
+
+  override _read(): void {
+    if (this.#unsent.length > 0) setImmediate(() => this.#pass());
+  }
+
+  override _write(chunk: Buffer, _encoding: BufferEncoding, written: (error?: Error) => void): void {
+    this.bytesWritten += chunk.length;
+    this.#turnBytes += chunk.length;
+    this.#share?.moved();
+    const full = chunk.length > 0 ? this.onReplies(chunk) : undefined;
+    if (full) full.then(() => written(), written);
+    else if (this.#turnBytes < chunkBytes) written();
+    else {
+      this.#turnBytes = 0;
+      setImmediate(written);
+    }
+  }
+
+  override _final(done: () => void): void {
+    done();
+    this.destroy();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#share?.close();
+    done(error);
+  }
+
+  #pass(): void {
+    if (this.destroyed || this.#unsent.length === 0) return;
+    const chunk = this.#unsent.subarray(0, chunkBytes);
+    this.#unsent = this.#unsent.subarray(chunk.length);
+    this.bytesRead += chunk.length;
+    this.#share?.give(Math.min(chunk.length, this.#share.bytes));
+    this.#share?.moved();
+    this.push(chunk);
+  }
+}

@@ -1,0 +1,58 @@
+/** Receives the elements of replies in order. `depth` is 0 for a whole reply. */
+export interface ReplyVisitor {
+  /** An element begins. `kind` is its first byte in RESP2, and `line` the rest of its first line, as Latin-1. */
+  open(kind: string, line: string, depth: number): void;
+  /** The next bytes of a bulk string. */
+  part(bytes: Buffer): void;
+  /** The element that was opened last, of those that are still open, has ended. */
+  close(depth: number): void;
+}
+
+/** Reads RESP2 from chunks of any size. It keeps only an incomplete line, so a reply of any size needs little memory. */
+export class ReplyScanner {
+  readonly #visitor: ReplyVisitor;
+  /** For each open array, the number of elements that have not ended. */
+  readonly #missing: number[] = [];
+  #line = '';
+  /** The rest of a bulk string, including its line break. */
+  #bulkBytes = 0;
+
+  constructor(visitor: ReplyVisitor) {
+    this.#visitor = visitor;
+  }
+
+  push(chunk: Buffer): void {
+    for (let at = 0; at < chunk.length; ) at = this.#bulkBytes > 0 ? this.#bulk(chunk, at) : this.#head(chunk, at);
+  }
+
+  #bulk(chunk: Buffer, at: number): number {
+    const end = Math.min(chunk.length, at + this.#bulkBytes);
+    const contentEnd = Math.min(end, at + this.#bulkBytes - 2);
+    if (contentEnd > at) this.#visitor.part(chunk.subarray(at, contentEnd));
+    this.#bulkBytes -= end - at;
+    if (this.#bulkBytes === 0) this.#close();
+    return end;
+  }
+
+  #head(chunk: Buffer, at: number): number {
+    const end = chunk.indexOf(0x0a, at);
+    this.#line += chunk.toString('latin1', at, end === -1 ? chunk.length : end);
+    if (end === -1) return chunk.length;
+    const [kind, line] = [this.#line[0]!, this.#line.slice(1, -1)];
+    this.#line = '';
+    this.#visitor.open(kind, line, this.#missing.length);
+    if (kind === '$' && line !== '-1') this.#bulkBytes = Number(line) + 2;
+    else if (kind === '*' && Number(line) > 0) this.#missing.push(Number(line));
+    else this.#close();
+    return end + 1;
+  }
+
+  #close(): void {
+    const missing = this.#missing;
+    this.#visitor.close(missing.length);
+    while (missing.length > 0 && --missing[missing.length - 1]! === 0) {
+      missing.pop();
+      this.#visitor.close(missing.length);
+    }
+  }
+}

@@ -1,0 +1,66 @@
+import { DcacheError, decodeKey, type HttpHeaders } from '@dcache/protocol/commands';
+import { restMethods, restPath } from '../http/internal.js';
+
+/** The name and the arguments of a command, with one character for each byte. */
+export type Words = readonly string[];
+
+/** What the line and the headers of a request under `/-/redis` ask for. */
+export interface RestRequest {
+  /** `json` has one command in its body, `path` has it in the path, and `events` subscribes. */
+  readonly kind: 'json' | 'path' | 'pipeline' | 'multi-exec' | 'events';
+  readonly database: string | undefined;
+  /** The words in the path. A body follows them, and then `options`. */
+  readonly words: Words;
+  readonly options: Words;
+  readonly authorization: string | undefined;
+  readonly format: 'json' | 'base64' | 'resp2';
+}
+
+const subscribing: ReadonlySet<string> = new Set(['subscribe', 'psubscribe', 'ssubscribe', 'monitor']);
+
+/** Parses `/-/redis[/database][/command/argument...][?option=value...]`. Throws a `DcacheError`. */
+export function parseRestRequest(method: string, target: string, headers: HttpHeaders): RestRequest {
+  if (!restMethods.split(', ').includes(method))
+    throw new DcacheError('method-not-allowed', `${method} is not supported here; use ${restMethods}`);
+  const cut = target.indexOf('?');
+  const words = (cut === -1 ? target : target.slice(0, cut)).slice(restPath.length).split('/').slice(1).map(decode);
+  const database = /^\d+$/.test(words[0] ?? '') ? words.shift() : undefined;
+  const options: string[] = [];
+  let authorization = headers['authorization']?.toString();
+  for (const parameter of cut === -1 ? [] : target.slice(cut + 1).split('&')) {
+    const [name, ...rest] = parameter.split('=');
+    const value = rest.join('=');
+    if (name === '_token') authorization ??= `Bearer ${decode(value)}`;
+    else if (name) options.push(...(value ? [name, value] : [name]).map((one) => decode(one.replaceAll('+', ' '))));
+  }
+  const kind = kindOf(words);
+  if (kind !== 'path' && kind !== 'events' && options.length > 0)
+    throw new DcacheError('bad-argument', 'with commands in the body, the only parameter is _token');
+  const format = formatOf(headers);
+  if (format === 'resp2' && kind === 'multi-exec')
+    throw new DcacheError('bad-argument', 'multi-exec answers only in JSON; remove Upstash-Response-Format');
+  return { kind, database, words, options, authorization, format };
+}
+
+function decode(text: string): string {
+  return Buffer.from(decodeKey(text)).toString('latin1');
+}
+
+function kindOf(words: Words): RestRequest['kind'] {
+  const name = words[0]?.toLowerCase() ?? '';
+  if (subscribing.has(name)) return 'events';
+  if (words.length > 2 || words[1]) return 'path';
+  if (name === '') return 'json';
+  return name === 'pipeline' || name === 'multi-exec' ? name : 'path';
+}
+
+function formatOf(headers: HttpHeaders): RestRequest['format'] {
+  const format = headers['upstash-response-format']?.toString().toLowerCase() ?? 'json';
+  const encoding = headers['upstash-encoding']?.toString().toLowerCase();
+  if (format !== 'json' && format !== 'resp2')
+    throw new DcacheError('bad-argument', 'Upstash-Response-Format takes json or resp2');
+  if (encoding === undefined) return format;
+  if (encoding !== 'base64' || format !== 'json')
+    throw new DcacheError('bad-argument', 'Upstash-Encoding takes only base64, and only for answers in JSON');
+  return 'base64';
+}

@@ -1,0 +1,131 @@
+import type { Socket } from 'node:net';
+import { DcacheError, type Limits } from '@dcache/protocol/commands';
+import type { Authorize } from '../access.js';
+import type { ClientResources } from '../client-resources.js';
+import type { HttpExchange } from '../http/exchange.js';
+import { checkCommandOrigin } from '../http/origin.js';
+import { answerError, RestAnswer } from './answer.js';
+import { Batch, encodeCommand } from './batch.js';
+import { EventFormat, type Format, JsonFormat, RespFormat, TransactionFormat } from './formats.js';
+import { InnerSocket } from './inner-socket.js';
+import { readCommands } from './json-commands.js';
+import { ReplyScanner } from './reply-scanner.js';
+import { parseRestRequest, type RestRequest, type Words } from './request.js';
+
+export interface RestApiOptions {
+  /** Serves a Redis client. */
+  readonly accept: (socket: Socket) => void;
+  readonly limits: Limits;
+  readonly resources: ClientResources;
+  /** Default: tokens are ignored, because the clients of this protocol always send one. */
+  readonly authorize?: Authorize;
+}
+
+/**
+ * Redis commands over HTTP, in the REST protocol of Upstash. Each request becomes a Redis connection within this process, so that
+ * rights, limits, order and metrics are those of every Redis client (ADR 123).
+ */
+export class RestApi {
+  readonly #options: RestApiOptions;
+  /** Leaves room for the escapes of the largest value, and for other commands. */
+  readonly maxBodyBytes: number;
+
+  constructor(options: RestApiOptions) {
+    this.#options = options;
+    this.maxBodyBytes = 2 * options.limits.maxValueBytes + 8 * 1_048_576;
+  }
+
+  /** Rejects with a `DcacheError` if the request is refused as a whole. Errors of commands are part of the answer. */
+  async serve(exchange: HttpExchange): Promise<void> {
+    const { method, target, headers } = exchange;
+    const { authorize } = this.#options;
+    checkCommandOrigin(method, headers, authorize !== undefined);
+    const request = parseRestRequest(method, target, headers);
+    // A stranger must not make the node read a body. The connection checks the right to each command.
+    authorize?.(request.authorization, 'read');
+    const body = await this.#readBody(exchange);
+    const { kind, words, options, format } = request;
+    if (kind === 'events')
+      return this.#run(exchange, request, encodeCommand([...words, ...options]), new EventFormat());
+    const batch = new Batch();
+    const isMany = kind === 'pipeline' || kind === 'multi-exec';
+    if (kind === 'path') batch.add([...words, ...valueIn(body, method, words), ...options]);
+    else for (const _ of readCommands(body, isMany, (one) => batch.add(one))) await exchange.room.nextTurn();
+    const isBase64 = format === 'base64';
+    if (kind !== 'multi-exec') {
+      const results = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);
+      return this.#run(exchange, request, batch.text, results);
+    }
+    const [refusal] = batch.refusals.values();
+    if (refusal !== undefined) return answerError(exchange, refusal);
+    return this.#run(exchange, request, batch.text + encodeCommand(['EXEC']), new TransactionFormat(batch, isBase64));
+  }
+
+  async #readBody(exchange: HttpExchange): Promise<Buffer> {
+    try {
+      const { buffer, byteOffset, length } = await exchange.readBody(this.maxBodyBytes);
+      return Buffer.from(buffer, byteOffset, length);
+    } catch (error) {
+      if (!(error instanceof DcacheError) || error.code !== 'too-large') throw error;
+      const advice = 'nothing was done: divide it, or raise --max-value-bytes';
+      throw new DcacheError('too-large', `the request has more than ${this.maxBodyBytes} bytes; ${advice}`);
+    }
+  }
+
+  async #run(exchange: HttpExchange, request: RestRequest, commands: string, format: Format): Promise<void> {
+    const answer = new RestAnswer(exchange, format);
+    if (format.isDone) return void answer.end();
+    const socket = new InnerSocket(exchange.client, this.#options.resources.requests);
+    this.#options.accept(socket as unknown as Socket);
+    const stopWatching = exchange.onClose(() => socket.destroy());
+    try {
+      // If one of these fails, the commands must not run: they would use another database, or no transaction.
+      for (const words of this.#preparations(request)) {
+        const reply = new JsonFormat({ count: 1, refusals: new Map() }, false, false);
+        await converse(socket, encodeCommand(words), reply);
+        if (reply.error !== undefined) return answerError(exchange, reply.error);
+      }
+      await converse(socket, commands, format, () => answer.flush());
+      if (!answer.end())
+        throw new DcacheError(
+          'unknown-outcome',
+          'the node stops, or has ended this client, before all commands had their replies; some of them may have run',
+        );
+    } finally {
+      stopWatching();
+      socket.destroy();
+    }
+  }
+
+  *#preparations({ authorization, database, kind }: RestRequest): Iterable<Words> {
+    if (this.#options.authorize) yield ['AUTH', authorization!.trim().split(' ').at(-1)!];
+    if (database !== undefined) yield ['SELECT', database];
+    if (kind === 'multi-exec') yield ['MULTI'];
+  }
+}
+
+/** The body as an argument. An empty one counts only for `SET key`, which would otherwise lack its value. */
+function valueIn(body: Buffer, method: string, words: Words): Words {
+  const needsValue = method !== 'GET' && words.length === 2 && words[0]!.toLowerCase() === 'set';
+  return body.length > 0 || needsValue ? [body.toString('latin1')] : [];
+}
+
+/** Sends commands, and gives their replies to `format`. Resolves when that is done, or when the connection has ended. */
+function converse(
+  socket: InnerSocket,
+  commands: string,
+  format: Format,
+  flush?: () => Promise<unknown> | undefined,
+): Promise<void> {
+  return new Promise((resolve) => {
+    if (socket.destroyed) return resolve();
+    const scanner = new ReplyScanner(format);
+    socket.once('close', resolve);
+    socket.onReplies = (chunk) => {
+      scanner.push(chunk);
+      if (format.isDone) resolve();
+      return flush?.();
+    };
+    socket.send(commands);
+  });
+}

@@ -1,0 +1,51 @@
+import { createHash } from 'node:crypto';
+import type { RespReply } from '@dcache/protocol/commands';
+import type { Arguments } from '@dcache/redis';
+
+const flag = 'allow-key-locking';
+/** Limit for the scripts that are remembered. For a forgotten one, the client gets NOSCRIPT and sends it again. */
+const maxScripts = 1_000;
+
+const textOf = (bytes: Uint8Array | undefined, most?: number): string =>
+  bytes ? Buffer.from(bytes.subarray(0, most)).toString('latin1') : '';
+const sha1Of = (bytes: Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
+
+/**
+ * Scripts for Upstash have the flag `allow-key-locking`, which only allows an optimisation. Redis and Valkey refuse it, so the engine
+ * gets such a script without it. Clients keep using the digest of their own text.
+ */
+export class LockingFlag {
+  /** The engine's digest for that of the client. */
+  readonly #digests = new Map<string, Uint8Array>();
+
+  /** The arguments of a command for the engine. */
+  remove(name: string, args: Arguments): Arguments {
+    if (name === 'eval' || name === 'eval_ro') return args.map((one, at) => (at === 1 ? this.#script(one) : one));
+    if (isLoad(name, args)) return args.map((one, at) => (at === 2 ? this.#script(one) : one));
+    if (this.#digests.size === 0 || !(name === 'script' || name.startsWith('evalsha'))) return args;
+    const digestOf = (one: Uint8Array): Uint8Array => this.#digests.get(textOf(one, 41).toLowerCase()) ?? one;
+    return args.map((one, at) => (at === 1 || name === 'script' ? digestOf(one) : one));
+  }
+
+  /** The reply for the client. `args` are the client's. */
+  reply(name: string, args: Arguments, reply: RespReply): RespReply {
+    return isLoad(name, args) && reply instanceof Uint8Array ? Buffer.from(sha1Of(args[2]!)) : reply;
+  }
+
+  #script(script: Uint8Array): Uint8Array {
+    const line = /^#![^\r\n]*/.exec(textOf(script, 1_024))?.[0];
+    if (!line?.includes(flag)) return script;
+    const without = line.replace(/ flags=(\S*)/g, (_, flags: string) => {
+      const others = flags.split(',').filter((one) => one !== flag);
+      return others.length === 0 ? '' : ` flags=${others.join()}`;
+    });
+    const changed = Buffer.concat([Buffer.from(without, 'latin1'), script.subarray(line.length)]);
+    if (this.#digests.size >= maxScripts) this.#digests.delete(this.#digests.keys().next().value!);
+    this.#digests.set(sha1Of(script), Buffer.from(sha1Of(changed)));
+    return changed;
+  }
+}
+
+function isLoad(name: string, args: Arguments): boolean {
+  return name === 'script' && args.length === 3 && textOf(args[1], 5).toLowerCase() === 'load';
+}
