@@ -103,10 +103,6 @@ export class ApiServer {
     const checkHost = checkHostOf(settings, security);
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads);
-    if (settings.grpc) {
-      const { GrpcApi } = await import('./grpc/grpc.js');
-      this.#grpc = new GrpcApi({ ...api, ...(options.near ? { near: options.near } : {}), admin, clock });
-    }
     if (settings.resp) {
       const { RespApi, definitions } = await import('@dcache/redis');
       options.metrics.addRedisCommands(definitions);
@@ -140,6 +136,10 @@ export class ApiServer {
         ...(options.views ? { views: options.views } : {}),
         ...(checkHost ? { checkHost } : {}),
       });
+    }
+    if (settings.grpc) {
+      const { GrpcApi } = await import('./grpc/grpc.js');
+      this.#grpc = new GrpcApi({ ...api, ...(options.near ? { near: options.near } : {}), admin, clock });
     }
     const warning = openFilesWarning(openFiles, settings.ioThreads);
     if (warning !== undefined) logger.warn({ openFiles }, warning);

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { HttpHeaders } from '@dcache/protocol';
 import { nameOf } from '@dcache/state';
@@ -25,11 +26,12 @@ export interface HttpClient {
   readonly port: number | undefined;
 }
 
-/** Calls `listener` when `stream` closes, or now if it is destroyed. Returns a function that stops this. */
-export function whenClosed(stream: Writable, listener: () => void): () => void {
-  if (stream.destroyed) listener();
-  else stream.once('close', listener);
-  return () => void stream.off('close', listener);
+/** Implements `HttpExchange.onClose`. */
+export function whenClosed(socket: Socket, listener: () => void, isEndEnough: boolean): () => void {
+  if (socket.destroyed || (isEndEnough && socket.readableEnded)) listener();
+  socket.on('close', listener);
+  if (isEndEnough) socket.on('end', listener);
+  return () => void socket.off('close', listener).off('end', listener);
 }
 
 /** One request and its answer, independent of the parser. */
@@ -39,8 +41,11 @@ export interface HttpExchange {
   readonly target: string;
   readonly headers: HttpHeaders;
   readonly client: HttpClient;
-  /** Calls `listener` if the client disconnects. Returns a function that stops this; call it when the answer is sent. */
-  onClose(listener: () => void): () => void;
+  /**
+   * Calls `listener` if the client disconnects, and with `isEndEnough` if it ends its side. Returns a function that stops this; call
+   * it when the answer is sent.
+   */
+  onClose(listener: () => void, isEndEnough: boolean): () => void;
   /** The whole request has arrived. */
   readonly isComplete: boolean;
   /** The memory that a large answer needs until the client has accepted it. */
@@ -121,9 +126,9 @@ export class NodeExchange implements HttpExchange {
     return { address, port };
   }
 
-  onClose(listener: () => void): () => void {
+  onClose(listener: () => void, isEndEnough: boolean): () => void {
     // A response that waits behind others reports no end of its connection.
-    return whenClosed(this.#request.socket, listener);
+    return whenClosed(this.#request.socket, listener, isEndEnough);
   }
 
   get isComplete(): boolean {

@@ -139,8 +139,8 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     return { address: this.#socket.remoteAddress, port: this.#socket.remotePort };
   }
 
-  onClose(listener: () => void): () => void {
-    return whenClosed(this.#socket, listener);
+  onClose(listener: () => void, isEndEnough: boolean): () => void {
+    return whenClosed(this.#socket, listener, isEndEnough);
   }
 
   get isComplete(): boolean {

@@ -37,6 +37,12 @@ function tooMany(most: number, what: string): DcacheError {
   return new DcacheError('too-large', `the request has more than ${most} ${what}; nothing was done: divide it`);
 }
 
+/** Bytes that are not UTF-8 stay as they are, unless the same string has an escape of a character beyond ASCII. */
+function unescaped(word: string): string {
+  if (!/\\u(?!00[0-7])/.test(word)) return JSON.parse(`"${word}"`) as string;
+  return Buffer.from(JSON.parse(`"${Buffer.from(word, 'latin1')}"`) as string).toString('latin1');
+}
+
 /** A position in JSON that has one character for each byte. */
 class JsonText {
   readonly #text: string;
@@ -87,7 +93,7 @@ class JsonText {
     }
     let word = text.slice(this.at, end);
     try {
-      if (isEscaped) word = Buffer.from(JSON.parse(`"${Buffer.from(word, 'latin1')}"`) as string).toString('latin1');
+      if (isEscaped) word = unescaped(word);
     } catch {
       throw this.#expected('a string with valid escapes');
     }

@@ -77,7 +77,8 @@ export class RestApi {
     if (format.isDone) return void answer.end();
     const socket = new InnerSocket(exchange.client, this.#options.resources.requests);
     this.#options.accept(socket as unknown as Socket);
-    const stopWatching = exchange.onClose(() => socket.destroy());
+    // A subscriber that goes only ends its side. Other clients may do so and still read their answer.
+    const stopWatching = exchange.onClose(() => socket.destroy(), request.kind === 'events');
     try {
       // If one of these fails, the commands must not run: they would use another database, or no transaction.
       for (const words of this.#preparations(request)) {

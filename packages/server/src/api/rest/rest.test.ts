@@ -178,8 +178,10 @@ test('a subscription sends events until its client goes, and a message cannot fo
   await eventually('it has arrived', () => text.includes('two'));
   const message = 'data: message,b,one\ndata:\ndata:message,a,forged\ndata:  two\n\n';
   assert.equal(text, `data: subscribe,a,1\n\ndata: subscribe,b,2\n\n${message}`);
-  response.destroy();
-  await eventually('it has gone', async () => (await clients()) === 0);
+  response.socket.end();
+  await once(response, 'end');
+  assert.ok(!text.includes('\n:\n'), 'it has not lasted until a keep-alive comment');
+  assert.equal(await clients(), 0);
   assert.match(await ask('/subscribe'), /^400 .*wrong number of arguments/);
   const monitor = await begin('/monitor');
   await ask('/get/watched');
