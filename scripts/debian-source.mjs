@@ -13,19 +13,22 @@ export function run(command, args, folder) {
 
 /**
  * Downloads the original sources of a package, and returns the path of their archive. apt uses its own package lists in
- * `folder`, so that those of the machine do not change.
+ * `folder`, so that those of the machine do not change. `release` is that of the machine by default.
  */
-export function downloadSource(name, folder) {
+export function downloadSource(name, folder, release) {
   for (const part of ['parts', 'lists/partial', 'cache/archives/partial'])
     mkdirSync(join(folder, part), { recursive: true });
   const installed = readFileSync('/etc/apt/sources.list.d/debian.sources', 'utf8');
-  writeFileSync(join(folder, 'parts/sources.sources'), installed.replaceAll(/^Types:.*$/gm, 'Types: deb-src'));
+  const sources = installed.replaceAll(/^Types:.*$/gm, 'Types: deb-src');
+  // The first source is the main archive.
+  const chosen = release ? sources.split('\n\n')[0].replace(/^Suites:.*$/m, `Suites: ${release}`) : sources;
+  writeFileSync(join(folder, 'parts/sources.sources'), `${chosen}\n`);
   const options = [
     ...['-o', 'Dir::Etc::SourceList=/dev/null', '-o', `Dir::Etc::SourceParts=${folder}/parts`],
     ...['-o', `Dir::State::Lists=${folder}/lists`, '-o', `Dir::Cache=${folder}/cache`],
   ];
   run('apt-get', ['update', '-qq', ...options], folder);
-  run('apt-get', ['source', '-qq', '--download-only', ...options, name], folder);
+  run('apt-get', ['source', '-qq', '--download-only', '--tar-only', ...options, name], folder);
   return join(
     folder,
     readdirSync(folder).find((file) => file.startsWith(`${name}_`) && file.endsWith('.orig.tar.gz')),

@@ -47,3 +47,15 @@ tests:
             exp_annotations:
               summary: three loses its majority if one more node fails.
               runbook: docs/runbooks/members.md
+  - interval: 1m
+    input_series:
+      - { series: 'store_evicted_collections_total{job="dcache", instance="a"}', values: '0x5 1x20' }
+      - { series: 'store_evicted_collections_total{job="other", instance="b"}', values: '3x25' }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DcacheEvictsCollections
+        exp_alerts:
+          - exp_labels: { job: dcache, severity: warning }
+            exp_annotations:
+              summary: The cache dcache is full and evicts collections without a TTL, such as queues.
+              runbook: docs/operations.md#eviction

@@ -77,6 +77,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} refuses requests: more arrive than the cluster can process.'
           runbook: docs/operations.md#sizing
+      - alert: DcacheEvictsCollections
+        expr: max by (job) (increase(store_evicted_collections_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The cache {{ $labels.job }} is full and evicts collections without a TTL, such as queues.'
+          runbook: docs/operations.md#eviction
       - alert: DcacheTooSmall
         expr: >-
           sum by (job) (rate(store_evictions_total[15m])) > 0 and

@@ -28,7 +28,9 @@ const floats = [
   ...misspelled,
 ];
 
-const { maxKeyBytes, maxValueBytes } = defaultLimits;
+const { maxKeyBytes } = defaultLimits;
+/** The limit of the node. With the default, the largest values would take most of the time. */
+export const maxValueBytes = 1_048_576;
 /** All keys that the server uses for itself begin with these bytes. */
 const internal = '\xff\xfedb\xfe\xff';
 const internalKeys = [

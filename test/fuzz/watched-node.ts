@@ -4,6 +4,7 @@ import { Store } from '@dcache/store';
 import { eventually } from '@dcache/testing';
 import { Node } from '../integration/harness.js';
 import { Finding } from './finding.js';
+import { maxValueBytes } from './values.js';
 
 /** The node is ended if one step takes more CPU time or the process more memory than this. */
 const maxStepCpuMs = 20_000;
@@ -29,6 +30,7 @@ export class WatchedNode {
   /** `program` is the file of the command `dcache`. */
   static async start(program: string | undefined): Promise<WatchedNode> {
     const flags = ['--resp', '--standalone', '--request-timeout', '10m', '--log-level', 'error'];
+    flags.push('--max-value-bytes', String(maxValueBytes));
     const node = await Node.create('fuzzed', [...flags, '--trailing-entries', '100']);
     node.bin = program ?? node.bin;
     node.start();

@@ -43,7 +43,7 @@ test('wrong flags are refused with one line that describes the allowed values', 
     [['--http', '--join', 'a:b'], /--join is "a:b"; it takes host:port/],
     [['--http', '--rpc-port', '70000'], /--rpc-port is 70000; it takes an integer from 0 to 65535/],
     [['--http', '--in-memory=perhaps'], /--in-memory is "perhaps"; it takes true or false/],
-    [['--http', '--eviction', 'random'], /--eviction is "random"; it takes sieve, s3fifo, fifo, none/],
+    [['--http', '--eviction', 'random'], /--eviction is "random"; it takes sieve, s3fifo, fifo, volatile, none/],
     [['--http', '--max-bytes', 'lots'], /--max-bytes is "lots"; it takes bytes/],
     [['--nonsense'], /unknown option '--nonsense'/],
   ];

@@ -172,7 +172,7 @@ test('the error for a key or a value above its limit contains the limit', async 
   const flags = ['--addr', addressOf(plain.nodes[0]!)];
   await faulty([...flags, 'set', 'k'.repeat(65_537), 'v'], 1, '65537', '65536', '[too-large]');
   const file = join(folder, 'value');
-  for (const bytes of [1_048_577, 4_000_000, 33_554_433]) {
+  for (const bytes of [8_388_609, 12_000_000, 33_554_433]) {
     writeFileSync(file, Buffer.alloc(bytes));
     await faulty([...flags, 'set', 'k', '--file', file], 1, '--max-value-bytes', '[too-large]');
   }

@@ -69,8 +69,8 @@ test('conditional writes work, and their refusal has an error code', async () =>
   assert.equal(await client.delete('c'), false);
   await assert.rejects(client.set('c', 'x', { ttlMs: 0 }), TypeError);
   await assert.rejects(client.set('', 'x'), { code: 'bad-argument', message: /the key is empty/ });
-  await assert.rejects(client.set('c', Buffer.alloc(1_048_577)), { code: 'too-large', message: /at most 1048576/ });
-  await assert.rejects(client.set('c', Buffer.alloc(8_000_000)), { code: 'too-large' });
+  await assert.rejects(client.set('c', Buffer.alloc(8_388_609)), { code: 'too-large', message: /at most 8388608/ });
+  await assert.rejects(client.set('c', Buffer.alloc(12_000_000)), { code: 'too-large' });
 });
 
 test('many keys can be written and read atomically', async () => {

@@ -109,7 +109,7 @@ describe('with a cluster on disk,', ofCluster, () => {
     assert.equal(await client.get('x'), null);
     await assert.rejects(client.function('LOAD', '#!lua name=slow\nwhile true do end'), /FUNCTION LOAD timeout/);
     await assert.rejects(
-      client.function('LOAD', library('large', `return '${'x'.repeat(1_100_000)}'`)),
+      client.function('LOAD', library('large', `return '${'x'.repeat(8_400_000)}'`)),
       /bytes; at most/,
     );
     await client.function('LOAD', library('greedy', "local s = 'a' while true do s = s .. s end"));

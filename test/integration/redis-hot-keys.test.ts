@@ -54,12 +54,10 @@ test('redis-cli --hotkeys lists the keys by their uses, in all protocols', {
   assert.equal(await redis.object('FREQ', 'get'), 2);
   await redis.config('SET', 'maxmemory-policy', 'allkeys-lru');
   await assert.rejects(redis.object('FREQ', 'get'), /not tracked/);
-  await assert.rejects(redis.config('SET', 'maxmemory-policy', 'volatile-lfu'), /track-key-frequency/);
 });
 
 test('a cache without eviction counts, and its policy stays noeviction', ofCluster, async (t) => {
   const { redis } = await start(t, '--eviction', 'none');
-  await assert.rejects(redis.config('SET', 'maxmemory-policy', 'allkeys-lfu'), /track-key-frequency/);
   await redis.config('SET', 'track-key-frequency', 'yes');
   await redis.rpush('queue', 'job');
   assert.equal(await redis.object('FREQ', 'queue'), 1);

@@ -132,7 +132,7 @@ test('random commands have the same results alone, pipelined, in MULTI, in a scr
   const port = await freePort();
   const child = spawn('redis-server', ['--port', `${port}`, '--save', '', '--bind', '127.0.0.1'], { stdio: 'ignore' });
   t.after(() => child.kill('SIGKILL'));
-  const cluster = await Cluster.start(3, ['--resp', '--notify-keyspace-events', 'KA']);
+  const cluster = await Cluster.start(3, ['--resp', '--notify-keyspace-events', 'KA', '--max-value-bytes', '1mb']);
   t.after(() => cluster.destroy());
   await eventually('Redis answers', () => spawnSync('redis-cli', ['-p', `${port}`, 'PING']).status === 0);
   const ports = [port, (await cluster.leader()).rpcPort, (await cluster.followers())[0]!.rpcPort];

@@ -24,12 +24,12 @@ export function checkReply(reply: Reply): number {
     case ReplyType.full:
       throw new DcacheError(
         'full',
-        'the cache is full and its eviction policy is none; delete keys, or create a new cluster with a larger --max-bytes',
+        'the cache is full and its eviction policy lets no more keys go; delete keys, or raise the limit with CONFIG SET maxmemory',
       );
     case ReplyType.tooLarge:
       throw new DcacheError(
         'too-large',
-        'the entry does not fit into the cache at all: it takes more than the --max-bytes with which the cluster was bootstrapped',
+        'the entry does not fit into the cache at all: it takes more than the --max-bytes of the cluster',
       );
     case ReplyType.keyReused:
       throw new DcacheError(

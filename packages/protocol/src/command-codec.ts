@@ -1,5 +1,6 @@
 import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
 import { checksBytes, readChecks, readCondition, writeChecks, writeCondition } from './check-codec.js';
+import { upTo } from './codec-checks.js';
 import {
   type Atomic,
   atomically,
@@ -28,7 +29,7 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *
  *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp,
  *              bit 3: a transaction ends with `atomic`, an update with newTtlMs:varint, a swap has `checksKeys`,
- *              bit 4: the checks of a transaction are compact
+ *              a configure has `only`, bit 4: the checks of a transaction are compact
  *   condition, checks  see `check-codec.ts`
  *   session    session:varint | sequence:varint | lowestUnanswered:varint
  *   idempotency  key:16 raw bytes | fingerprint:16 raw bytes
@@ -45,7 +46,7 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *   update, prepare  key:bytes | update
  *   transaction  checks | count:varint | count x command | [atomic]
  *   atomic     mayExceed:u8 | count:varint | count x receipt:bytes
- *   openSession ttlMs:varint · closeSession id:varint · configure maxBytes:varint | eviction:text
+ *   openSession ttlMs:varint · closeSession id:varint · configure maxBytes:varint | eviction:text | [only:u8]
  *
  * The encoders refuse everything that the decoders refuse, because every node stops at an entry that it cannot read.
  */
@@ -134,9 +135,16 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     bytes: () => overheadBytes,
   },
   [CommandType.configure]: {
-    allows: 0,
-    write: (writer, { maxBytes, eviction }) => void writer.varint(maxBytes).text(eviction),
-    read: (reader) => ({ type: CommandType.configure, maxBytes: reader.varint(), eviction: reader.text() }),
+    allows: isExtended,
+    write(writer, { maxBytes, eviction, only }) {
+      writer.varint(maxBytes).text(eviction);
+      if (only) writer.u8(Number(only === 'eviction'));
+    },
+    read(reader, _condition, _session, _idempotency, present) {
+      const command = { type: CommandType.configure, maxBytes: reader.varint(), eviction: reader.text() };
+      if ((present & isExtended) === 0) return command;
+      return { ...command, only: upTo(reader.u8(), 1, 'setting') === 1 ? 'eviction' : 'maxBytes' };
+    },
     bytes: () => overheadBytes,
   },
   [CommandType.setMany]: {
@@ -315,6 +323,7 @@ export function readCommand(reader: ByteReader): Command {
 function hasExtension(command: Command): boolean {
   if (command.type === CommandType.update) return command.newTtlMs !== undefined;
   if (command.type === CommandType.transaction) return command.atomic !== undefined;
+  if (command.type === CommandType.configure) return command.only !== undefined;
   return command.type === CommandType.swap && command.checksKeys === true;
 }
 

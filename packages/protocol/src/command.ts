@@ -129,8 +129,10 @@ export interface ConfigureCommand {
   readonly type: typeof CommandType.configure;
   /** Limit for the logical size of all entries. */
   readonly maxBytes: number;
-  /** The name of the policy. Can only change while the cache is empty. */
+  /** The name of the policy. Without `only`, it can only change while the cache is empty. */
   readonly eviction: string;
+  /** Changes this setting alone, so that a node that knows an outdated value of the other one does not restore it. */
+  readonly only?: 'maxBytes' | 'eviction' | undefined;
 }
 
 /** An entry of a `SetManyCommand`, with the same fields as a set. */
@@ -234,7 +236,7 @@ export interface Check {
 export type TransactionWrite = SetCommand | DeleteCommand | UpdateCommand | ClearCommand | FlushCommand;
 
 /**
- * In a cache without eviction, the writes of such a transaction are applied completely or not at all: only its first change can be
+ * With the eviction policies `none` and `volatile`, the writes of such a transaction are applied completely or not at all: only its first change can be
  * refused because the cache is full.
  */
 export interface Atomic {
@@ -333,7 +335,7 @@ export const ReplyType = {
   notFound: 2,
   /** `revision` is the current one of the key, or 0 if the key is missing. */
   preconditionFailed: 3,
-  /** The cache is full, and its eviction policy is `none`. */
+  /** The cache is full, and its policy evicts nothing more. */
   full: 4,
   /** The session is unknown or has expired, so it is unknown whether the command was applied before. */
   sessionExpired: 5,

@@ -71,7 +71,7 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   'unknown-outcome': { grpc: 4, http: 504, resp: 'UNKNOWN' },
   /** The session of the write has expired. It was not applied now, but may have been applied before. */
   'session-expired': { grpc: 10, http: 504, resp: 'UNKNOWN' },
-  /** The cache is full and has no eviction policy. */
+  /** The cache is full, and its policy evicts nothing more. */
   full: { grpc: 8, http: 507, resp: 'OOM' },
   'disk-full': { grpc: 8, http: 507, resp: 'MISCONF' },
   /** A member of the cluster runs a version without this feature. Nothing was done. */

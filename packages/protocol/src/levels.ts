@@ -2,6 +2,7 @@
 
 import { type Command, CommandType, type EntryWrite, type TransactionWrite } from './command.js';
 import { databaseOf, isLibrariesKey } from './database.js';
+import { DcacheError } from './errors.js';
 import { withMarkerChecks } from './marker-checks.js';
 import { UpdateType } from './update.js';
 
@@ -11,7 +12,7 @@ export const databasesLevel = 5;
 export const renewalLevel = 6;
 /** Feature level for collections, moved entries, named changes and functions. */
 export const collectionsLevel = 7;
-/** Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys` and `UpdateCommand.newTtlMs`. */
+/** Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only` and `UpdateCommand.newTtlMs`. */
 export const atomicLevel = 8;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = atomicLevel;
@@ -48,6 +49,8 @@ export function levelOf(command: Command): number {
       return databasesLevel;
     case CommandType.swap:
       return command.checksKeys ? atomicLevel : databasesLevel;
+    case CommandType.configure:
+      return command.only || command.eviction === 'volatile' ? atomicLevel : 1;
     case CommandType.renew:
       return renewalLevel;
     case CommandType.raise:
@@ -59,7 +62,7 @@ export function levelOf(command: Command): number {
   }
 }
 
-/** The command as version 0.2.0 writes it, for clusters that still have such a node. */
+/** The command as version 0.2.0 writes it, for clusters that still have such a node. Throws a `DcacheError` if there is no such form. */
 export function earlierForm(command: Command): Command {
   switch (command.type) {
     case CommandType.transaction:
@@ -68,7 +71,17 @@ export function earlierForm(command: Command): Command {
       return { ...command, checksKeys: undefined };
     case CommandType.update:
       return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
+    case CommandType.configure:
+      if (command.only === 'eviction' || command.eviction === 'volatile') throw needsUpgrade('another eviction policy');
+      return { ...command, only: undefined };
     default:
       return command;
   }
+}
+
+function needsUpgrade(feature: string): DcacheError {
+  return new DcacheError(
+    'unsupported',
+    `${feature} needs version 0.3.0 on all nodes; nothing was done, so finish the upgrade first`,
+  );
 }

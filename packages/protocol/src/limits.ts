@@ -5,7 +5,7 @@ import { DcacheError } from './errors.js';
 export interface Limits {
   /** Maximum size of a key in bytes. Default 65,536. */
   readonly maxKeyBytes: number;
-  /** Maximum size of a value in bytes. Default 1 MiB. */
+  /** Maximum size of a value in bytes. Default 8 MiB. */
   readonly maxValueBytes: number;
 }
 
@@ -21,7 +21,7 @@ export const smallBytes = 16_384;
 /** The highest limits that a node can have. */
 export const maxLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 32 * 1_048_576 };
 
-export const defaultLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 1_048_576 };
+export const defaultLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 8 * 1_048_576 };
 
 /** Why a key is too long for the limits, or undefined. */
 export function keySizeFault(bytes: number, { maxKeyBytes }: Limits): string | undefined {

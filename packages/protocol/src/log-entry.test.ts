@@ -302,7 +302,12 @@ test('an unknown format, entry type, command or bit causes an error and is not s
   }
 });
 
-const extensible: readonly CommandType[] = [CommandType.transaction, CommandType.swap, CommandType.update];
+const extensible: readonly CommandType[] = [
+  CommandType.transaction,
+  CommandType.swap,
+  CommandType.update,
+  CommandType.configure,
+];
 
 test('a stamp or condition on a command that does not support it causes an error', () => {
   const entry = { key: utf8('k'), value: utf8('v'), ttlMs: 0, flags: 0 };
@@ -343,7 +348,7 @@ test('a stamp or condition on a command that does not support it causes an error
     for (const [bit, head] of heads) {
       const entryBytes = encodeLogEntry({ stampMs: 1, commands: [command] });
       const bytes = Uint8Array.from([...entryBytes.subarray(0, 14), bit, ...head, ...entryBytes.subarray(15)]);
-      // The test of their encodings covers the extension of these three.
+      // The test of their encodings covers the extension of these.
       if (bit === 8 && extensible.includes(command.type)) continue;
       if ((allowed & bit) !== 0) assert.equal(decodeLogEntry(bytes).commands[0]!.type, command.type);
       else assert.throws(() => decodeLogEntry(bytes), /this version takes/, `type ${command.type}, bit ${bit}`);

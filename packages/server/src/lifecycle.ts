@@ -32,7 +32,7 @@ export function basisOf(options: ServerOptions, context: ServerContext): NodeBas
     clock,
     logger,
     tracing,
-    metrics: new RequestMetrics(slowLog, { tracing, debug: logsRequests ? logger : undefined }),
+    metrics: new RequestMetrics(slowLog, { tracing, logger, debug: logsRequests ? logger : undefined }),
     security: new Security(settings, clock, logger),
   };
 }

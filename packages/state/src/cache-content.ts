@@ -21,11 +21,18 @@ import {
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol/commands';
-import { type EvictionPolicy, isEvictionPolicy, type SetResult, Store, type StoreOptions } from '@dcache/store';
+import {
+  canBeFull,
+  type EvictionPolicy,
+  isEvictionPolicy,
+  type SetResult,
+  Store,
+  type StoreOptions,
+} from '@dcache/store';
 import { applyWrite, failedCondition, type KeyWrite, writtenBy } from './apply.js';
 import type { Change, ChangeKind, ChangeListener } from './changes.js';
 import { Preparations, type Prepared } from './collections/preparations.js';
-import type { WarningListener } from './damage.js';
+import { lostCollectionMessage, type WarningListener } from './damage.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
 import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
 import type { Keyspace, Written } from './keyspace.js';
@@ -95,6 +102,8 @@ export class CacheContent implements Keyspace {
   #place = 0;
   /** The libraries of functions, if the store has just evicted them. */
   #evictedLibraries: Uint8Array | undefined;
+  /** Whether this process has warned of an evicted collection. */
+  #hasLost = false;
 
   constructor(options: StoreOptions) {
     this.#options = { ...options, groupOf: databaseAt };
@@ -197,7 +206,7 @@ export class CacheContent implements Keyspace {
     };
     // Earlier versions apply each write that fits, and nodes of one cluster must agree.
     const atomic = atomicOf(command);
-    const isWhole = atomic && this.eviction === 'none' && this.level >= collectionsLevel;
+    const isWhole = atomic && canBeFull(this.eviction) && this.level >= collectionsLevel;
     const results = isWhole ? applyWhole(this, writes, atomic, apply) : writes.map(apply);
     // Nothing was done.
     if (isWhole && results.length > 0 && results.every(isRefused))
@@ -220,14 +229,20 @@ export class CacheContent implements Keyspace {
     return { ...ok(this.revision), count };
   }
 
-  /** The eviction policy cannot change while there are entries, because their order is part of the replicated state. */
   #configure(command: ConfigureCommand): Reply {
-    if (command.eviction !== this.eviction) {
-      if (keyCountOf(this.store) > 0 || !isEvictionPolicy(command.eviction))
+    const { only, eviction } = command;
+    if (only === 'eviction') {
+      if (!isEvictionPolicy(eviction)) return { type: ReplyType.preconditionFailed, revision: this.revision };
+      this.eviction = eviction;
+      this.store.setEviction(eviction);
+      return ok(++this.revision);
+    }
+    if (!only && eviction !== this.eviction) {
+      if (keyCountOf(this.store) > 0 || !isEvictionPolicy(eviction))
         return { type: ReplyType.preconditionFailed, revision: this.revision };
-      this.eviction = command.eviction;
+      this.eviction = eviction;
       this.#evictedLibraries = this.store.get(librariesKey)?.value;
-      this.store = new Store({ ...this.#options, eviction: command.eviction });
+      this.store = new Store({ ...this.#options, eviction });
       this.store.advance(this.stampMs);
       this.#listen();
     }
@@ -264,7 +279,11 @@ export class CacheContent implements Keyspace {
   }
 
   #listen(): void {
-    this.store.onGone = (why, key, revision) => {
+    this.store.onGone = (why, key, revision, isLost) => {
+      if (isLost && !this.#hasLost) {
+        this.#hasLost = true;
+        this.onWarning(lostCollectionMessage(key));
+      }
       if (why === 'evicted' && isLibrariesKey(key)) this.#evictedLibraries = this.store.get(librariesKey)?.value;
       else this.tell(why, key, revision);
     };

@@ -2,7 +2,7 @@ import { fromLatin1 } from '@dcache/base';
 import { type Command, databaseOf, keyWithoutDatabase, maxLimits } from '@dcache/protocol/commands';
 import type { Damage } from '@dcache/store';
 
-// What an operator must know about data that version 0.2.0 has damaged. The node continues.
+// What an operator must know about data that version 0.2.0 has damaged, or that is lost. The node continues.
 
 /** Receives a message for the log of the node. */
 export type WarningListener = (message: string) => void;
@@ -19,6 +19,10 @@ export function damageMessage({ kind, key, revision }: Damage): string {
 export function leftOutMessage(index: number, command: Command, fault: string): string {
   const write = 'key' in command ? `a write of ${describeKey(command.key)}` : 'a transaction';
   return `left out ${write} in log entry ${index}: ${fault}. No client was told that it has succeeded`;
+}
+
+export function lostCollectionMessage(key: Uint8Array): string {
+  return `the cache is full and has evicted a collection without a TTL: ${describeKey(key)}. If it holds queues or other data that must stay, evict only keys with a TTL: CONFIG SET maxmemory-policy volatile-lru. Further cases are only counted, in store_evicted_collections_total`;
 }
 
 /** Names a stored key in ASCII. */

@@ -10,7 +10,7 @@ import {
   ReplyType,
   type SwapCommand,
 } from '@dcache/protocol/commands';
-import type { EvictionPolicy, Store } from '@dcache/store';
+import { canBeFull, type EvictionPolicy, type Store } from '@dcache/store';
 import type { Change, ChangeKind } from './changes.js';
 import { damageMessage, type WarningListener } from './damage.js';
 import { keepLibraries } from './kept-libraries.js';
@@ -56,11 +56,11 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   if (one === other) return ok(host);
   const counts = [one, other].map((database) => store.countOf(database).entries);
   if (counts[0]! + counts[1]! > maxSwapped) return { type: ReplyType.tooLarge, revision: 0 };
-  if (host.eviction === 'none') {
+  if (canBeFull(host.eviction)) {
     // The keys of all databases but 0 have a prefix, so an exchange with database 0 changes their size.
     const growth = one === 0 ? counts[0]! - counts[1]! : other === 0 ? counts[1]! - counts[0]! : 0;
-    const { liveBytes, maxBytes } = store.stats();
-    if (growth > 0 && liveBytes + growth * databasePrefixBytes > maxBytes) return { type: ReplyType.full, revision: 0 };
+    if (growth > 0 && store.keptBytes() + growth * databasePrefixBytes > store.stats().maxBytes)
+      return { type: ReplyType.full, revision: 0 };
   }
   const invalid = databases.includes(0) ? store.findKey(databases, cannotBeSwapped) : undefined;
   if (invalid && checksKeys) return { type: ReplyType.preconditionFailed, revision: 0, value: invalid };

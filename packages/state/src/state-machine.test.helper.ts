@@ -20,7 +20,7 @@ export class Machine {
   readonly stamps: number[] = [];
   nowMs: number = start;
 
-  constructor(maxBytes = 1_048_576, eviction: 'sieve' | 's3fifo' | 'fifo' | 'none' = 'sieve') {
+  constructor(maxBytes = 1_048_576, eviction: 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none' = 'sieve') {
     this.inner = new CacheStateMachine({ maxBytes, eviction }, (stampMs) => void this.stamps.push(stampMs));
   }
 

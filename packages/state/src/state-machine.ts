@@ -149,7 +149,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onReceipt = listener;
   }
 
-  /** Called if an entry of the log or a snapshot is damaged, but can be used. */
+  /** Called if an entry of the log or a snapshot is damaged, but can be used, and for the first lost collection. */
   set onWarning(listener: WarningListener) {
     this.#content.onWarning = listener;
   }
@@ -302,7 +302,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
         return ok(content.revision);
       case CommandType.configure: {
         const reply = content.apply(command);
-        if (reply.type === ReplyType.ok) this.#onBounds({ maxBytes: command.maxBytes, eviction: content.eviction });
+        if (reply.type === ReplyType.ok)
+          this.#onBounds({ maxBytes: this.store.stats().maxBytes, eviction: content.eviction });
         return reply;
       }
       default:

@@ -10,7 +10,7 @@ import {
   type Reply,
   ReplyType,
 } from '@dcache/protocol/commands';
-import { ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, type Store } from '@dcache/store';
+import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, type Store } from '@dcache/store';
 import { isFilledByLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
 import type { Room, Written } from './keyspace.js';
@@ -87,11 +87,11 @@ export class StoreRoom implements Room {
   forAll(sets: readonly EntryWrite[]): Reply | undefined {
     const { store, eviction } = this.#host;
     if (this.#isFilled()) return full;
-    if (eviction !== 'none') return undefined;
+    if (!canBeFull(eviction)) return undefined;
     const newBytes = sets.reduce((sum, entry) => sum + sizeOf(entry), 0);
     let oldBytes = 0;
-    for (const key of new Map(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.sizeOf(key);
-    while (store.stats().liveBytes - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return full;
+    for (const key of new Map(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.keptBytes(key);
+    while (store.keptBytes() - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return full;
     // The old entries are deleted first, because one value may grow by the memory that another one frees.
     for (const { key } of sets) store.delete(key);
     return undefined;

@@ -8,6 +8,7 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
+import { workBudget } from './store-room.js';
 
 /** The parts of `CacheContent` that a transaction uses. */
 interface TransactionHost {
@@ -18,7 +19,7 @@ interface TransactionHost {
 const full: Reply = { type: ReplyType.full, revision: 0 };
 
 /**
- * Applies all writes of a script or transaction in a cache without eviction, or none: if it was applied in part, the data of a
+ * Applies all writes of a script or transaction in a cache that can be full, or none: if it was applied in part, the data of a
  * queue could be broken. As in Redis, only its first change can be refused because the cache is full. The others may exceed the
  * limit, and then nothing grows until there is room again. If the transaction is refused, each write has this reply. Other errors,
  * such as a wrong type, concern one write.
@@ -30,8 +31,8 @@ export function applyWhole(
   apply: (write: TransactionWrite) => Reply,
 ): readonly Reply[] {
   const { store } = host;
-  const { liveBytes, maxBytes } = store.stats();
-  if (!mayExceed && liveBytes > maxBytes && writes[0] && mayGrow(writes[0])) return writes.map(() => full);
+  const { maxBytes } = store.stats();
+  if (!mayExceed && store.keptBytes() > maxBytes && writes[0] && mayGrow(writes[0])) return writes.map(() => full);
   const before = host.revision;
   const results: Reply[] = [];
   let isLimited = true;
@@ -46,7 +47,7 @@ export function applyWhole(
       results.push(reply);
     }
   } finally {
-    store.setMaxBytes(maxBytes);
+    store.setMaxBytes(maxBytes, workBudget);
   }
   return results;
 }

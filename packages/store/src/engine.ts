@@ -39,9 +39,13 @@ export class Engine {
   readonly local: Local;
   nowMs: number = 0;
   evictions: number = 0;
+  /** The evicted entries that were collections without an expiry time. */
+  lostCollections: number = 0;
   expirations: number = 0;
   /** Logical bytes. Invariant: they grow only up to `settings.maxBytes`. If a lowered limit is exceeded, they do not grow. */
   liveBytes: number = 0;
+  /** The part of `liveBytes` in entries with an expiry time. */
+  expiringBytes: number = 0;
   /** The highest `liveBytes` so far. Local, not replicated. */
   peakBytes: number = 0;
   readonly entries: Entries;
@@ -49,7 +53,7 @@ export class Engine {
   readonly table: Table = new Table();
   readonly expiry: ExpiryTree;
   readonly ghosts: Ghosts;
-  readonly eviction: Eviction;
+  eviction: Eviction;
   readonly sample: TouchSample = new TouchSample();
   /** The index for other threads. */
   readonly index: SharedIndex | undefined;
@@ -160,6 +164,7 @@ export class Engine {
     if (collectionTypeOf(flags) !== undefined) this.collectionCount++;
     const size = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES;
     this.#grow(size);
+    if (expiresAtMs !== 0) this.expiringBytes += size;
     this.eviction.grew(id, size);
     this.compactor.owe(length);
     this.collections.owe(length);
@@ -190,16 +195,17 @@ export class Engine {
       return true;
     }
     this.touch(id);
-    this.read(id);
+    const size = this.sizeOf(id);
     const length = this.record.end - this.entries.offset(id);
     this.#contentTerm(id, length).subtract();
     this.entries.setRevision(id, revision);
-    this.#setExpiry(id, expiresAtMs);
+    const didExpire = this.#setExpiry(id, expiresAtMs);
     if (this.index) {
       const [segment, offset] = [this.sharedId(id), this.entries.offset(id)];
       this.index.change(hash, segment, offset, segment, offset, revision, expiresAtMs);
     }
     this.#contentTerm(id, length).add();
+    this.#rewritten(id, didExpire, size, size);
     return true;
   }
 
@@ -256,7 +262,8 @@ export class Engine {
   }
 
   /** The queue for a new entry. */
-  queueFor(key: Uint8Array): Queue {
+  queueFor(key: Uint8Array, expiresAtMs: number): Queue {
+    if (this.settings.eviction === 'volatile') return expiresAtMs === 0 ? Queue.small : Queue.main;
     if (this.settings.eviction !== 's3fifo') return Queue.main;
     const view = new DataView(key.buffer, key.byteOffset, key.length);
     return this.ghosts.take(view, 0, key.length) ? Queue.main : Queue.small;
@@ -295,7 +302,7 @@ export class Engine {
       this.collections.owe(length);
     }
     entries.setRevision(id, revision);
-    this.#setExpiry(id, expiresAtMs);
+    const didExpire = this.#setExpiry(id, expiresAtMs);
     index?.change(hash, sharedId, offset, this.sharedId(id), entries.offset(id), revision, expiresAtMs);
     this.#contentTerm(id, length).add();
     if (isInTrees(oldFlags) && !isInTrees(flags)) this.collections.free(id);
@@ -304,6 +311,7 @@ export class Engine {
     const growth = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES - oldSize;
     this.#grow(growth);
     this.eviction.grew(id, growth);
+    this.#rewritten(id, didExpire, oldSize, oldSize + growth);
   }
 
   /** The group of the key of an entry. */
@@ -332,6 +340,7 @@ export class Engine {
     if ((this.entries.bits(id) & Bit.expires) !== 0) {
       this.expiry.set(id, Number.POSITIVE_INFINITY);
       this.entries.setExpires(id, false);
+      this.expiringBytes -= size;
     }
     this.eviction.leaving(id, size);
     this.sample.forget(id);
@@ -344,12 +353,21 @@ export class Engine {
     this.compactor.owe(length);
   }
 
-  #setExpiry(id: number, expiresAtMs: number): void {
+  /** Call it after a write of an entry that existed. */
+  #rewritten(id: number, didExpire: boolean, oldSize: number, size: number): void {
+    const expires = (this.entries.bits(id) & Bit.expires) !== 0;
+    this.expiringBytes += (expires ? size : 0) - (didExpire ? oldSize : 0);
+    if (expires !== didExpire) this.eviction.retimed(id);
+  }
+
+  /** Returns whether the entry had an expiry time. */
+  #setExpiry(id: number, expiresAtMs: number): boolean {
     const expires = (this.entries.bits(id) & Bit.expires) !== 0;
     if (expires || expiresAtMs !== 0) this.expiry.set(id, expiresAtMs === 0 ? Number.POSITIVE_INFINITY : expiresAtMs);
-    if (expires === (expiresAtMs !== 0)) return;
+    if (expires === (expiresAtMs !== 0)) return expires;
     this.entries.setExpires(id, !expires);
     this.groupExpiring[this.groupOf(id)]! += expires ? -1 : 1;
+    return expires;
   }
 
   /** The term of an entry in the state hash: its record (key, value, flags), revision and expiry time. */

@@ -7,7 +7,7 @@ import { Pages, pageOf } from './pages.js';
 export const Bit = {
   /** Two bits: the number of accesses, up to the limit of the policy. */
   touches: 0b0011,
-  /** The entry is in the small queue of S3-FIFO. */
+  /** The entry is in the small queue. */
   small: 0b0100,
   /** The entry has an expiry time. */
   expires: 0b1000,
@@ -16,7 +16,7 @@ export const Bit = {
 /** The bits on which the digest depends. */
 const hashedBits = Bit.touches | Bit.small;
 
-/** The queues of the eviction policies. Only S3-FIFO uses the second one. */
+/** The queues of the eviction policies. Only S3-FIFO and `volatile` put entries into the second one. */
 export const Queue = { main: 0, small: 1 } as const;
 export type Queue = (typeof Queue)[keyof typeof Queue];
 

@@ -22,6 +22,7 @@ export type { FrozenEntries, FrozenEntry } from './frozen-entries.js';
 export { hasExpired } from './has-expired.js';
 export type { KeyHash } from './hash.js';
 export {
+  canBeFull,
   ENTRY_OVERHEAD_BYTES,
   type EvictionPolicy,
   evictionPolicies,

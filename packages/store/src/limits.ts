@@ -1,7 +1,9 @@
+import { collectionTypeOf } from '@dcache/base';
 import type { Engine } from './engine.js';
 import { Queue } from './entries.js';
+import { createEviction } from './eviction.js';
 import { hasExpired } from './has-expired.js';
-import { ENTRY_OVERHEAD_BYTES } from './options.js';
+import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy } from './options.js';
 import type { SetResult } from './types.js';
 
 // Operations that keep the store within its limits of memory and time.
@@ -27,16 +29,15 @@ export function set(
     if (id !== 0) engine.remove(id, hash);
   } else {
     const oldSize = id === 0 ? 0 : engine.sizeOf(id);
-    if (eviction === 'none') {
-      if (engine.liveBytes - oldSize + size > maxBytes) return 'full';
-    } else {
+    if (canBeFull(eviction) && keptBytes(engine) - keptSizeOf(engine, id) + size > maxBytes) return 'full';
+    if (eviction !== 'none') {
       if (id !== 0) engine.touch(id);
       // A store can exceed a lowered limit for a while. A write must not increase the size further.
       const ceiling = Math.max(maxBytes, engine.liveBytes);
       while (engine.liveBytes - (id === 0 ? 0 : oldSize) + size > ceiling) if (evict(engine) === id) id = 0;
     }
     if (id !== 0) engine.replace(id, hash, key, value, revision, expiresAtMs, flags);
-    else engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key));
+    else engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key, expiresAtMs));
     trim(engine, TRIM_STEP);
   }
   engine.compactor.run();
@@ -45,14 +46,33 @@ export function set(
 
 /** See `Store.makeRoom`: evicts entries until `growth` more bytes fit. */
 export function makeRoom(engine: Engine, growth: number): SetResult {
-  const { maxBytes, eviction } = engine.settings;
+  const { maxBytes } = engine.settings;
   if (growth > maxBytes) return 'too-large';
-  if (eviction === 'none') return engine.liveBytes + growth > maxBytes ? 'full' : 'stored';
+  if (keptBytes(engine) + growth > maxBytes) return 'full';
   // As in `set`.
   const ceiling = Math.max(maxBytes, engine.liveBytes);
   while (engine.liveBytes + growth > ceiling) evict(engine);
   trim(engine, TRIM_STEP);
   return 'stored';
+}
+
+/** Logical bytes of the entries that the policy does not evict. */
+export function keptBytes({ settings: { eviction }, liveBytes, expiringBytes }: Engine): number {
+  return eviction === 'none' ? liveBytes : eviction === 'volatile' ? liveBytes - expiringBytes : 0;
+}
+
+/** The part of an entry in `keptBytes`. The id 0 has none. */
+export function keptSizeOf(engine: Engine, id: number): number {
+  const { eviction } = engine.settings;
+  const isKept = id !== 0 && (eviction === 'none' || (eviction === 'volatile' && engine.expiresAtMs(id) === 0));
+  return isKept ? engine.sizeOf(id) : 0;
+}
+
+/** See `Store.setEviction`. */
+export function setEviction(engine: Engine, policy: EvictionPolicy): void {
+  if (policy === engine.settings.eviction) return;
+  engine.settings.eviction = policy;
+  engine.eviction = createEviction(policy, engine, engine.eviction);
 }
 
 /** See `Store.advance`. */
@@ -81,18 +101,23 @@ export function setMaxBytes(engine: Engine, maxBytes: number, budget: number): n
 
 /** Evicts at most `budget` entries, until the store is within a lowered limit. */
 function trim(engine: Engine, budget: number): number {
-  if (engine.settings.eviction === 'none') return 0;
   let count = 0;
-  for (; count < budget && engine.liveBytes > engine.settings.maxBytes; count++) evict(engine);
+  for (; count < budget && engine.liveBytes > engine.settings.maxBytes; count++) {
+    if (keptBytes(engine) === engine.liveBytes) break;
+    evict(engine);
+  }
   return count;
 }
 
 /** Evicts an entry, and returns its former id. */
 function evict(engine: Engine): number {
   const id = engine.eviction.victim();
-  engine.onGone?.('evicted', engine.keyView(id), engine.entries.revision(id));
+  const key = engine.keyView(id);
+  const isLost = collectionTypeOf(engine.record.flags) !== undefined && engine.expiresAtMs(id) === 0;
+  if (isLost) engine.lostCollections++;
+  engine.onGone?.('evicted', key, engine.entries.revision(id), isLost);
   const hash = engine.hashOf(id);
-  if (engine.entries.queue(id) === Queue.small) {
+  if (engine.settings.eviction === 's3fifo' && engine.entries.queue(id) === Queue.small) {
     const view = engine.arena.views[engine.entries.segment(id)]!;
     engine.ghosts.push(view, engine.record.keyAt, engine.record.keyBytes, Math.floor((engine.entries.count - 1) * 0.9));
   }

@@ -7,14 +7,20 @@ import type { StoreSharing } from './sharing.js';
  * - `sieve`: one queue with one bit per entry; a moving hand skips entries that were accessed (Zhang et al., NSDI 2024).
  * - `s3fifo`: a small queue in front of the main one, and a list of evicted keys (Yang et al., SOSP 2023).
  * - `fifo`: the oldest entries.
+ * - `volatile`: as `sieve`, but only entries with an expiry time. Without them, as `none`.
  * - `none`: no entries. A write that does not fit is refused with `'full'`.
  */
-export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'none';
+export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none';
 
-export const evictionPolicies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'none'];
+export const evictionPolicies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'volatile', 'none'];
 
 export function isEvictionPolicy(text: string): text is EvictionPolicy {
   return evictionPolicies.some((policy) => policy === text);
+}
+
+/** Whether a policy refuses writes rather than evicting any entry. */
+export function canBeFull(policy: EvictionPolicy): boolean {
+  return policy === 'none' || policy === 'volatile';
 }
 
 export interface StoreOptions {
@@ -47,7 +53,7 @@ export type GroupOf = (bytes: Uint8Array, at: number, keyBytes: number) => numbe
 /** Replicated settings. They must be equal on all replicas, so snapshots contain them. */
 export interface Settings {
   maxBytes: number;
-  readonly eviction: EvictionPolicy;
+  eviction: EvictionPolicy;
   readonly maxKeyBytes: number;
   readonly maxValueBytes: number;
 }

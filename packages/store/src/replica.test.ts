@@ -9,7 +9,7 @@ function bytesOf(chunks: Iterable<Uint8Array>): Buffer {
   return Buffer.concat([...chunks]);
 }
 
-for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const satisfies readonly EvictionPolicy[]) {
+for (const eviction of ['sieve', 's3fifo', 'fifo', 'volatile', 'none'] as const satisfies readonly EvictionPolicy[]) {
   test(`${eviction}: replicas are equal after each operation, even if one was restored from a snapshot`, () => {
     const random = new SeededRandom(eviction.length);
     const maxBytes = 150_000;

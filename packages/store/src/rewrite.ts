@@ -29,7 +29,8 @@ export function edit(
     if (id !== 0) engine.remove(id, hash);
   } else {
     const { value, flags } = collections.encode(collection);
-    if (id === 0) id = engine.insert(hash, key, value, revision, newExpiresAtMs, flags, engine.queueFor(key));
+    if (id === 0)
+      id = engine.insert(hash, key, value, revision, newExpiresAtMs, flags, engine.queueFor(key, newExpiresAtMs));
     else {
       engine.touch(id);
       engine.replace(id, hash, key, value, revision, engine.expiresAtMs(id), flags);
@@ -51,7 +52,7 @@ export function assign(
   if (collection.size === 0) return collection.discard();
   const hash = engine.local.hash(key, 0, key.length);
   const { value, flags } = collections.encode(collection);
-  const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key));
+  const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key, expiresAtMs));
   if (isInTrees(flags)) collections.setRoots(id, collection.roots);
   engine.compactor.run();
 }
@@ -125,7 +126,8 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   const bytes = engine.read(id);
   const { valueAt, end, flags } = engine.record;
   const value = bytes.slice(valueAt, end);
-  const copy = engine.insert(hash, to, value, revision, engine.expiresAtMs(id), flags, engine.queueFor(to));
+  const expiresAtMs = engine.expiresAtMs(id);
+  const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, engine.queueFor(to, expiresAtMs));
   if (isInTrees(flags)) engine.collections.copy(id, copy);
   engine.compactor.run();
 }

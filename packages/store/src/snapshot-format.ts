@@ -48,7 +48,7 @@ export const EntryBit = {
   unknown: 0x80,
 } as const;
 /** The index of a policy is its number in the snapshot. */
-export const POLICIES: readonly EvictionPolicy[] = ['none', 'fifo', 'sieve', 's3fifo'];
+export const POLICIES: readonly EvictionPolicy[] = ['none', 'fifo', 'sieve', 's3fifo', 'volatile'];
 
 /** Maximum size of a payload, in bytes. Writers stay far below it, unless a key exceeds its limit: see `Damage`. */
 const MAX_PAYLOAD_BYTES = 65 << 20;

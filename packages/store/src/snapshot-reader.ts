@@ -129,7 +129,7 @@ export class SnapshotReader implements StoreRestorer {
     if (eviction === undefined)
       throw new StoreError(
         'unsupported-snapshot',
-        `the snapshot has eviction policy ${policy}; this version knows 0 to 3`,
+        `the snapshot has eviction policy ${policy}; this version knows 0 to ${POLICIES.length - 1}`,
       );
     const settings = {
       eviction,
@@ -208,9 +208,7 @@ export class SnapshotReader implements StoreRestorer {
     const touches = bits & EntryBit.touches;
     if (this.#entriesLeft-- === 0) throw corrupt('it has more entries than its header says');
     this.#hasDuplicates ||= engine.has(key, hash);
-    if (touches > engine.eviction.maxTouches) throw corrupt(`an entry counts ${touches} touches`);
     const queue = (bits & EntryBit.small) === 0 ? Queue.main : Queue.small;
-    if (queue === Queue.small && engine.settings.eviction !== 's3fifo') throw corrupt('an entry is in no queue');
     this.#checkCollection(value, flags);
     const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, queue);
     if (touches !== 0) engine.entries.setTouches(id, touches);

@@ -170,8 +170,6 @@ test('an entry with impossible data is refused, and the error says why', () => {
     new Store().restore().write(Buffer.concat([header(policy, entries.length), ...frames]));
   };
   write(2, entry(1));
-  assert.throws(() => write(2, entry(2)), /counts 2 touches/);
-  assert.throws(() => write(2, entry(4)), /in no queue/);
   assert.throws(() => write(2, entry(0x80)), /has the bits 0x80/);
   assert.throws(() => write(2, entry(0, [1, 0x6b, 10, ...new Uint8Array(10)])), /a value of 10/);
   assert.throws(() => write(2, entry(0x40, [1, 0x6b, 9]), entry(0)), /a value ends in the middle/);

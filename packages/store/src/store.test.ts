@@ -148,7 +148,7 @@ test('the error for an invalid option names it, its value and what is allowed', 
   assert.throws(() => new Store({ maxValueBytes: 2 ** 31 }), /maxValueBytes/);
   assert.throws(() => new Store({ seed: 0.5 }), /seed/);
   assert.throws(() => new Store({ segmentBytes: 1 }), /segmentBytes/);
-  assert.throws(() => new Store({ eviction: 'lru' as 'sieve' }), /one of sieve, s3fifo, fifo, none, got lru/);
+  assert.throws(() => new Store({ eviction: 'lru' as 'sieve' }), /one of sieve, s3fifo, fifo, volatile, none, got lru/);
 });
 
 test('the store works with a hash function that returns the same hash for all keys', () => {

@@ -3,8 +3,8 @@ import { CollectionStore } from './collection-store.js';
 import { Engine } from './engine.js';
 import { viewOf } from './engine-view.js';
 import { type FrozenEntries, frozenEntries } from './frozen-entries.js';
-import { advance, makeRoom, set, setMaxBytes } from './limits.js';
-import { integer, type Local, resolveOptions, type StoreOptions } from './options.js';
+import { advance, keptBytes, keptSizeOf, makeRoom, set, setEviction, setMaxBytes } from './limits.js';
+import { type EvictionPolicy, integer, type Local, resolveOptions, type StoreOptions } from './options.js';
 import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './rewrite.js';
 import { metaOf, scan, scanFrom } from './scan.js';
 import { MIN_INDEX_BYTES } from './shared-layout.js';
@@ -35,7 +35,7 @@ const noValue = new Uint8Array();
 
 /**
  * The entries of one replica. All methods that change the replicated state (`set`, `expire`, `delete`, `clear`, `touch`,
- * `advance`, `setMaxBytes`, `restore`) are deterministic. Replicas that apply the same calls in the same order have the same
+ * `advance`, `setMaxBytes`, `setEviction`, `restore`) are deterministic. Replicas that apply the same calls in the same order have the same
  * `stateHash()`, entries and results, also if one of them started from a snapshot. Reads only change the local sample of
  * `takeTouched`.
  *
@@ -47,6 +47,7 @@ export class Store extends CollectionStore {
   #onGone: GoneListener | undefined;
   /** Counts of the engines that `clear` and `restore` have replaced. */
   #pastEvictions = 0;
+  #pastLost = 0;
   #pastExpirations = 0;
   /** How many times the engine was replaced. */
   #engines = 0;
@@ -292,6 +293,16 @@ export class Store extends CollectionStore {
     return setMaxBytes(this.engine, integer('maxBytes', maxBytes, 0, Number.MAX_SAFE_INTEGER), budget);
   }
 
+  /** Changes the policy in constant time, and keeps all entries. */
+  setEviction(policy: EvictionPolicy): void {
+    setEviction(this.engine, policy);
+  }
+
+  /** Logical bytes of the entries that the policy does not evict: of all, or of the one with this key. */
+  keptBytes(key?: Uint8Array): number {
+    return key ? keptSizeOf(this.engine, this.engine.find(key)) : keptBytes(this.engine);
+  }
+
   /**
    * Returns a page of entries. An entry that exists during the whole scan is returned exactly once; one that is added or removed
    * meanwhile, at most once. A page visits at most 10,000 entries, so with a rare prefix it can be empty without being the last.
@@ -350,6 +361,7 @@ export class Store extends CollectionStore {
       maxBytes: engine.maxBytes,
       allocatedBytes: engine.allocatedBytes,
       evictions: this.#pastEvictions + engine.evictions,
+      lostCollections: this.#pastLost + engine.lostCollections,
       expirations: this.#pastExpirations + engine.expirations,
     };
   }
@@ -374,6 +386,7 @@ export class Store extends CollectionStore {
     engine.onGone = this.#onGone;
     engine.peakBytes = Math.max(engine.peakBytes, this.engine.peakBytes);
     this.#pastEvictions += this.engine.evictions;
+    this.#pastLost += this.engine.lostCollections;
     this.#pastExpirations += this.engine.expirations;
     this.engine = engine;
     this.#publish();

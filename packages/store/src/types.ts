@@ -12,7 +12,7 @@ export interface SetMeta {
 
 /**
  * - `stored`: the entry was written. If its `expiresAtMs` has already passed, it does not exist afterwards.
- * - `full`: there is no space, and the policy is `none`. Nothing has changed.
+ * - `full`: there is no space, and the policy cannot evict enough. Nothing has changed.
  * - `too-large`: the key, the value or the entry exceeds its limit. Nothing has changed.
  */
 export type SetResult = 'stored' | 'full' | 'too-large';
@@ -107,6 +107,8 @@ export interface StoreStats {
   readonly allocatedBytes: number;
   /** Number of evicted entries since this object was created. Local, not replicated. */
   readonly evictions: number;
+  /** The part of `evictions` that were collections without an expiry time, such as queues. */
+  readonly lostCollections: number;
   /** Number of expired entries since this object was created. Local, not replicated. */
   readonly expirations: number;
 }
@@ -120,6 +122,6 @@ export interface EntryCount {
 
 /**
  * Called for each entry that expires or is evicted. `key` is a view that is valid until the listener returns. The listener must not
- * call the store.
+ * call the store. `isLost` is true for an entry that counts in `StoreStats.lostCollections`.
  */
-export type GoneListener = (why: 'expired' | 'evicted', key: Uint8Array, revision: number) => void;
+export type GoneListener = (why: 'expired' | 'evicted', key: Uint8Array, revision: number, isLost?: boolean) => void;

@@ -27,8 +27,11 @@ test('a Set becomes a command with the key as bytes', () => {
 
 test('an empty key, a large value and a miss are errors with a code', () => {
   assert.throws(() => grpcSetCommand(grpcSetRequest('', new Uint8Array()), defaultLimits), { code: 'bad-argument' });
-  assert.throws(() => grpcSetCommand(grpcSetRequest('k', new Uint8Array(1_048_577)), defaultLimits), {
-    code: 'too-large',
-  });
+  assert.throws(
+    () => grpcSetCommand(grpcSetRequest('k', new Uint8Array(defaultLimits.maxValueBytes + 1)), defaultLimits),
+    {
+      code: 'too-large',
+    },
+  );
   assert.throws(() => grpcGetResponse(undefined), { code: 'not-found' });
 });

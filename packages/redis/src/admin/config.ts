@@ -1,6 +1,7 @@
 import { parseSize } from '@dcache/base';
 import {
   CommandType,
+  type ConfigureCommand,
   checkReply,
   databaseCount,
   ok,
@@ -9,13 +10,15 @@ import {
   RespMap,
   type RespReply,
 } from '@dcache/protocol/commands';
+import { evictionPolicies, isEvictionPolicy } from '@dcache/store';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import { type EncodingLimits, limitName } from '../shared/encodings.js';
 import { parseFlags } from '../shared/notifications.js';
 import { syntaxError, textOf, word } from '../syntax/arguments.js';
 import { matches } from '../syntax/glob.js';
 import { blockEntries } from '../types/streams.js';
-import { countsWith, frequencySetting, policyOf, setCounting } from './hot-keys.js';
+import { parsePolicy, policyOf } from './eviction-policy.js';
+import { frequencySetting, setCounting } from './hot-keys.js';
 
 /** The settings of Redis that programs use. The others do not exist. */
 function configuration({ server }: RespClient): Readonly<Record<string, string>> {
@@ -23,6 +26,7 @@ function configuration({ server }: RespClient): Readonly<Record<string, string>>
   return {
     appendonly: 'no',
     databases: String(server.engine?.databases ?? databaseCount),
+    ...(server.engine ? {} : { eviction: server.data.eviction }),
     'latency-monitor-threshold': String(server.metrics.slow.thresholdMs),
     ...limitsOf(server),
     ...(server.maxClients === undefined ? {} : { maxclients: String(server.maxClients) }),
@@ -57,8 +61,17 @@ type Change = (client: RespClient) => Promise<void> | void;
  */
 const changes: Readonly<Record<string, (text: string, server: RespServer) => Change>> = {
   'maxmemory-policy': (text, server) => {
-    const isOn = countsWith(text, server);
-    return () => setCounting(isOn, server);
+    const { eviction, counts } = parsePolicy(text, server.data.eviction);
+    return async () => {
+      if (eviction !== server.data.eviction) await configure(server, { only: 'eviction', eviction });
+      if (counts !== undefined) setCounting(counts, server);
+    };
+  },
+  eviction: (text, server) => {
+    const eviction = text.toLowerCase();
+    if (!isEvictionPolicy(eviction))
+      throw new RespError(`argument(s) must be one of the following: ${evictionPolicies.join(', ')}`);
+    return () => configure(server, { only: 'eviction', eviction });
   },
   [frequencySetting]: (text, server) => {
     if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
@@ -85,12 +98,24 @@ const changes: Readonly<Record<string, (text: string, server: RespServer) => Cha
   },
   maxmemory: (text) => {
     const maxBytes = bytesOf(text);
-    return async ({ server }) => {
-      const { eviction } = server.data;
-      checkReply(await server.data.write({ type: CommandType.configure, maxBytes, eviction }));
-    };
+    return ({ server }) => configure(server, { only: 'maxBytes', maxBytes });
   },
 };
+
+/** The settings that are in the log. */
+const replicated: ReadonlySet<string> = new Set(['maxmemory', 'maxmemory-policy', 'eviction']);
+
+/** Resolves when this node has applied all acknowledged changes of these settings. */
+function caughtUp(server: RespServer): Promise<void> | undefined {
+  return server.hasCache ? server.cache.look({ level: 'linearizable' }, () => {}) : undefined;
+}
+
+async function configure(server: RespServer, change: Partial<Omit<ConfigureCommand, 'type'>>): Promise<void> {
+  const { data } = server;
+  const present = { maxBytes: data.usage.stats().maxBytes, eviction: data.eviction };
+  checkReply(await data.write({ type: CommandType.configure, ...present, ...change }));
+  await caughtUp(server);
+}
 
 /** Returns a function that undoes all later `CONFIG SET`, except for the limits of the cache, which are in its state. */
 export function keepSettings(server: RespServer): () => void {
@@ -125,11 +150,12 @@ export function config(args: Arguments, client: RespClient): RespReply | Promise
 /** Changes all of the settings or none. */
 async function set(args: Arguments, client: RespClient): Promise<RespReply> {
   if (args.length % 2 !== 0) throw syntaxError();
-  const now = configuration(client);
   const pairs = Array.from({ length: args.length / 2 }, (_, at) => ({
     given: textOf(args[2 * at]!),
     text: textOf(args[2 * at + 1]!),
   }));
+  if (pairs.some(({ given }) => replicated.has(presentName(given)))) await caughtUp(client.server);
+  const now = configuration(client);
   for (const { given } of pairs)
     if (!Object.hasOwn(now, presentName(given)))
       throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);

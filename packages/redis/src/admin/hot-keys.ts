@@ -4,21 +4,7 @@ import type { Arguments, RespServer } from '../command/command.js';
 /** The setting of CONFIG that turns the counting of `KeyFrequencies` on. Redis does not have it. */
 export const frequencySetting = 'track-key-frequency';
 
-type Parts = Pick<RespServer, 'data' | 'metrics' | 'clock'>;
-
-/** The closest eviction policy of Redis. Programs that must not lose keys ask for it. */
-export function policyOf({ data, metrics }: Parts): string {
-  if (data.eviction === 'none') return 'noeviction';
-  return metrics.frequencies.isOn ? 'allkeys-lfu' : 'allkeys-lru';
-}
-
-/** Whether uses are counted after `maxmemory-policy` is set. Throws a `RespError` if the policy evicts other keys than this node may. */
-export function countsWith(policy: string, { data }: Parts): boolean {
-  const name = policy.toLowerCase();
-  if (data.eviction !== 'none' && ['allkeys-lfu', 'allkeys-lru'].includes(name)) return name === 'allkeys-lfu';
-  const advice = `: --eviction decides what is evicted. For OBJECT FREQ, set ${frequencySetting} to yes`;
-  throw new RespError(`can't set immutable config${name.endsWith('-lfu') ? advice : ''}`);
-}
+type Parts = Pick<RespServer, 'metrics' | 'clock'>;
 
 export function setCounting(isOn: boolean, { metrics, clock }: Parts): void {
   if (isOn) metrics.frequencies.start(clock);

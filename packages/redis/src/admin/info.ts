@@ -5,7 +5,7 @@ import { copiesOf } from '../rdb/sync/commands.js';
 import { places } from '../shared/topology.js';
 import { textOf } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
-import { policyOf } from './hot-keys.js';
+import { policyOf } from './eviction-policy.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
 

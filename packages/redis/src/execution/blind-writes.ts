@@ -7,6 +7,7 @@ import {
   type TransactionWrite,
 } from '@dcache/protocol/commands';
 import { hasNoRoom } from '@dcache/state';
+import { canBeFull } from '@dcache/store';
 import type { Queued, RespClient } from '../command/command.js';
 import { checkRefused } from '../syntax/arguments.js';
 import { failureOf } from '../syntax/errors.js';
@@ -43,7 +44,7 @@ export async function writeBlindly(
   // During an upgrade, a marker key of a client can make the transaction fail. The general path reports this.
   if (reply.type !== ReplyType.ok) return undefined;
   const { results = [] } = reply;
-  if (cache.eviction === 'none' && results[0] && results.every(hasNoRoom)) checkRefused(results[0]);
+  if (canBeFull(cache.eviction) && results[0] && results.every(hasNoRoom)) checkRefused(results[0]);
   return places.map((place, at) => ('error' in place ? place.error : resultOf(queue[at]!, results[place.at])));
 }
 

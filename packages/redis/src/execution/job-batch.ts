@@ -1,6 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { toDcacheError } from '@dcache/protocol/commands';
 import type { Overlay } from '@dcache/state';
+import { canBeFull } from '@dcache/store';
 import type { Entries } from '../command/command.js';
 import type { RespData } from '../node/cache.js';
 import { forPart } from './entries.js';
@@ -32,7 +33,7 @@ export class UndoneError extends Error {
  * transaction of its own: behind a job that deletes something, others could add data without end.
  */
 export function isOverfull({ eviction, usage }: RespData): boolean {
-  if (eviction !== 'none') return false;
+  if (!canBeFull(eviction)) return false;
   const { liveBytes, maxBytes } = usage.stats();
   return liveBytes > maxBytes;
 }

@@ -23,6 +23,8 @@ export interface Metrics {
   ): void;
   doneTogether(series: Series, startMs: number, count: number, key: Uint8Array): void;
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void;
+  /** Call it with the message of an error that a client gets. */
+  noteError(protocol: string, message: string): void;
   observeRead(isHit: boolean): void;
 }
 

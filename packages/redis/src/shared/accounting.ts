@@ -99,6 +99,7 @@ export class Accounting {
 
   /** An error is sent to a client. Scripts can create any first word, so their number is limited. */
   repliedError({ message }: RespError): void {
+    this.#metrics.noteError('resp', message);
     const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
     if (this.errors.has(name) || this.errors.size < maxErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
   }

@@ -53,7 +53,7 @@ function visit({
       resources,
       data: cache,
       guard: new InputGuard(logger, clock),
-      limits: defaultLimits,
+      limits: { ...defaultLimits, maxValueBytes: 1_048_576 },
       metrics,
       clock,
       logger,

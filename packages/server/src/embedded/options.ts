@@ -21,7 +21,7 @@ export interface EmbeddedOptions {
   /** Memory limit of all keys, in bytes or as text such as `'64mb'`. That of the first cluster counts. Default 1 GiB. */
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
-  readonly eviction?: 'none' | 'sieve' | undefined;
+  readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;
   /** Also serves HTTP on the port, with Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean | undefined;
   /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000. */

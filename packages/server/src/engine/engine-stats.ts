@@ -29,6 +29,7 @@ export class EngineStats {
     maxBytes: 0,
     allocatedBytes: 0,
     evictions: 0,
+    lostCollections: 0,
     expirations: 0,
   };
 
@@ -75,6 +76,7 @@ export class EngineStats {
         maxBytes: sum('maxmemory'),
         allocatedBytes: sum('used_memory'),
         evictions: sum('evicted_keys'),
+        lostCollections: 0,
         expirations: sum('expired_keys'),
       };
       if (this.#isGone) this.#logger.info({}, 'the engine can be reached again');

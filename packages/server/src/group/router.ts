@@ -28,7 +28,7 @@ import { isMember, Reader, type ReplicaView } from './reader.js';
 export interface RouterOptions extends ReplicaView {
   readonly groupCommit: GroupCommit;
   readonly forwarder: Forwarder;
-  readonly gate?: Pick<FeatureGate, 'forLeader'>;
+  readonly gate?: Pick<FeatureGate, 'forLeader' | 'isReadBy'>;
   readonly clock: Clock;
   /** Maximum time for which a request waits for a leader, in milliseconds. */
   readonly requestTimeoutMs: number;
@@ -197,7 +197,8 @@ export class Router implements CommandHandler {
    */
   #forwardOnce(leader: number, write: PendingWrite): boolean {
     const { command } = write;
-    if (!takesSession(command) || command.session || this.#forLeader(leader, command) !== command) return false;
+    if (!takesSession(command) || command.session || this.#parts.gate?.isReadBy(leader, command) === false)
+      return false;
     write.session = this.#session.next();
     if (!write.session) return false;
     this.#parts.forwarder.add(leader, write);

@@ -72,7 +72,7 @@ export class ThreadServer {
     this.#state = state;
     this.#reader = new SharedReader(start.store, receive);
     this.#slow = new ThreadSlowLog(settings.slowRequestMs, clock);
-    const metrics = new RequestMetrics(this.#slow, { frequencies: new KeyFrequencies(start.frequencies) });
+    const metrics = new RequestMetrics(this.#slow, { logger, frequencies: new KeyFrequencies(start.frequencies) });
     this.#metrics = metrics;
     const cache = new ThreadCache({
       link,

@@ -13,7 +13,8 @@ export interface MemberFeatures {
 
 /**
  * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an upgrade, commands
- * get the form of the earlier version until every member runs this one. A level that the log has used once stays allowed.
+ * get the form of the earlier version until every member runs this one. A level that the log has used once stays allowed. Both
+ * conversions throw a `DcacheError` for a command without such a form.
  */
 export class FeatureGate {
   readonly #members: MemberFeatures;
@@ -34,8 +35,13 @@ export class FeatureGate {
 
   /** The command in a form that the leader can read. Call it on a follower, before it forwards the command. */
   forLeader(leader: number, command: Command): Command {
+    return this.isReadBy(leader, command) ? command : earlierForm(command);
+  }
+
+  /** Whether a member can read the command as it is. */
+  isReadBy(id: number, command: Command): boolean {
     const level = levelOf(command);
-    return level <= this.#members.appliedLevel() || this.#reads(leader, level) ? command : earlierForm(command);
+    return level <= this.#members.appliedLevel() || this.#reads(id, level);
   }
 
   #reads(id: number, level: number): boolean {

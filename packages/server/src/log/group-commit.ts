@@ -163,8 +163,15 @@ export class GroupCommit {
       if (settled) await settled;
       // Nothing is awaited between this check and the proposal.
       batch = withoutOutdated(waiting, this.#parts.term());
+      const commands: Command[] = [];
+      batch = batch.filter((one) => {
+        try {
+          return commands.push(this.#parts.readable(one.command));
+        } catch (error) {
+          return void one.reject(error);
+        }
+      });
       if (batch.length === 0) return;
-      const commands = batch.map(({ command }) => this.#parts.readable(command));
       const data = encodeLogEntry({ stampMs: this.#time.stamp(), commands }, totalBytes(batch));
       const maxBytes = data.length > maxBatchBytes ? this.#parts.maxBytes(commands) : maxBatchBytes;
       if (data.length > maxBytes) throw entryTooLarge(data.length, maxBytes);

@@ -24,16 +24,13 @@ function said(
 
 test('if the given limits differ from those of the cluster, one warning names them', () => {
   assert.deepEqual(said({ maxBytes: 2 ** 30 }, founded, founded), [
-    'the cluster was bootstrapped with --max-bytes 67108864; --max-bytes 1073741824 of this node has no effect: only a new cluster uses it',
+    'the cluster has --max-bytes 67108864; --max-bytes 1073741824 of this node has no effect: only a new cluster uses it, and CONFIG SET changes a running one',
   ]);
   assert.match(
     said({ maxBytes: 2 ** 30, eviction: 'fifo' }, founded)[0]!,
     /--max-bytes 67108864 and --eviction none; --max-bytes 1073741824 and --eviction fifo of this node have no effect/,
   );
-  assert.match(
-    said({ maxBytes: founded.maxBytes, eviction: 'sieve' }, founded)[0]!,
-    /with --eviction none; --eviction/,
-  );
+  assert.match(said({ maxBytes: founded.maxBytes, eviction: 'sieve' }, founded)[0]!, /has --eviction none; --eviction/);
 });
 
 test('there is no warning if the limits are equal or were not given', () => {
@@ -75,7 +72,7 @@ test('a joining node reports the limits of the cluster, and the founder reports 
     servers.push(await start('silent', { addr: addrs[0], join: [addr] }));
     servers.push(await start('other', { addr: addrs[1], join: [addr], maxBytes: 2 ** 30 }));
     await until('all are ready', () => servers.every((server) => server.isReady));
-    const about = warnings.filter(([, line]) => line.includes('was bootstrapped with'));
+    const about = warnings.filter(([, line]) => line.includes('the cluster has'));
     assert.deepEqual(
       about.map(([node]) => node),
       ['other'],

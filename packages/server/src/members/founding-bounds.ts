@@ -35,7 +35,7 @@ export class FoundingBounds {
     const [have, none] = differing.length > 1 ? ['have', 'these'] : ['has', 'it'];
     this.#logger.warn(
       { id, maxBytes, eviction },
-      `the cluster was bootstrapped with ${said}; ${of(2)} of this node ${have} no effect: only a new cluster uses ${none}`,
+      `the cluster has ${said}; ${of(2)} of this node ${have} no effect: only a new cluster uses ${none}, and CONFIG SET changes a running one`,
     );
   }
 }

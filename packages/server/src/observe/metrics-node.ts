@@ -196,6 +196,11 @@ function storeFamilies(store: StoreStats): Family[] {
     gauge('store_max_bytes', 'The limit of the logical bytes.', store.maxBytes),
     gauge('store_allocated_bytes', 'Memory taken for entries and indexes.', store.allocatedBytes),
     counter('store_evictions_total', 'Entries thrown away to make room.', store.evictions),
+    counter(
+      'store_evicted_collections_total',
+      'Evicted collections that had no TTL, such as queues.',
+      store.lostCollections,
+    ),
     counter('store_expirations_total', 'Entries whose time was over.', store.expirations),
   ];
 }

@@ -67,6 +67,8 @@ export class RequestMetrics {
   /** Set if every request is logged. */
   readonly #debug: Logger | undefined;
   readonly #redisEffects = new Map<string, 'read' | 'write'>();
+  /** Set until a value was refused. */
+  #logger: Logger | undefined;
   #lastId = 0;
   /** The keys of Redis commands are counted by `Accounting`, because they can be many and belong to a database. */
   readonly frequencies: KeyFrequencies;
@@ -78,6 +80,7 @@ export class RequestMetrics {
     slow: SlowLog,
     parts: {
       readonly tracing?: Tracing;
+      readonly logger?: Logger;
       readonly debug?: Logger | undefined;
       readonly frequencies?: KeyFrequencies;
     } = {},
@@ -85,6 +88,7 @@ export class RequestMetrics {
     this.slow = slow;
     this.frequencies = parts.frequencies ?? new KeyFrequencies();
     this.#tracing = parts.tracing;
+    this.#logger = parts.logger;
     this.#debug = parts.debug;
   }
 
@@ -138,6 +142,7 @@ export class RequestMetrics {
     series.observe(ms / 1_000);
     if (this.frequencies.isOn && !error) this.#countKey(series, about.key);
     if (error) this.failed(series.protocol, error.code);
+    if (error) this.noteError(series.protocol, error.message);
     if (ms >= this.slow.floorMs) this.slow.note(series, ms, about.key, error?.code);
     if (this.#debug) this.#tell(this.#debug, series, ms, about);
     if (this.#tracing?.isOn) {
@@ -171,6 +176,16 @@ export class RequestMetrics {
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void {
     const name = `${protocol} ${code}`;
     this.#errors.set(name, (this.#errors.get(name) ?? 0) + 1);
+  }
+
+  /** Logs the first refusal of a large value, because caches often ignore the errors of their writes. */
+  noteError(protocol: string, message: string): void {
+    if (!this.#logger || !/--max-value-bytes|proto-max-bulk-len/.test(message)) return;
+    this.#logger.warn(
+      { protocol, error: message.slice(0, 200) },
+      'refused a value above --max-value-bytes, which its client may not report; raise the limit on all nodes, up to 32mb. Further cases are not logged',
+    );
+    this.#logger = undefined;
   }
 
   /** Returns all counts, and begins again at 0. */

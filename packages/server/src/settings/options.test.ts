@@ -20,7 +20,7 @@ test('missing options have the defaults of the reference', () => {
   assert.match(options.dataDir, /dcache$/);
   assert.deepEqual(options.join, []);
   assert.equal(options.readConsistency, 'linearizable');
-  assert.equal(options.maxValueBytes, 1_048_576);
+  assert.equal(options.maxValueBytes, 8 * 1_048_576);
   assert.equal(options.removeFailedAfterMs, 30_000);
   assert.equal(options.clientMemory, 536_870_912);
   assert.equal(options.httpIdleTimeoutMs, 620_000);
@@ -47,7 +47,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ standalone: true, join: ['a:1'] }, /--standalone cannot be used with --join/],
     [{ firstStartFile: 'first' }, /--first-start-file needs --bootstrap/],
     [{ lostMajority: 'stop' as 'wait' }, /--lost-majority is stop; it takes renew, wait/],
-    [{ eviction: 'lru' as 'sieve' }, /--eviction is lru; it takes sieve, s3fifo, fifo, none/],
+    [{ eviction: 'lru' as 'sieve' }, /--eviction is lru; it takes sieve, s3fifo, fifo, volatile, none/],
     [{ readConsistency: 'strong' as 'local' }, /--read-consistency is strong; it takes local, lease, linearizable/],
     [{ requestTimeoutMs: 0 }, /--request-timeout/],
     [{ trailingEntries: -1 }, /--trailing-entries/],

@@ -1,7 +1,7 @@
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Address, isUnspecified, parseAddress, parseSize } from '@dcache/base';
-import { maxDurationMs, maxLimits, parseDuration, ReadLevel } from '@dcache/protocol/commands';
+import { defaultLimits, maxDurationMs, maxLimits, parseDuration, ReadLevel } from '@dcache/protocol/commands';
 import { type EvictionPolicy, evictionPolicies } from '@dcache/store';
 import { parseEngine } from './engine-address.js';
 
@@ -48,7 +48,7 @@ export interface ServerOptions {
   readonly rpcPort?: number;
   /** Consistency level of reads without one. Default linearizable. */
   readonly readConsistency?: ReadLevel;
-  /** Maximum size of a value, in bytes. Default 1 MiB. */
+  /** Maximum size of a value, in bytes. Default 8 MiB. */
   readonly maxValueBytes?: number;
   /** Limit for the size of all entries, in bytes. Only used by the node that founds the cluster. Default 1 GiB. */
   readonly maxBytes?: number;
@@ -226,7 +226,12 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       options.readConsistency ?? ReadLevel.linearizable,
       Object.values(ReadLevel),
     ),
-    maxValueBytes: integer('max-value-bytes', options.maxValueBytes ?? 1_048_576, 1, maxLimits.maxValueBytes),
+    maxValueBytes: integer(
+      'max-value-bytes',
+      options.maxValueBytes ?? defaultLimits.maxValueBytes,
+      1,
+      maxLimits.maxValueBytes,
+    ),
     maxBytes: integer('max-bytes', options.maxBytes ?? 1_073_741_824, 1_048_576, Number.MAX_SAFE_INTEGER),
     eviction: choice('eviction', options.eviction ?? 'sieve', evictionPolicies),
     asked: { maxBytes: options.maxBytes, eviction: options.eviction },

@@ -200,7 +200,7 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       choices: Object.values(ReadLevel),
       description: 'consistency level of reads that name none: local, lease or linearizable',
     },
-    { name: 'max-value-bytes', kind: 'bytes', byDefault: '1mb', description: 'size limit of a value, up to 32mb' },
+    { name: 'max-value-bytes', kind: 'bytes', byDefault: '8mb', description: 'size limit of a value, up to 32mb' },
     {
       name: 'max-bytes',
       kind: 'bytes',

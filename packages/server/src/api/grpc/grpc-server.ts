@@ -7,9 +7,11 @@ import { nameFailure } from './failure.js';
 /** Maximum number of concurrent calls on one connection. The client delays further ones. */
 export const maxCalls = 1_000;
 
+type Parts = { readonly [Name in 'limits' | 'resources' | 'authorize' | 'metrics']: ApiOptions[Name] };
+
 /** Creates the server for the calls of clients, in the main thread or in an I/O thread. */
 export function grpcServer(
-  { limits, resources, authorize }: { readonly [Name in 'limits' | 'resources' | 'authorize']: ApiOptions[Name] },
+  { limits, resources, authorize, metrics }: Parts,
   options: Pick<GrpcServerOptions, 'logger' | 'clock' | 'otherwise'>,
 ): GrpcServer {
   keepByteOrderMarks();
@@ -19,7 +21,11 @@ export function grpcServer(
     maxCalls,
     ...(resources ? { requests: resources.requests, answers: resources.answers } : {}),
     ...(authorize ? { authorize: checkTokens(authorize) } : {}),
-    onFailure: nameFailure,
+    onFailure: (error, path) => {
+      if (error.fault === 'too-large' && error.details?.startsWith('a message'))
+        metrics?.noteError('grpc', `${error.details} (--max-value-bytes)`);
+      return nameFailure(error, path);
+    },
     isRepeatable: changesNothing,
     ...options,
   });

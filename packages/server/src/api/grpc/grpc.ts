@@ -31,7 +31,7 @@ export class GrpcApi {
   constructor(options: GrpcApiOptions) {
     const { handler, admin, pages, watches, near, limits, logger, clock, nowMs, authorize, hold, metrics, resources } =
       options;
-    this.#server = grpcServer({ limits, resources, authorize }, { logger, clock });
+    this.#server = grpcServer({ limits, resources, authorize, metrics }, { logger, clock });
     this.#server.addService(cacheService, unaryCalls(originalCacheCalls(handler, limits), logger, metrics));
     this.#server.addService(cacheServiceV1, {
       ...unaryCalls(cacheCalls(handler, limits, nowMs, pages), logger, metrics),

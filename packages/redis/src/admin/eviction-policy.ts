@@ -1,0 +1,26 @@
+/** The eviction policies by their names in Redis. */
+import { RespError } from '@dcache/protocol/commands';
+import { canBeFull, type EvictionPolicy } from '@dcache/store';
+import type { RespServer } from '../command/command.js';
+
+/** The closest policy of Redis, which evicts the same kind of keys. Programs that must not lose keys ask for it. */
+export function policyOf({ data, metrics }: Pick<RespServer, 'data' | 'metrics'>): string {
+  if (data.eviction === 'none') return 'noeviction';
+  return `${data.eviction === 'volatile' ? 'volatile' : 'allkeys'}-${metrics.frequencies.isOn ? 'lfu' : 'lru'}`;
+}
+
+/** What a value of `maxmemory-policy` asks for. `counts` tells whether uses of keys are counted. Throws a `RespError`. */
+export function parsePolicy(
+  text: string,
+  present: EvictionPolicy,
+): { readonly eviction: EvictionPolicy; readonly counts?: boolean } {
+  const name = text.toLowerCase();
+  if (name === 'noeviction') return { eviction: 'none' };
+  const [, keys, order] = /^(allkeys|volatile)-(lru|lfu)$/.exec(name) ?? [];
+  if (!keys)
+    throw new RespError(
+      'argument(s) must be one of the following: volatile-lru, volatile-lfu, allkeys-lru, allkeys-lfu, noeviction',
+    );
+  const forAll = canBeFull(present) ? 'sieve' : present;
+  return { eviction: keys === 'volatile' ? 'volatile' : forAll, counts: order === 'lfu' };
+}
