@@ -13,11 +13,13 @@ const packages = [
   ...['rolling-rate-limiter@0.4', 'redis@4', 'redis-om@0.4', 'apicache@1', 'express@4', 'redis3@npm:redis@3'],
   ...['@neshca/cache-handler@1', '@valkey/valkey-glide@2', 'node-resque@9', 'moleculer@0.14'],
   ...['@socket.io/redis-streams-adapter@0.3', 'socket.io@4', 'socket.io-client@4'],
+  ...['redis-commander@0.9', '@bull-board/api@9', '@bull-board/express@9'],
 ];
 const textOf = (name) => readFileSync(new URL(`../test/programs/${name}`, import.meta.url), 'utf8');
 const files = {
   'package.json': '{ "private": true, "type": "module" }',
   'programs.test.js': textOf('node-programs.test.mjs'),
+  'dashboards.test.js': textOf('dashboards.test.mjs'),
   'queue.test.js': textOf('queue-failover.test.mjs'),
 };
 const folder = installPacked('programs', files, packages);
@@ -26,12 +28,12 @@ if (isInstallOnly) process.exit();
 const bin = fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url));
 const nodes = [];
 for (const id of ['n1', 'n2', 'n3']) {
-  const [rpc, serf] = [await freePort(), `127.0.0.1:${await freePort()}`];
+  const [rpc, plain, serf] = [await freePort(), await freePort(), `127.0.0.1:${await freePort()}`];
   const place = nodes.length === 0 ? ['--bootstrap'] : ['--join', nodes[0].serf];
   const flags = ['--id', id, '--rpc-port', String(rpc), '--serf-addr', serf, '--http', '--resp', ...place];
-  const child = spawn(process.execPath, [bin, ...flags], { stdio: 'ignore' });
+  const child = spawn(process.execPath, [bin, ...flags, '--redis-port', String(plain)], { stdio: 'ignore' });
   process.on('exit', () => child.kill('SIGKILL'));
-  nodes.push({ rpc, serf, child });
+  nodes.push({ rpc, plain, serf, child });
 }
 for (const { rpc } of nodes)
   await eventually('every node has the data', async () => {
@@ -40,9 +42,15 @@ for (const { rpc } of nodes)
   });
 // Otherwise the tests would report to the test that runs this script.
 delete process.env.NODE_TEST_CONTEXT;
-const env = { PORTS: nodes.map(({ rpc }) => rpc).join(), BIN: bin };
+const env = {
+  PORTS: nodes.map(({ rpc }) => rpc).join(),
+  PLAIN_PORT: String(nodes[0].plain),
+  WEB_PORT: String(await freePort()),
+  BIN: bin,
+};
 try {
   console.log(run(process.execPath, ['--test', '--test-timeout=60000', 'programs.test.js'], folder, env));
+  console.log(run(process.execPath, ['--test', '--test-timeout=60000', 'dashboards.test.js'], folder, env));
   for (const { child } of nodes) child.kill('SIGKILL');
   console.log(run(process.execPath, ['--test', '--test-timeout=180000', 'queue.test.js'], folder, env));
 } catch (error) {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { eventually, freePort } from '@dcache/testing';
 import { DockerfileParser } from 'dockerfile-ast';
 import { parseAllDocuments } from 'yaml';
 import { clientBin, dcacheBin, run } from './harness.js';
@@ -91,27 +92,24 @@ test('the Dockerfile has several stages, runs as an unprivileged user, and has a
 test('the health check of the image detects whether the server responds', async () => {
   const text = DockerfileParser.parse(read('Dockerfile')).getHEALTHCHECKs()[0]!.getRawArgumentsContent()!;
   const [, script = ''] = JSON.parse(text.slice(text.indexOf('['))) as string[];
-  const args = [script.replace(/^\/app/, root)];
-  const { createServer } = await import('node:http');
-  let status = 200;
-  const server = createServer((request, response) => {
-    assert.equal(request.url, '/-/live');
-    response.writeHead(status).end();
-  });
-  // Any address of the machine except the usual one.
-  await new Promise<void>((resolve) => server.listen(0, '::1', resolve));
-  const { port } = server.address() as { port: number };
-  const check = () => run('env', [`DCACHE_RPC_PORT=${port}`, process.execPath, ...args]);
-  try {
-    assert.equal((await check()).code, 0);
-    status = 400;
-    assert.equal((await check()).code, 0, 'a port that speaks TLS');
-    status = 503;
-    assert.equal((await check()).code, 1);
-  } finally {
-    await new Promise((resolve) => server.close(resolve));
+  const check = async (port: number, ...flags: string[]): Promise<number | null> =>
+    (await run('env', [`DCACHE_RPC_PORT=${port}`, process.execPath, script.replace(/^\/app/, root), ...flags])).code;
+  for (const protocol of ['--resp', '--grpc', '--http']) {
+    const [port, serf, unused] = [await freePort(), await freePort(), await freePort()];
+    // Any address of the machine except the usual one.
+    const flags = [protocol, '--standalone', '--serf-addr', `[::1]:${serf}`, '--rpc-port', String(port)];
+    const node = spawn(process.execPath, [dcacheBin, ...flags], { stdio: 'ignore' });
+    try {
+      await eventually(`a node with ${protocol} is live`, async () => (await check(port, protocol)) === 0);
+      if (protocol !== '--http') continue;
+      await eventually('the flags of the node count', async () => (await check(unused, ...flags)) === 0);
+      assert.equal(await check(unused, protocol), 1, 'nobody there');
+      node.kill('SIGSTOP');
+      assert.equal(await check(port, protocol), 1, 'a stuck node');
+    } finally {
+      node.kill('SIGKILL');
+    }
   }
-  assert.equal((await check()).code, 1, 'nobody there');
 });
 
 interface Manifest {

@@ -42,9 +42,14 @@ test('every node names the leader as the master of any name, and the others as r
     const masters = (await redis.call('SENTINEL', 'MASTERS')) as unknown[][];
     assert.deepEqual(masters.map((state) => field(state, 'name')).sort(), ['any', 'mymaster']);
     assert.deepEqual(placesIn(masters), placesOf([leader, leader]));
-    // A client checks the role of the node that it was given, which may no longer lead.
-    const [role, , replicas] = (await redis.call('ROLE')) as [string, number, string[][]];
-    assert.deepEqual([role, replicas.map(([ip, port]) => `${ip}:${port}`).sort()], ['master', others]);
+    // A client compares the role with what the Sentinel has said.
+    const [role, ...about] = (await redis.call('ROLE')) as [string, unknown, unknown];
+    if (node !== leader) assert.deepEqual([role, ...about], ['slave', host, leader.rpcPort, 'connected', 0]);
+    else
+      assert.deepEqual(
+        [role, (about[1] as string[][]).map(([ip, port]) => `${ip}:${port}`).sort()],
+        ['master', others],
+      );
     const info = await redis.info('replication');
     assert.match(info, /^role:master\r$/m);
     assert.deepEqual([...info.matchAll(/ip=(.+),port=(\d+)/g)].map(([, ip, port]) => `${ip}:${port}`).sort(), others);

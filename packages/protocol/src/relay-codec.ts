@@ -19,6 +19,7 @@ export const RelayTopic = {
   answer: 5,
   notify: 6,
   readerScript: 7,
+  masterName: 8,
 } as const;
 
 export interface RelayMessage {

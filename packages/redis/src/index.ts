@@ -33,6 +33,7 @@ export { setDebugMode } from './scripts/debug/mode.js';
 export { isForScripts } from './scripts/evaluate.js';
 export { Accounting } from './shared/accounting.js';
 export { type FunctionFlag, FunctionLibraries } from './shared/function-libraries.js';
+export type { RespRole } from './shared/roles.js';
 export type { SubscriptionKind } from './shared/subscriptions.js';
 export { textOf, word } from './syntax/arguments.js';
 export { type Argument, parseSyntax } from './syntax/command-syntax.js';

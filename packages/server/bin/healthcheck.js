@@ -1,15 +1,9 @@
-// The health check of the image: exits with 0 if the node in this container answers. --serf-addr can bind any address of
-// the container, so all are tried. A port that speaks TLS answers plain HTTP with 400, and lives.
-import { networkInterfaces } from 'node:os';
+// The health check of the image. Its arguments are those of the node; by default, those of the first process of the container.
+import { readFileSync } from 'node:fs';
+import { isLive } from '../dist/observe/liveness.js';
 
-const port = process.env.DCACHE_RPC_PORT ?? 9200;
-const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
-const hosts = ['127.0.0.1', ...addresses].map((host) => (host.includes(':') ? `[${host}]` : host));
-const answers = hosts.map(async (host) => {
-  const { status } = await fetch(`http://${host}:${port}/-/live`);
-  if (status >= 500) throw new Error(`status ${status}`);
-});
-Promise.any(answers).then(
-  () => process.exit(0),
-  () => process.exit(1),
-);
+const own = process.argv.slice(2);
+const first = own.length > 0 ? [] : readFileSync('/proc/1/cmdline', 'utf8').split('\0').slice(0, -1);
+// Before the flags, there can be an init program, Node.js and the path of the program.
+const args = own.length > 0 ? own : first.slice(first.findLastIndex((word) => /(^|\/)dcache(\.js)?$/.test(word)) + 1);
+process.exit((await isLive(args, process.env)) ? 0 : 1);

@@ -31,6 +31,7 @@ import type { ServerStatus } from './observe/status.js';
 import { featureLevel } from './peers/handshake.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from './settings/program-options.js';
+import { portInTags, type RedisPorts } from './settings/redis-ports.js';
 import { depart, takeDown } from './shutdown.js';
 import { WatchService } from './watch/watch-service.js';
 
@@ -119,6 +120,8 @@ export class Server implements CommandHandler {
       near,
       time,
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
+      portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
+      canServe: () => group.hasLeader,
       ...(sharing && {
         makePort: async (port, apis) => {
           const { threadPort } = await import('./io/thread-port.js');
@@ -155,6 +158,11 @@ export class Server implements CommandHandler {
   /** `host:port` for clients and other nodes; empty before `start`. */
   get rpcAddr(): string {
     return this.#localNode.rpcAddr;
+  }
+
+  /** The ports of `redisPort`, `redisClusterPort` and `sentinelPort`, by their roles; empty before `start`. */
+  get redisPorts(): RedisPorts {
+    return this.#apiServer.redisPorts;
   }
 
   /**
@@ -242,7 +250,7 @@ export class Server implements CommandHandler {
     const [localNode, group, lifecycle] = [this.#localNode, this.#group, this.#lifecycle];
     await localNode.open(() => group.stateMachine.revision > foundingRevision);
     lifecycle.checkStarting();
-    await localNode.setAddress(await this.#bind());
+    await localNode.setAddress(await this.#bind(), this.#apiServer.redisPorts);
     lifecycle.checkStarting();
     this.#readiness.start();
     if (!localNode.expectsOthers) return this.#enterCluster();

@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import { formatAddress } from '@dcache/base';
 import { listenAddresses } from '@dcache/serf';
 import type { ResolvedOptions } from './settings/options.js';
+import { redisPorts } from './settings/redis-ports.js';
 
 /** A port that the node binds, and the flag that changes it. */
 interface OwnPort {
@@ -19,12 +20,18 @@ interface OwnPort {
  */
 export async function describeTakenPorts(
   error: unknown,
-  { serfAddress, rpcPort, serfRpc, engine }: Pick<ResolvedOptions, 'serfAddress' | 'rpcPort' | 'serfRpc' | 'engine'>,
+  settings: Pick<
+    ResolvedOptions,
+    'serfAddress' | 'rpcPort' | 'serfRpc' | 'engine' | (typeof redisPorts)[number]['option']
+  >,
 ): Promise<unknown> {
   if ((error as { code?: unknown } | undefined)?.code !== 'address-in-use') return error;
+  const { serfAddress, rpcPort, serfRpc, engine } = settings;
   const { host } = serfAddress;
   const ports: OwnPort[] = [{ flag: '--rpc-port', host, port: rpcPort, hasUdp: false }];
   if (engine === undefined) ports.push({ flag: '--addr', host, port: serfAddress.port, hasUdp: true });
+  for (const { option, flag } of redisPorts)
+    ports.push({ flag: `--${flag}`, host, port: settings[option] ?? 0, hasUdp: false });
   if (serfRpc) ports.push({ flag: '--serf-rpc', ...serfRpc, hasUdp: false });
   const taken: string[] = [];
   for (const port of ports)

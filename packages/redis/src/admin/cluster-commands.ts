@@ -1,16 +1,25 @@
 import { ok, RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
-import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import type { Arguments, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import { cutOffError } from '../shared/cut-off.js';
+import { checkRole } from '../shared/roles.js';
 import { type Place, places } from '../shared/topology.js';
 import { word } from '../syntax/arguments.js';
 import { slotCount, slotOf } from '../syntax/slot.js';
+import { type Asker, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
 
 /** One shard has all slots. No node ever redirects a client. */
-function cluster(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
-  const [master, ...replicas] = places(server);
-  switch (word(args[1])) {
+function cluster(args: Arguments, asker: Asker): RespReply {
+  const { server } = asker;
+  // Scripts come here without the checks of their port.
+  checkRole(roleOf(asker), { name: 'cluster', group: 'cluster' }, args);
+  const [master, ...replicas] = places(server, roleOf(asker));
+  const what = word(args[1]);
+  // The client then asks another node.
+  if (server.cutOff.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what)) throw cutOffError();
+  switch (what) {
     case 'SLOTS':
       return [[0, lastSlot, ...[master, ...replicas].map(({ host, port, id }) => [host, port, id, []])]];
     case 'SHARDS': {
@@ -28,7 +37,7 @@ function cluster(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
     case 'SLAVES':
       return replicas.map((place) => nodeLine(place, master).trimEnd());
     case 'INFO':
-      return new RespVerbatim(infoText(1 + replicas.length));
+      return new RespVerbatim(infoText(1 + replicas.length, server.cutOff.isOn));
     case 'MYID':
       return [master, ...replicas].find(({ isSelf }) => isSelf)!.id;
     case 'KEYSLOT':
@@ -59,10 +68,10 @@ function nodeLine({ id, host, port, isSelf }: Place, master: Place): string {
   return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master.id} 0 0 1 connected${isMaster ? ` 0-${lastSlot}` : ''}\n`;
 }
 
-function infoText(nodes: number): string {
+function infoText(nodes: number, isCutOff: boolean): string {
   const fields = {
     cluster_enabled: 1,
-    cluster_state: 'ok',
+    cluster_state: isCutOff ? 'fail' : 'ok',
     cluster_slots_assigned: slotCount,
     cluster_slots_ok: slotCount,
     cluster_slots_pfail: 0,

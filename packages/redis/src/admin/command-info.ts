@@ -3,6 +3,7 @@ import type { Arguments, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import { Allowance } from '../node/allowance.js';
 import { bytesOf, overheadBytes } from '../node/reply-bytes.js';
+import { hasCommand, type RespRole } from '../shared/roles.js';
 import { syntaxError, textOf, word } from '../syntax/arguments.js';
 import type { Group } from '../syntax/command-spec.js';
 import { argumentsOf } from '../syntax/command-syntax.js';
@@ -152,10 +153,10 @@ function joined<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part
 /** COMMAND. The argument returns all commands. */
 export function commandCommand(table: () => Table): Definition {
   let described: readonly Described[] | undefined;
-  const answer = (args: Arguments): Sized<RespReply> => {
+  const answer = (args: Arguments, role: RespRole): Sized<RespReply> => {
     const [, subcommand, ...rest] = args;
     described ??= [...table().values()].map(describe);
-    const commands = described;
+    const commands = described.filter(({ name }) => hasCommand(role, name));
     const all = commands.flatMap((one) => [one, ...one.subcommands]);
     const named = (): readonly (Described | undefined)[] => {
       if (rest.length === 0) return commands;
@@ -198,15 +199,15 @@ export function commandCommand(table: () => Table): Definition {
     group: 'server',
     right: 'read',
     session: (args, client) => {
-      const { reply, bytes } = answer(args);
+      const { reply, bytes } = answer(args, client.role);
       if (bytes === 0) return reply;
       return client.openRoom().read(async (admit) => {
         new Allowance(admit).spend(bytes);
         return reply;
       });
     },
-    runInScript: (args) => {
-      const { reply, bytes } = answer(args);
+    runInScript: (args, { server }) => {
+      const { reply, bytes } = answer(args, server.role);
       Allowance.current?.spend(bytes);
       return reply;
     },

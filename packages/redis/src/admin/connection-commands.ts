@@ -9,9 +9,11 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import { modeOf } from '../shared/roles.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
 import { checkName, client, clientSubcommands } from './client-command.js';
+import { helloRole } from './replication.js';
 
 /** Authenticates with `password`, or `user password`. The password is a token, and any user name is accepted. */
 function login(client: RespClient, password: Uint8Array, user?: Uint8Array): void {
@@ -73,8 +75,8 @@ function hello(args: Arguments, client: RespClient): RespReply {
     ['version', redisVersion],
     ['proto', version],
     ['id', client.id],
-    ['mode', 'standalone'],
-    ['role', 'master'],
+    ['mode', modeOf(client.role)],
+    ...(client.role === 'sentinel' ? [] : [['role', helloRole(client)] as const]),
     ['modules', []],
     ...(server.version === '' ? [] : [['dcache', server.version] as const]),
   ]);

@@ -1,18 +1,22 @@
 import { totalmem } from 'node:os';
 import { databaseCount, librariesKey, RespVerbatim } from '@dcache/protocol/commands';
-import type { Arguments, RespClient, RespServer } from '../command/command.js';
+import type { Arguments, RespServer } from '../command/command.js';
 import { copiesOf } from '../rdb/sync/commands.js';
-import { places } from '../shared/topology.js';
+import { modeOf } from '../shared/roles.js';
+import { places, runIdOf } from '../shared/topology.js';
 import { textOf } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
 import { policyOf } from './eviction-policy.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
+import { type Asker, replicationFields, roleOf } from './replication.js';
+import { sentinelFields } from './sentinel-commands.js';
 
 type Fields = Readonly<Record<string, string | number>>;
 
 /** Sections that INFO returns only if they are named, or for `all` or `everything`. */
 const onRequest: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
+const ofSentinel: ReadonlySet<string> = new Set(['Server', 'Clients', 'Stats', 'CPU', 'Sentinel']);
 
 function keyspace({ data }: RespServer): Fields {
   const databases = Array.from({ length: databaseCount }, (_, database) => ({
@@ -58,7 +62,9 @@ function ratio(bytes: number, of: number): string {
   return (of === 0 ? 1 : bytes / of).toFixed(2);
 }
 
-function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> {
+function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
+  const { server, database = 0 } = asker;
+  const role = roleOf(asker);
   const { accounting, data, clock, metrics, scripts, subscriptions, tracking } = server;
   const status = server.status();
   const { liveBytes, allocatedBytes, maxBytes, evictions, expirations } = data.usage.stats();
@@ -72,13 +78,13 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
   return {
     Server: () => ({
       redis_version: redisVersion,
-      redis_mode: 'standalone',
+      redis_mode: modeOf(role),
       dcache_version: server.version,
       os: `${process.platform} ${process.arch}`,
       arch_bits: 64,
       process_id: process.pid,
-      run_id: places(server).find(({ isSelf }) => isSelf)!.id,
-      tcp_port: status.rpcAddr.split(':').at(-1) ?? '',
+      run_id: runIdOf(status.id),
+      tcp_port: places(server, role).find(({ isSelf }) => isSelf)!.port,
       server_time_usec: clock.wallMs() * 1_000,
       uptime_in_seconds: uptime,
       uptime_in_days: Math.floor(uptime / 86_400),
@@ -156,40 +162,34 @@ function sectionsOf(server: RespServer): Readonly<Record<string, () => Fields>> 
         instantaneous_output_kbps: (perSecond.sent / 1_024).toFixed(2),
       };
     },
-    // Every node accepts reads and writes, as clients expect of a master.
-    Replication: () => {
-      const others = places(server).filter(({ isSelf }) => !isSelf);
-      return {
-        role: 'master',
-        connected_slaves: others.length,
-        ...Object.fromEntries(
-          others.map(({ host, port }, at) => [`slave${at}`, `ip=${host},port=${port},state=online,offset=0,lag=0`]),
-        ),
-        master_repl_offset: status.commitIndex,
-        dcache_role: status.role,
-      };
-    },
+    Replication: () => ({
+      ...replicationFields(asker),
+      master_repl_offset: status.commitIndex,
+      dcache_role: status.role,
+    }),
     CPU: () => ({ used_cpu_sys: cpu.system / 1_000_000, used_cpu_user: cpu.user / 1_000_000 }),
     Errorstats: () =>
       Object.fromEntries([...accounting.errors].map(([name, count]) => [`errorstat_${name}`, `count=${count}`])),
     Commandstats: () => commandStats(server),
     Latencystats: () => percentiles(server),
-    // Clients for Redis Cluster check this before they ask for the slots. All others ignore it.
-    Cluster: () => ({ cluster_enabled: 1 }),
+    // Clients for Redis Cluster check this before they ask for the slots. A client in another database than 0 is none of them.
+    Cluster: () => ({ cluster_enabled: Number(role === 'cluster' || (role === 'mixed' && database === 0)) }),
     Keyspace: () => keyspace(server),
+    Sentinel: () => sentinelFields(server),
   };
 }
 
 /** Returns the named sections, or those of `default`. */
-export function info(args: Arguments, { server }: Pick<RespClient, 'server'>): RespVerbatim {
+export function info(args: Arguments, asker: Asker): RespVerbatim {
   const named = args.slice(1).map((one) => textOf(one).toLowerCase());
   const wanted = new Set(named.length === 0 ? ['default'] : named);
   const hasAll = wanted.has('all') || wanted.has('everything');
+  const exists = (name: string): boolean => (roleOf(asker) === 'sentinel' ? ofSentinel.has(name) : name !== 'Sentinel');
   const isWanted = (name: string): boolean =>
     hasAll || wanted.has(name) || (wanted.has('default') && !onRequest.has(name));
   return new RespVerbatim(
-    Object.entries(sectionsOf(server))
-      .filter(([name]) => isWanted(name.toLowerCase()))
+    Object.entries(sectionsOf(asker))
+      .filter(([name]) => exists(name) && isWanted(name.toLowerCase()))
       .map(([name, fields]) => {
         const lines = Object.entries({ ...absentFields[name], ...fields() }).map(
           ([field, value]) => `${field}:${value}\r\n`,

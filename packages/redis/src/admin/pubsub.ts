@@ -3,6 +3,7 @@ import { RelayTopic, RespPush, RespReplies, type RespReply } from '@dcache/proto
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { switchChannel } from '../shared/master-watch.js';
 import { checkChannel, type SubscriptionKind } from '../shared/subscriptions.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, matches } from '../syntax/glob.js';
@@ -25,9 +26,10 @@ function subscribing(name: string, kind: SubscriptionKind): Definition {
     isForSubscribers: true,
     right: 'read',
     session: ([, ...names], client) => {
-      const { subscriptions } = client.server;
+      const { masters, subscriptions } = client.server;
       for (const one of names) kind === 'pattern' ? checkPattern(one) : checkChannel(one);
       const all = new Set(names.map(nameOf));
+      if (client.role === 'sentinel' || (client.role === 'mixed' && all.has(switchChannel))) masters.start();
       const added = [...all].filter((one) => !client.subscriptions[kind].has(one));
       subscriptions.reserve(kind, all, client);
       const waits: Promise<void>[] = [];

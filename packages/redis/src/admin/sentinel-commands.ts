@@ -1,27 +1,48 @@
-import { ok, RespError, RespMap, type RespReply, RespSimple } from '@dcache/protocol/commands';
-import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { noReply, nullArray, ok, RespError, RespMap, type RespReply, RespSimple } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
 import { usualName } from '../shared/master-watch.js';
-import { type Place, places } from '../shared/topology.js';
+import { type Place, places, watchedBy } from '../shared/topology.js';
 import { textOf, word } from '../syntax/arguments.js';
+import { type Asker, roleOf, roleReply } from './replication.js';
 
-function sentinel(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
-  const all = places(server);
-  const [master, ...replicas] = all;
+/** Such a node can only name itself as the master, so clients must ask another Sentinel. */
+function isDown({ cutOff, isLoading }: RespServer): boolean {
+  return cutOff.isOn || isLoading;
+}
+
+function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'>>): RespReply {
+  const { server } = asker;
+  const role = roleOf(asker);
+  const all = places(server, role);
+  const [master, ...replicas] = watchedBy(server, role);
   const [, what, given] = args;
   const name = given ? textOf(given) : usualName;
-  if (given) server.masters.learn(name);
+  if (given && word(what) !== 'RESET') server.masters.learn(name);
+  const masterState = (one: string): RespMap =>
+    stateOf({ ...master, name: one }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
+      'config-epoch': 0,
+      'num-slaves': replicas.length,
+      'num-other-sentinels': all.length - 1,
+      quorum: Math.floor(all.length / 2) + 1,
+      'failover-timeout': 180_000,
+      'parallel-syncs': 1,
+    });
   switch (word(what)) {
     case 'GET-MASTER-ADDR-BY-NAME':
-      return [master.host, String(master.port)];
+      if (!isDown(server)) return [master.host, String(master.port)];
+      if (role === 'mixed') return nullArray;
+      // After nil, Predis gives up, and after an error, redis-rb does. All clients leave a Sentinel that disconnects.
+      asker.end?.();
+      return noReply;
     case 'MASTER':
-      return masterState(name, master, all.length);
+      return masterState(name);
     case 'MASTERS':
-      return [...server.masters.names].map((one) => masterState(one, master, all.length));
+      return server.masters.names.map(masterState);
     case 'REPLICAS':
     case 'SLAVES':
       return replicas.map((place) =>
-        stateOf(place, 'slave', {
+        stateOf(place, isDown(server) ? 's_down,slave,disconnected' : 'slave', {
           'master-link-status': 'ok',
           'master-host': master.host,
           'master-port': master.port,
@@ -34,6 +55,7 @@ function sentinel(args: Arguments, { server }: Pick<RespClient, 'server'>): Resp
     case 'MYID':
       return all.find(({ isSelf }) => isSelf)!.id;
     case 'CKQUORUM':
+      if (isDown(server)) throw new RespError('NOQUORUM 1 usable Sentinels. This node reaches no leader');
       return new RespSimple(`OK ${all.length} usable Sentinels. Quorum and failover authorization can be reached`);
     case 'RESET':
       return 0;
@@ -44,15 +66,21 @@ function sentinel(args: Arguments, { server }: Pick<RespClient, 'server'>): Resp
   }
 }
 
-function masterState(name: string, master: Place, nodes: number): RespMap {
-  return stateOf({ ...master, name }, 'master', {
-    'num-slaves': nodes - 1,
-    'num-other-sentinels': nodes - 1,
-    quorum: Math.floor(nodes / 2) + 1,
-    'failover-timeout': 180_000,
-    'parallel-syncs': 1,
-    'config-epoch': 0,
-  });
+/** The section Sentinel of INFO. */
+export function sentinelFields(server: RespServer): Readonly<Record<string, string | number>> {
+  const { names } = server.masters;
+  const [{ host, port }] = watchedBy(server, 'sentinel');
+  const state = `status=${isDown(server) ? 'odown' : 'ok'},address=${host}:${port},slaves=0,sentinels=${places(server, 'sentinel').length}`;
+  return {
+    sentinel_masters: names.length,
+    sentinel_tilt: 0,
+    sentinel_tilt_since_seconds: -1,
+    sentinel_running_scripts: 0,
+    sentinel_scripts_queue_length: 0,
+    sentinel_simulate_failure_flags: 0,
+    // A name must not begin another field or line.
+    ...Object.fromEntries(names.map((name, at) => [`master${at}`, `name=${name.replace(/[^!-~]|,/g, '_')},${state}`])),
+  };
 }
 
 function stateOf({ name, host, port, id }: Place, flags: string, more: Readonly<Record<string, unknown>>): RespMap {
@@ -68,6 +96,11 @@ function stateOf({ name, host, port, id }: Place, flags: string, more: Readonly<
     'last-ok-ping-reply': 0,
     'last-ping-reply': 0,
     'down-after-milliseconds': 1_000,
+    ...(flags !== 'sentinel' && {
+      'info-refresh': 0,
+      'role-reported': /master|slave/.exec(flags)![0],
+      'role-reported-time': 0,
+    }),
     ...more,
   };
   // Sentinel writes all values as text.
@@ -92,21 +125,18 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
     summary: 'Returns the nodes, as Redis Sentinel does, for any master name.',
     right: 'read',
     session: sentinel,
-    runInScript: sentinel,
+    runInScript: (args, entries) => {
+      if (entries.server.role !== 'mixed') throw new RespError('ERR Unknown Redis command called from script');
+      return sentinel(args, entries);
+    },
   },
   {
     syntax: 'role',
     group: 'server',
     flags: 'noscript loading stale fast',
     categories: ['@admin', '@dangerous'],
-    summary: 'Returns master, because every node takes every command, and the other nodes.',
+    summary: 'Returns whether this node is a master, a replica or a Sentinel.',
     right: 'read',
-    session: (_, { server }) => [
-      'master',
-      0,
-      places(server)
-        .filter(({ isSelf }) => !isSelf)
-        .map(({ host, port }) => [host, String(port), '0']),
-    ],
+    session: (_, client) => roleReply(client),
   },
 ]);

@@ -21,15 +21,18 @@ import type { RespRelay } from '../node/peers.js';
 import type { ReplyRoom, Resources } from '../node/resources.js';
 import type { Access, Authorize, Guard, HoldToken } from '../node/security.js';
 import type { Accounting } from '../shared/accounting.js';
+import type { CutOff } from '../shared/cut-off.js';
 import type { EncodingLimits } from '../shared/encodings.js';
 import type { GetFastPath } from '../shared/get-fast-path.js';
 import type { MasterWatch } from '../shared/master-watch.js';
 import type { Monitors } from '../shared/monitors.js';
 import type { Notifications } from '../shared/notifications.js';
 import type { Pause } from '../shared/pause.js';
+import type { RespRole } from '../shared/roles.js';
 import type { Scripts } from '../shared/scripts.js';
 import type { ServerTime } from '../shared/server-time.js';
 import type { SubscriptionKind, Subscriptions } from '../shared/subscriptions.js';
+import type { Topology } from '../shared/topology.js';
 import type { ClientTracking, TrackedClient, Tracking } from '../shared/tracking.js';
 import type { Moved, Traffic } from '../shared/traffic.js';
 import type { UnknownCommands } from '../shared/unknown-commands.js';
@@ -297,6 +300,8 @@ export class RespClient implements TrackedClient {
   authorization: string | undefined;
   /** Stops waiting for the revocation of the token. */
   releaseToken: () => void = () => {};
+  /** The role of the port to which it has connected. */
+  role: RespRole;
   name = '';
   libraryName = '';
   libraryVersion = '';
@@ -345,6 +350,7 @@ export class RespClient implements TrackedClient {
     this.buffered = parts.buffered ?? (() => ({ requests: 0, replies: 0 }));
     this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));
     this.access = parts.access;
+    this.role = parts.server.role;
     this.write = (command) => parts.server.tracking.write(this, command);
   }
 
@@ -409,7 +415,7 @@ export interface RespFaults {
 }
 
 /** The state that all connections of a node share. */
-export interface RespServer {
+export interface RespServer extends Topology {
   readonly limits: Limits;
   readonly guard: Guard;
   readonly clock: Clock;
@@ -426,8 +432,9 @@ export interface RespServer {
   readonly status: () => NodeStatus;
   /** Whether the node has not been ready since its start. */
   readonly isLoading: boolean;
-  /** See `Topology`. */
-  readonly isAlive: (name: string) => boolean;
+  readonly cutOff: CutOff;
+  /** The role that scripts see, and clients whose port names no other. */
+  readonly role: RespRole;
   readonly version: string;
   /** Undefined if no token is required. */
   readonly authorize: Authorize | undefined;

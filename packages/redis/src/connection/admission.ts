@@ -1,6 +1,8 @@
 import { RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { refusedName, rightOf } from '../command/rights.js';
+import { cutOffError } from '../shared/cut-off.js';
+import { checkRole, hasCommand } from '../shared/roles.js';
 import { UnknownCommandError } from '../shared/unknown-commands.js';
 import { textOf } from '../syntax/arguments.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
@@ -16,7 +18,7 @@ function needsData({ kind, group, name }: RespCommand): boolean {
  */
 export function checked(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
   const { access } = client;
-  if (!command) {
+  if (!command || !hasCommand(client.role, command.name)) {
     const name = textOf(args[0]!).slice(0, 128);
     // A web page can make a browser send an HTTP request to this port. Its headers and body must not run as commands.
     if (/^(post|host:)$/i.test(name)) {
@@ -45,6 +47,8 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))
     throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
+  if (command.name === 'ping' && client.server.cutOff.isOn) throw cutOffError();
+  if (client.role !== 'mixed') checkRole(client.role, command, args);
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
   if (command.kind === 'read' && !client.server.engine) command.onAdmit?.(args, client);

@@ -108,7 +108,7 @@ export class QuickCommands {
   #runSet(chunk: Uint8Array): number {
     const { client } = this.#connection;
     const { server } = client;
-    if (client.access !== 'write' || server.engine || server.pause.isOn) return 0;
+    if (client.access !== 'write' || !server.hasCache || server.pause.isOn) return 0;
     const command = plainSet(chunk, server.limits);
     if (!command) return 0;
     client.lastCommand = 'set';

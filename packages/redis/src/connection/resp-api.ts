@@ -14,12 +14,14 @@ import type { RespCache, RespData } from '../node/cache.js';
 import type { RespRelay } from '../node/peers.js';
 import { isBehindWithCopy } from '../rdb/sync/commands.js';
 import { Accounting } from '../shared/accounting.js';
+import { CutOff } from '../shared/cut-off.js';
 import { defaultLimits } from '../shared/encodings.js';
 import { GetFastPath } from '../shared/get-fast-path.js';
 import { MasterWatch } from '../shared/master-watch.js';
 import { Monitors } from '../shared/monitors.js';
 import { Notifications } from '../shared/notifications.js';
 import { Pause } from '../shared/pause.js';
+import type { RespRole } from '../shared/roles.js';
 import { Scripts } from '../shared/scripts.js';
 import { ServerTime } from '../shared/server-time.js';
 import { Subscriptions } from '../shared/subscriptions.js';
@@ -45,7 +47,7 @@ export interface RespApiOptions
       | 'metrics'
       | 'refusedClients'
     >,
-    Partial<Pick<RespServer, 'authorize' | 'hold' | 'firstClientId'>> {
+    Partial<Pick<RespServer, 'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf'>> {
   /** The cache, or what is known about the data of an engine. */
   readonly data: RespCache | RespData;
   readonly relay: RespRelay;
@@ -53,6 +55,8 @@ export interface RespApiOptions
   readonly maxClients?: number;
   /** See `Topology`. Default: all nodes answer. */
   readonly isAlive?: (name: string) => boolean;
+  /** Whether the node has a leader, or reaches its engine. Default: always. */
+  readonly canServe?: () => boolean;
   /** Default: none. */
   readonly faults?: RespFaults;
   /** For simulations: the leader runs all scripts and transactions of this node. */
@@ -70,6 +74,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
   // An engine does not report its changes.
   const listen = (listener: ChangeListener): (() => void) => cache?.listen(listener) ?? (() => {});
   const subscriptions = new Subscriptions();
+  const role = options.role ?? 'mixed';
   let wasReady = false;
   const server: RespServer = {
     ...options,
@@ -106,7 +111,13 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     monitors: new Monitors(),
     traffic: new Traffic(clock),
     isAlive: options.isAlive ?? (() => true),
-    masters: new MasterWatch(() => server, clock),
+    portOf: options.portOf ?? (() => undefined),
+    role,
+    masters: new MasterWatch(() => server, role, clock),
+    cutOff: new CutOff(options.canServe, clock, () => {
+      // They would hear nothing more. Unlike an error, the end of the connection makes a client connect again and repeat its command.
+      for (const client of clients.values()) if (client.waiting || client.isSubscribed) client.end();
+    }),
     encodingLimits: { ...defaultLimits },
     accepted: 0,
     commands: 0,
@@ -122,7 +133,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
 }
 
 /** Handles a message of another node. Topics of later versions are ignored. */
-function hear({ notifications, scripts, subscriptions }: RespServer, { topic, parts }: RelayMessage): void {
+function hear({ masters, notifications, scripts, subscriptions }: RespServer, { topic, parts }: RelayMessage): void {
   // Copied, because the memory of the frame is reused.
   const [first, second] = parts.map((part) => new Uint8Array(part));
   if (topic === RelayTopic.forgetScripts) scripts.cache.clear();
@@ -131,6 +142,8 @@ function hear({ notifications, scripts, subscriptions }: RespServer, { topic, pa
   else if (topic === RelayTopic.readerScript && first && second?.length) receive(first, second, scripts);
   else if (topic === RelayTopic.publish && first && second) subscriptions.deliver('channel', first, second);
   else if (topic === RelayTopic.publishShard && first && second) subscriptions.deliver('shard', first, second);
+  else if (topic === RelayTopic.masterName && first && second && textOf(first) === masters.role)
+    masters.hear(textOf(second));
 }
 
 /** How often a starting node checks whether it is ready, in milliseconds. Without clients, nothing else would notice it. */
@@ -140,6 +153,7 @@ const halfMs = 30_000;
 
 /** Serves RESP2 and RESP3 on sockets that the caller has accepted. */
 export class RespApi {
+  readonly #options: RespApiOptions;
   readonly #server: RespServer;
   readonly #clients = new Map<number, RespClient>();
   readonly #connections = new Set<RespConnection>();
@@ -151,6 +165,7 @@ export class RespApi {
 
   constructor(options: RespApiOptions) {
     const server = respServerOf(options, this.#clients);
+    this.#options = options;
     this.#server = server;
     this.#nextId = server.firstClientId;
     this.#clock = options.clock;
@@ -178,10 +193,33 @@ export class RespApi {
     for (const [name, count] of errors) known.set(name, (known.get(name) ?? 0) + count);
   }
 
-  /** Serves a connection. A socket with the field `respConnection` gets it there. */
-  accept(socket: Socket & { respConnection?: unknown }): void {
+  /**
+   * Creates the API for the port of Sentinel. It has its own clients and subscriptions, and no access to the data. Of the messages of
+   * other nodes, it gets only the names of masters.
+   */
+  sentinel(): RespApi {
+    const { data, relay: main } = this.#options;
+    const relay: RespRelay = {
+      send: (one) => main.send(one),
+      ask: async () => [],
+      onMessage: () => {},
+      onQuestion: () => [],
+    };
+    const { onMessage } = main;
+    main.onMessage = (message) => {
+      onMessage(message);
+      if (message.topic === RelayTopic.masterName) relay.onMessage(message);
+    };
+    const write = (): Promise<never> => Promise.reject(new DcacheError('unsupported', 'a Sentinel has no data'));
+    const noData = { usage: data.usage, eviction: data.eviction, nowMs: () => data.nowMs(), write };
+    return new RespApi({ ...this.#options, role: 'sentinel', data: noData, engine: undefined, relay });
+  }
+
+  /** Serves a connection to a port of this role. A socket with the field `respConnection` gets it there. */
+  accept(socket: Socket & { respConnection?: unknown }, role: RespRole = this.#server.role): void {
     const connection = new RespConnection(socket, this.#nextId++, this.#server);
     const { client } = connection;
+    client.role = role;
     if ('respConnection' in socket) socket.respConnection = connection;
     this.#server.accepted++;
     this.#clients.set(client.id, client);
@@ -226,6 +264,7 @@ export class RespApi {
   close(): void {
     this.#stopStarting();
     this.#server.masters.close();
+    this.#server.cutOff.stop();
     this.#server.metrics.frequencies.stop();
     for (const connection of this.#connections) if (isBehindWithCopy(connection.client)) connection.destroy();
     for (const client of this.#clients.values()) client.end();

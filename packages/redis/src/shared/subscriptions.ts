@@ -2,12 +2,14 @@ import { FairLimit } from '@dcache/base';
 import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { matches } from '../syntax/glob.js';
+import type { RespRole } from './roles.js';
 
 /** Channels, patterns of channels, and the separate channels of SPUBLISH. */
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 
 /** A client that can subscribe. */
 export interface Subscriber {
+  readonly role?: RespRole;
   /** Only `Subscriptions` changes it. */
   readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>>;
   /** Sends a message that is not a reply; false if the client has gone. */
@@ -90,19 +92,19 @@ export class Subscriptions {
       for (const name of client.subscriptions[kind]) this.delete(kind, name, client);
   }
 
-  /** Delivers a message to the clients of this node. Returns their number. */
-  deliver(kind: 'channel' | 'shard', channel: Uint8Array, message: Uint8Array): number {
+  /** Delivers a message to the clients of this node, or to those on ports of one role. Returns their number. */
+  deliver(kind: 'channel' | 'shard', channel: Uint8Array, message: Uint8Array, role?: RespRole): number {
     const name = nameOf(channel);
-    let count = this.deliverTo(kind, name, channel, message);
+    let count = this.deliverTo(kind, name, channel, message, role);
     if (kind === 'shard') return count;
     for (const pattern of this.#clients.pattern.keys())
       if (matches(Buffer.from(pattern, 'latin1'), channel))
-        count += this.deliverTo('pattern', pattern, channel, message);
+        count += this.deliverTo('pattern', pattern, channel, message, role);
     return count;
   }
 
   /** Delivers a message to the subscribers of exactly this name. */
-  deliverTo(kind: SubscriptionKind, name: string, channel: Uint8Array, message: Uint8Array): number {
+  deliverTo(kind: SubscriptionKind, name: string, channel: Uint8Array, message: Uint8Array, role?: RespRole): number {
     const clients = this.#clients[kind].get(name);
     if (!clients) return 0;
     const push =
@@ -110,7 +112,7 @@ export class Subscriptions {
         ? new RespPush(['pmessage', Buffer.from(name, 'latin1'), channel, message])
         : new RespPush([kind === 'shard' ? 'smessage' : 'message', channel, message]);
     let count = 0;
-    for (const client of clients) count += Number(client.push(push));
+    for (const client of clients) if (role === undefined || client.role === role) count += Number(client.push(push));
     return count;
   }
 

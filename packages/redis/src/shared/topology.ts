@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { NodeStatus } from '@dcache/protocol';
+import type { RespRole } from './roles.js';
 
 /*
  * Redis clients find a living server by Sentinel or by Redis Cluster. Every node answers both kinds of questions itself.
@@ -24,24 +25,34 @@ export interface Topology {
   readonly status: () => Pick<NodeStatus, 'id' | 'rpcAddr' | 'leader' | 'servers'>;
   /** Whether the node with this name answers, according to gossip. */
   readonly isAlive: (name: string) => boolean;
+  /** The port of this role on the node with this name. Undefined if it has none. */
+  readonly portOf: (name: string, role: Exclude<RespRole, 'mixed'>) => number | undefined;
 }
 
-/** The nodes that answer, the master first. */
-export function places({ status, isAlive }: Topology): readonly [Place, ...Place[]] {
+/** The nodes that answer on a port of this role, the master first. This node must have such a port. */
+export function places({ status, isAlive, portOf }: Topology, role: RespRole): readonly [Place, ...Place[]] {
   const { id: self, rpcAddr, leader, servers } = status();
   const known = servers.filter(({ id }) => id === self || isAlive(id));
   const all = known.some(({ id }) => id === self) ? known : [{ id: self, rpcAddr }, ...known];
   const rankOf = (name: string): number => (name === leader ? 0 : name === self ? 1 : 2);
   const [first, ...rest] = all
-    .map((server) => placeOf(server, self))
+    .flatMap(({ id: name, rpcAddr: address }): Place[] => {
+      const colon = address.lastIndexOf(':');
+      const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
+      const port = role === 'mixed' ? Number(address.slice(colon + 1)) : portOf(name, role);
+      return port === undefined ? [] : [{ name, host, port, id: runIdOf(name), isSelf: name === self }];
+    })
     .sort((a, b) => rankOf(a.name) - rankOf(b.name) || (a.name < b.name ? -1 : 1));
   // A leader that does not answer is not among them, so this node comes first.
   return [first!, ...rest];
 }
 
-function placeOf({ id: name, rpcAddr }: { readonly id: string; readonly rpcAddr: string }, self: string): Place {
-  const colon = rpcAddr.lastIndexOf(':');
-  const host = rpcAddr.slice(0, colon).replace(/^\[|\]$/g, '');
-  const id = createHash('sha1').update(name).digest('hex');
-  return { name, host, port: Number(rpcAddr.slice(colon + 1)), id, isSelf: name === self };
+/** The master and its replicas, as a Sentinel of this role names them. The port for plain Redis is a master on every node. */
+export function watchedBy(topology: Topology, role: RespRole): readonly [Place, ...Place[]] {
+  return role === 'sentinel' ? [places(topology, 'standalone')[0]] : places(topology, role);
+}
+
+/** `Place.id` of a node. */
+export function runIdOf(name: string): string {
+  return createHash('sha1').update(name).digest('hex');
 }

@@ -10,6 +10,7 @@ import type { PortStats } from '../observe/port-stats.js';
 import { RequestHistory } from '../observe/request-history.js';
 import type { Peers } from '../peers/peers.js';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.js';
+import { type RedisPorts, type RedisRole, servesRedis } from '../settings/redis-ports.js';
 import { version } from '../version.js';
 import type { WatchSource } from '../watch/watch-service.js';
 import type { Authorize } from './access.js';
@@ -21,7 +22,8 @@ import { HttpApi } from './http/http.js';
 import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
-import { type ClientPort, clientLimit, makePort, ownClients, type PortOptions } from './port.js';
+import { type ClientPort, clientLimit, listenOnAll, makePort, OwnCount, ownClients, type PortOptions } from './port.js';
+import { RolePorts } from './role-ports.js';
 
 export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly handler: CommandHandler;
@@ -41,6 +43,10 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly time: Pick<LogTime, 'nowMs'>;
   /** Whether the node with this name answers. Default: all do. */
   readonly isAlive?: (name: string) => boolean;
+  /** The port of a role on another node. Default: there is none. */
+  readonly portOf?: (name: string, role: RedisRole) => number | undefined;
+  /** Whether the node has a leader, or reaches its engine. */
+  readonly canServe: () => boolean;
   /** Creates the port. Default: one in this thread. */
   readonly makePort?: (options: PortOptions, apis: Apis) => Promise<ClientPort>;
 }
@@ -52,9 +58,6 @@ export interface Apis {
   readonly resp: RespApi | undefined;
   readonly resources: ClientResources;
 }
-
-/** Maximum number of attempts to find a port that is free on all addresses. */
-const bindAttempts = 16;
 
 /** Time after which idle connections are closed when the node leaves, in milliseconds. */
 const idleMs = 1_000;
@@ -70,6 +73,7 @@ const lookMs = 10;
 export class ApiServer {
   readonly #options: ApiServerOptions;
   readonly #history: RequestHistory;
+  readonly #roles = new RolePorts();
   #port: ClientPort | undefined;
   #http: HttpApi | undefined;
   #grpc: GrpcApi | undefined;
@@ -82,7 +86,7 @@ export class ApiServer {
   }
 
   /** Loads gRPC and RESP only if the node serves them, because loading them takes much of the time of a start. */
-  async #open(): Promise<ClientPort> {
+  async #open(): Promise<readonly [ClientPort, PortOptions]> {
     const options = this.#options;
     const { settings, limits, security, diagnostics, admin, peers, time, guard, clock, logger } = options;
     const { tokens, tls } = security;
@@ -103,7 +107,7 @@ export class ApiServer {
     const checkHost = checkHostOf(settings, security);
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads);
-    if (settings.resp) {
+    if (servesRedis(settings)) {
       const { RespApi, definitions } = await import('@dcache/redis');
       options.metrics.addRedisCommands(definitions);
       this.#resp = new RespApi({
@@ -116,6 +120,9 @@ export class ApiServer {
         maxClients: clientLimit(maxConnections),
         refusedClients: () => this.stats().refused,
         ...(options.isAlive ? { isAlive: options.isAlive } : {}),
+        role: settings.resp ? 'mixed' : settings.redisPort === undefined ? 'cluster' : 'standalone',
+        portOf: (name, role) => (name === settings.id ? (this.#roles.bound[role] ?? 0) : options.portOf?.(name, role)),
+        canServe: options.canServe,
         version,
         guard,
         clock,
@@ -147,17 +154,18 @@ export class ApiServer {
       peers: (socket, onProven, isRelayed) => peers.accept(socket, onProven, isRelayed),
       grpc: this.#grpc?.accept.bind(this.#grpc),
       http: this.#http?.accept.bind(this.#http),
-      resp: this.#resp?.accept.bind(this.#resp),
+      resp: settings.resp ? (socket) => this.#resp!.accept(socket) : undefined,
       longTarget: this.#http?.refuseLongTarget.bind(this.#http),
       tls,
       guard,
       maxKeyBytes: limits.maxKeyBytes,
       maxConnections,
+      counts: { all: new OwnCount(), clients: new OwnCount() },
       logger,
     };
     this.#acceptOwn = ownClients(port);
     const apis = { http: this.#http, grpc: this.#grpc, resp: this.#resp, resources: api.resources };
-    return (await options.makePort?.(port, apis)) ?? makePort(port);
+    return [(await options.makePort?.(port, apis)) ?? makePort(port), port];
   }
 
   /**
@@ -165,20 +173,18 @@ export class ApiServer {
    * address. May be called once.
    */
   async listen(hosts: readonly string[], port: number): Promise<number> {
-    const clients = await this.#open();
+    const [clients, options] = await this.#open();
     this.#port = clients;
-    for (let attempt = 1; ; attempt++) {
-      try {
-        let bound = port;
-        for (const host of hosts) bound = (await clients.listen(host, bound)).port;
-        this.#history.start();
-        return bound;
-      } catch (error) {
-        clients.close();
-        // The port that the system chose for the first address may be taken on the second one. Another may be free.
-        if (port !== 0 || attempt >= bindAttempts) throw error;
-      }
-    }
+    const bound = await listenOnAll(clients, hosts, port);
+    const counts = clients.mainCounts ?? options.counts!;
+    if (this.#resp) await this.#roles.listen(hosts, this.#options.settings, this.#resp, { ...options, counts });
+    this.#history.start();
+    return bound;
+  }
+
+  /** The ports for one kind of Redis that `listen` has bound. */
+  get redisPorts(): RedisPorts {
+    return this.#roles.bound;
   }
 
   /** Logs how the port serves. Call it when all ports are bound, because a start that fails prints only its error. */
@@ -193,7 +199,10 @@ export class ApiServer {
   }
 
   stats(): PortStats {
-    return this.#port?.stats() ?? { open: 0, accepted: {}, refused: 0, timedOut: 0, dropped: 0 };
+    const main = this.#port?.stats() ?? { open: 0, accepted: {}, refused: 0, timedOut: 0, dropped: 0 };
+    // With threads, all open connections are in one count.
+    const isCounted = this.#port?.mainCounts !== undefined;
+    return this.#roles.muxes.reduce((sum, mux) => withPort(sum, mux.stats(), isCounted), main);
   }
 
   /** As `ClientPort.collect`. */
@@ -204,6 +213,7 @@ export class ApiServer {
   /** Closes the port; open connections continue. */
   close(): void {
     this.#port?.close();
+    this.#roles.close();
   }
 
   /**
@@ -212,6 +222,7 @@ export class ApiServer {
    */
   async leave(clock: Clock): Promise<void> {
     this.#port?.close();
+    this.#roles.close();
     this.#options.watches.leave();
     this.#options.near?.leave();
     this.#http?.leave();
@@ -245,6 +256,19 @@ export class ApiServer {
     this.#options.near?.leave();
     this.#grpc?.close(0);
     this.#http?.close();
+    this.#resp?.close();
+    this.#roles.close();
     this.#port?.destroyConnections();
+    this.#roles.destroyConnections();
   }
+}
+
+function withPort(sum: PortStats, port: PortStats, isCounted: boolean): PortStats {
+  return {
+    open: sum.open + (isCounted ? 0 : port.open),
+    accepted: { ...sum.accepted, resp: (sum.accepted['resp'] ?? 0) + (port.accepted['resp'] ?? 0) },
+    refused: sum.refused + port.refused,
+    timedOut: sum.timedOut + port.timedOut,
+    dropped: sum.dropped + port.dropped,
+  };
 }

@@ -36,6 +36,8 @@ export interface PortOptions {
 export interface ClientPort {
   /** As `Mux.listen`. */
   listen(host: string, port: number): Promise<{ readonly port: number }>;
+  /** Where other ports of the main thread count their connections. Default: in `PortOptions.counts`. */
+  readonly mainCounts?: PortOptions['counts'];
   /** Logs how the port serves. */
   announce?(): void;
   stats(): PortStats;
@@ -50,6 +52,24 @@ export interface ClientPort {
   closeIdle?(): void;
   /** Resolves when the metrics contain everything that the port has counted. */
   collect?(): Promise<void>;
+}
+
+/** Maximum number of attempts to find a port that is free on all addresses. */
+const bindAttempts = 16;
+
+/** Binds a port on all addresses and returns it; 0 lets the system choose. Rejects with an error that names the address. */
+export async function listenOnAll(clients: ClientPort, hosts: readonly string[], port: number): Promise<number> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      let bound = port;
+      for (const host of hosts) bound = (await clients.listen(host, bound)).port;
+      return bound;
+    } catch (error) {
+      clients.close();
+      // The port that the system chose for the first address may be taken on the second one. Another may be free.
+      if (port !== 0 || attempt >= bindAttempts) throw error;
+    }
+  }
 }
 
 /** The response to a plaintext request on a TLS port. */

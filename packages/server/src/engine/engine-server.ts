@@ -171,6 +171,7 @@ export class EngineServer {
         },
       },
       relay: this.#relay,
+      canServe: () => link.isReady,
       data: dataOf(requests, this.#stats, clock),
       engine: { resp: new EngineResp(link, limits), pages },
       watches: noWatches,

@@ -59,6 +59,10 @@ export abstract class IoThreads implements ClientPort {
       };
   }
 
+  get mainCounts(): PortOptions['counts'] {
+    return this.state.countsOf(this.options.settings.ioThreads);
+  }
+
   abstract listen(host: string, port: number): Promise<{ readonly port: number }>;
   /** Logs which threads serve. */
   abstract announce(): void;

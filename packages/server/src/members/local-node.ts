@@ -6,6 +6,7 @@ import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
 import type { NodeBasis } from '../node-basis.js';
 import { defaultDataDir } from '../settings/options.js';
+import { type RedisPorts, tagsOfPorts } from '../settings/redis-ports.js';
 import { ClusterWatch } from './cluster-watch.js';
 import { isChosenToFound } from './expected-nodes.js';
 import { takeFirstStart, whyUnsought } from './first-start.js';
@@ -36,6 +37,7 @@ export class LocalNode {
   #log: LocalLog | undefined;
   #watch: ClusterWatch | undefined;
   #rpcAddr = '';
+  #redisPorts: RedisPorts = {};
   #quorumIsLost = false;
   #requiresProofs = false;
   #isStopped = false;
@@ -119,7 +121,8 @@ export class LocalNode {
   }
 
   /** Sets the address of this node and announces it. */
-  async setAddress(rpcAddr: string): Promise<void> {
+  async setAddress(rpcAddr: string, redisPorts: RedisPorts): Promise<void> {
+    this.#redisPorts = redisPorts;
     this.#rpcAddr = rpcAddr;
     await this.serf.setTags(this.#tags());
     this.#look();
@@ -265,6 +268,7 @@ export class LocalNode {
       [memberTags.rpcAddr]: this.#rpcAddr,
       [memberTags.raftId]: String(raftId),
       [memberTags.voters]: String(voters),
+      ...tagsOfPorts(this.#redisPorts),
       ...(voter ? {} : { [memberTags.vote]: 'no' }),
       ...(standalone ? { [memberTags.standalone]: 'yes' } : {}),
       ...(zone === '' ? {} : { [memberTags.zone]: zone }),

@@ -4,6 +4,7 @@ import { type Address, isUnspecified, parseAddress, parseSize } from '@dcache/ba
 import { defaultLimits, maxDurationMs, maxLimits, parseDuration, ReadLevel } from '@dcache/protocol/commands';
 import { type EvictionPolicy, evictionPolicies } from '@dcache/store';
 import { parseEngine } from './engine-address.js';
+import { redisPorts, servesRedis } from './redis-ports.js';
 
 /** The default gossip address. */
 export const defaultAddr = '127.0.0.1:9000';
@@ -25,6 +26,12 @@ export interface ServerOptions {
   readonly http?: boolean;
   /** Serve Redis clients (RESP2 and RESP3). */
   readonly resp?: boolean;
+  /** A port that answers as a single Redis. 0 selects a free one. Default none. */
+  readonly redisPort?: number;
+  /** A port that answers as a node of Redis Cluster. 0 selects a free one. Default none. */
+  readonly redisClusterPort?: number;
+  /** A port that answers as Redis Sentinel, and names the `redisPort` of the leader. 0 selects a free one. Default none. */
+  readonly sentinelPort?: number;
   /** Found a cluster, unless the `join` addresses lead to one. */
   readonly bootstrap?: boolean;
   /**
@@ -175,7 +182,7 @@ const optional = [
   'engineTlsCertFile',
   'engineTlsKeyFile',
 ] as const;
-type Optional = (typeof optional)[number];
+type Optional = (typeof optional)[number] | (typeof redisPorts)[number]['option'];
 
 export interface ResolvedOptions
   extends Required<Omit<ServerOptions, 'addr' | 'join' | 'advertise' | 'serfRpc' | Optional>>,
@@ -194,13 +201,18 @@ export interface ResolvedOptions
  * Returns all options with their defaults. Throws a `TypeError` that names the option, its value and what is allowed.
  */
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
-  if (!options.grpc && !options.http && !options.resp)
+  if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError('a server must serve something: give --grpc, --http, --resp or several of them');
   const inMemory = options.inMemory ?? true;
   const serfAddress = address('addr', options.addr ?? defaultAddr);
   const rpcPort = integer('rpc-port', options.rpcPort ?? 9200, 0, 65_535);
   const serfRpc = options.serfRpc === undefined ? undefined : address('serf-rpc', options.serfRpc);
-  checkPorts(serfAddress, rpcPort, serfRpc);
+  const rolePorts = redisPorts.flatMap(({ option, flag }) =>
+    options[option] === undefined ? [] : [{ option, flag, port: integer(flag, options[option], 0, 65_535) }],
+  );
+  if (options.sentinelPort !== undefined && options.redisPort === undefined)
+    throw new TypeError('--sentinel-port needs --redis-port: the port to which the Sentinel sends its clients');
+  checkPorts(serfAddress, [{ flag: 'rpc-port', port: rpcPort }, ...rolePorts], serfRpc);
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
   if (options.standalone && options.join?.length)
@@ -242,6 +254,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     scriptTimeoutMs: integer('script-timeout', options.scriptTimeoutMs ?? 1_000, 1, 3_600_000),
     slowRequestMs: integer('slow-request', options.slowRequestMs ?? 100, 0, maxDurationMs),
     ...given(options),
+    ...Object.fromEntries(rolePorts.map(({ option, port }) => [option, port])),
     advertise: advertised(options.advertise),
     serfRpc,
     insecure: options.insecure ?? false,
@@ -312,10 +325,14 @@ function address(option: string, text: string): Address {
 }
 
 /** Refuses equal ports. Otherwise the error would say that another process uses the port. */
-function checkPorts(serf: Address, rpcPort: number, serfRpc: Address | undefined): void {
+function checkPorts(
+  serf: Address,
+  ports: readonly { flag: string; port: number }[],
+  serfRpc: Address | undefined,
+): void {
   const taken: [option: string, address: Address][] = [
     ['addr', serf],
-    ['rpc-port', { host: serf.host, port: rpcPort }],
+    ...ports.map(({ flag, port }): [string, Address] => [flag, { host: serf.host, port }]),
   ];
   if (serfRpc) taken.push(['serf-rpc', serfRpc]);
   for (const [i, [option, { host, port }]] of taken.entries())
@@ -357,7 +374,7 @@ function checkEngine(options: ServerOptions): void {
     ['--notify-keyspace-events', options.notifyKeyspaceEvents, 'the engine has a setting of that name'],
     [
       '--default-ttl with --resp',
-      options.resp && options.defaultTtlMs,
+      servesRedis(options) && options.defaultTtlMs,
       'commands of Redis clients reach the engine as they are',
     ],
   ];

@@ -1,0 +1,73 @@
+/** What a node tells about its place in the replication, in ROLE, INFO and HELLO. */
+import type { RespReply } from '@dcache/protocol/commands';
+import type { RespClient } from '../command/command.js';
+import type { RespRole } from '../shared/roles.js';
+import { type Place, places } from '../shared/topology.js';
+
+/** A client, or a script, which has no port. */
+export type Asker = Pick<RespClient, 'server'> & Partial<Pick<RespClient, 'role' | 'database'>>;
+
+export function roleOf({ role, server }: Asker): RespRole {
+  return role ?? server.role;
+}
+
+type Replication =
+  | { readonly isMaster: true; readonly replicas: readonly Place[] }
+  | { readonly isMaster: false; readonly master: Place; readonly isConnected: boolean };
+
+/** A node that is cut off is a replica without a connection, so that health checks which look for a master fail. */
+function replicationOf(asker: Asker, isAlwaysMaster: boolean): Replication {
+  const { server } = asker;
+  const role = roleOf(asker);
+  const all = places(server, role);
+  if (server.cutOff.isOn) return { isMaster: false, master: all[0], isConnected: false };
+  if (role === 'standalone') return { isMaster: true, replicas: [] };
+  if (isAlwaysMaster || all[0].isSelf) return { isMaster: true, replicas: all.filter(({ isSelf }) => !isSelf) };
+  return { isMaster: false, master: all[0], isConnected: true };
+}
+
+/**
+ * The reply to ROLE. Clients of Sentinel compare it with the role that they were told, so on the mixed port, a follower is a replica.
+ */
+export function roleReply(asker: Asker): RespReply {
+  if (roleOf(asker) === 'sentinel') return ['sentinel', [...asker.server.masters.names]];
+  const state = replicationOf(asker, false);
+  if (state.isMaster) return ['master', 0, state.replicas.map(({ host, port }) => [host, String(port), '0'])];
+  const { master, isConnected } = state;
+  return ['slave', master.host, master.port, isConnected ? 'connected' : 'connect', isConnected ? 0 : -1];
+}
+
+/**
+ * The fields of INFO. Clients with one address refuse to write to a replica, so on the mixed port, every node that can serve is a
+ * master.
+ */
+export function replicationFields(asker: Asker): Readonly<Record<string, string | number>> {
+  const state = replicationOf(asker, roleOf(asker) === 'mixed');
+  if (state.isMaster)
+    return {
+      role: 'master',
+      connected_slaves: state.replicas.length,
+      ...Object.fromEntries(
+        state.replicas.map(({ host, port }, at) => [
+          `slave${at}`,
+          `ip=${host},port=${port},state=online,offset=0,lag=0`,
+        ]),
+      ),
+    };
+  return {
+    role: 'slave',
+    master_host: state.master.host,
+    master_port: state.master.port,
+    master_link_status: state.isConnected ? 'up' : 'down',
+    master_sync_in_progress: 0,
+    slave_priority: 100,
+    slave_read_only: 0,
+    connected_slaves: 0,
+  };
+}
+
+/** The field `role` of HELLO. Pools send it for each connection, so only the port of a cluster looks at the other nodes. */
+export function helloRole(asker: Asker): string {
+  const isReplica = asker.server.cutOff.isOn || (roleOf(asker) === 'cluster' && !replicationOf(asker, false).isMaster);
+  return isReplica ? 'replica' : 'master';
+}

@@ -1,0 +1,36 @@
+import type { Clock } from '@dcache/base';
+import { RespError } from '@dcache/protocol/commands';
+
+/** Interval of the check, in milliseconds. */
+const lookMs = 1_000;
+/** An election takes less time than this many checks. They are counted, because a long script delays them. */
+const patience = 3;
+
+/** The reply to health checks, and to questions for other nodes. */
+export function cutOffError(): RespError {
+  return new RespError(
+    'CLUSTERDOWN this node cannot serve, because it reaches no leader or no engine; connect to another node',
+  );
+}
+
+/** Notices that this node has lost the rest of its cluster, so that its clients should go to another node. */
+export class CutOff {
+  readonly #canServe: () => boolean;
+  readonly stop: () => void;
+  #failedChecks = 0;
+
+  /** Without `canServe`, the node is never cut off. `dismiss` is called at each check while it is. */
+  constructor(canServe: (() => boolean) | undefined, clock: Clock, dismiss: () => void) {
+    this.#canServe = canServe ?? (() => true);
+    const look = (): void => {
+      this.#failedChecks = this.#canServe() ? 0 : this.#failedChecks + 1;
+      if (this.isOn) dismiss();
+    };
+    this.stop = canServe ? clock.every(lookMs, look) : () => {};
+  }
+
+  /** False as soon as the node can serve again. */
+  get isOn(): boolean {
+    return this.#failedChecks >= patience && !this.#canServe();
+  }
+}

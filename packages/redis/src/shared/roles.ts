@@ -1,0 +1,38 @@
+import { RespError } from '@dcache/protocol/commands';
+import { integer, word } from '../syntax/arguments.js';
+import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+
+/**
+ * What kind of Redis a port claims to be. Clients that find this out by themselves need one answer. `mixed` is the port that all
+ * protocols share: it answers the questions of all three kinds. (ADR 117)
+ */
+export type RespRole = 'mixed' | 'standalone' | 'cluster' | 'sentinel';
+
+const ofSentinel: ReadonlySet<string> = new Set([
+  ...['acl', 'auth', 'client', 'command', 'hello', 'info', 'ping', 'quit', 'role', 'sentinel'],
+  ...['psubscribe', 'publish', 'punsubscribe', 'subscribe', 'unsubscribe'],
+]);
+
+/** `redis_mode` of INFO, and `mode` of HELLO. */
+export function modeOf(role: RespRole): string {
+  return role === 'mixed' ? 'standalone' : role;
+}
+
+/** Whether a port of this role knows the command. */
+export function hasCommand(role: RespRole, name: string): boolean {
+  return role === 'sentinel' ? ofSentinel.has(name) : name !== 'sentinel' || role === 'mixed';
+}
+
+/** Throws a `RespError` for a command that Redis knows in this role, but refuses. */
+export function checkRole(role: RespRole, { name, group }: Pick<CommandSpec, 'name' | 'group'>, args: Arguments): void {
+  if (role === 'standalone' && group === 'cluster')
+    throw new RespError('ERR This instance has cluster support disabled');
+  if (role === 'sentinel' && name === 'publish')
+    throw new RespError('ERR Only HELLO messages are accepted by Sentinel instances.');
+  if (role !== 'cluster') return;
+  if (name === 'move' || name === 'swapdb' || (name === 'select' && integer(args[1]) !== 0n))
+    throw new RespError(`ERR ${name.toUpperCase()} is not allowed in cluster mode`);
+  const at = name === 'copy' ? args.findIndex((one, place) => place > 2 && word(one) === 'DB') : -1;
+  if (at > 0 && args[at + 1] && integer(args[at + 1]) !== 0n)
+    throw new RespError('ERR Copying to another database is not allowed in cluster mode');
+}

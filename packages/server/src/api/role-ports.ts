@@ -1,0 +1,40 @@
+import type { Mux } from '@dcache/mux';
+import type { RespApi } from '@dcache/redis';
+import type { ResolvedOptions } from '../settings/options.js';
+import { type RedisRole, redisPorts } from '../settings/redis-ports.js';
+import { listenOnAll, makePort, type PortOptions } from './port.js';
+
+/** The ports that answer as one kind of Redis. They have the TLS and the limits of the main port, and the main thread serves them. */
+export class RolePorts {
+  readonly bound: Partial<Record<RedisRole, number>> = {};
+  readonly muxes: Mux[] = [];
+  #sentinel: RespApi | undefined;
+
+  /** Rejects with an error that names the address. */
+  async listen(hosts: readonly string[], settings: ResolvedOptions, resp: RespApi, main: PortOptions): Promise<void> {
+    for (const { role, option } of redisPorts) {
+      const port = settings[option];
+      if (port === undefined) continue;
+      const api = role === 'sentinel' ? resp.sentinel() : resp;
+      if (role === 'sentinel') this.#sentinel = api;
+      const mux = makePort({
+        ...main,
+        ...{ grpc: undefined, http: undefined, longTarget: undefined },
+        peers: (socket) => socket.destroy(),
+        resp: (socket) => api.accept(socket, role),
+      });
+      this.muxes.push(mux);
+      this.bound[role] = await listenOnAll(mux, hosts, port);
+    }
+  }
+
+  /** Accepts no more connections, and sends the clients of Sentinel to other nodes. */
+  close(): void {
+    for (const mux of this.muxes) mux.close();
+    this.#sentinel?.close();
+  }
+
+  destroyConnections(): void {
+    for (const mux of this.muxes) mux.destroyConnections();
+  }
+}
