@@ -1,70 +1,27 @@
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { eventually } from '@dcache/testing';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import type { Page } from 'playwright-core';
+import { holds, open, screens, shots, skip } from './browser.js';
 import { Cluster, http, Node } from './harness.js';
 
-const executablePath = '/usr/bin/chromium';
-/** The folder for screenshots. Without it, none are taken. */
-const shots = process.env['PAGE_SCREENSHOTS'];
 /** How long the page runs before the screenshots, in milliseconds. */
 const shotDelayMs = Number(process.env['PAGE_SCREENSHOT_DELAY_MS'] ?? 5_000);
 
-// The browser may be missing on the machine of a developer, but not in CI.
-const isMissing = !existsSync(executablePath);
-if (isMissing && process.env['DCACHE_CI'])
-  throw new Error('chromium is not installed; on Debian: apt-get install chromium');
-const skip = isMissing ? `${executablePath} is not there` : false;
-
-const flags = [
-  ...['--headless', '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-sync'],
-  ...['--disable-background-networking', '--disable-component-update'],
-];
-
-const screens = [
-  ['light', { viewport: { width: 1280, height: 900 }, colorScheme: 'light' }],
-  ['dark', { viewport: { width: 1280, height: 900 }, colorScheme: 'dark' }],
-  ['phone', { viewport: { width: 375, height: 812 }, colorScheme: 'dark', deviceScaleFactor: 2, isMobile: true }],
-] as const;
-
 let cluster: Cluster;
-let browser: Browser;
 
 before(async () => {
   if (skip) return;
   cluster = await Cluster.start(3);
-  browser = await chromium.launch({ executablePath, args: flags });
 });
 
 after(async () => {
-  await browser?.close();
   await cluster?.destroy();
 });
-
-/** Opens the page in a new window for this kind of screen, until the test ends. Errors in the page are added to `faults`. */
-async function open(test: TestContext, options: BrowserContextOptions): Promise<{ page: Page; faults: string[] }> {
-  const context = await browser.newContext(options);
-  const page = await context.newPage();
-  test.after(async () => {
-    // Otherwise, intercepted requests in progress would fail when the window closes.
-    await page.unrouteAll({ behavior: 'ignoreErrors' });
-    await context.close();
-  });
-  const faults: string[] = [];
-  page.on('console', (message) => {
-    if (message.type() === 'error') faults.push(message.text());
-  });
-  page.on('pageerror', (error) => faults.push(String(error)));
-  page.on('request', (request) => {
-    if (new URL(request.url()).hostname !== '127.0.0.1') faults.push(`asked for ${request.url()}`);
-  });
-  return { page, faults };
-}
 
 /** Sends requests to all nodes until it is stopped. The rate is low, so that the browser gets enough processor time. */
 function load(): () => Promise<void> {
@@ -86,11 +43,6 @@ function load(): () => Promise<void> {
     isEnded = true;
     await running;
   };
-}
-
-/** The expression is evaluated repeatedly from here, because the content security policy of the page forbids `eval`. */
-function holds(page: Page, expression: string): Promise<unknown> {
-  return eventually(expression, () => page.evaluate<boolean>(expression));
 }
 
 const text = (page: Page, id: string): Promise<string> => page.locator(`#${id}`).innerText();
@@ -274,8 +226,8 @@ test('keys are found by their beginning, and their values are shown as text', {
   const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
   await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
   const search = async (prefix: string, status: string): Promise<void> => {
-    await page.fill('#prefix', prefix);
-    await page.press('#prefix', 'Enter');
+    await page.fill('#pattern', prefix);
+    await page.press('#pattern', 'Enter');
     await holds(page, `document.querySelector('#keys [role=status]').textContent === '${status}'`);
   };
   const shown = async (key: string, text: string): Promise<void> => {
@@ -296,9 +248,10 @@ test('keys are found by their beginning, and their values are shown as text', {
   if (shots) await page.screenshot({ path: join(shots, 'keys.png'), fullPage: true });
   await search('-', '1 key');
   await shown('-shop', 'begins with a hyphen');
+  await search('sh*:*e', '1 key');
   await search('none', '0 keys');
-  await page.fill('#prefix', 'many:');
-  await page.press('#prefix', 'Enter');
+  await page.fill('#pattern', 'many:');
+  await page.press('#pattern', 'Enter');
   await holds(page, `/so far$/.test(document.querySelector('#keys [role=status]').textContent)`);
   while (await page.locator('#keys .more').isVisible()) {
     const before = await page.locator('#keys li').count();

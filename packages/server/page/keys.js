@@ -1,142 +1,103 @@
+import { button, element, onVisible } from './dom.js';
+import { bytes, count, counted, fromText, readable, shown, span } from './format.js';
+
 /** Only the beginning of a large value is read, in bytes. */
-const shownBytes = 16_384;
+export const shownBytes = 16_384;
+/** One search asks until it has this many keys, or has asked this often. */
+const [pageKeys, maxRounds] = [100, 50];
 
-function element(name, className, text) {
-  const made = document.createElement(name);
-  if (className) made.className = className;
-  if (text !== undefined) made.textContent = text;
-  return made;
+/** Shows the beginning of a string that has `length` bytes. */
+export function stringView(start, length, type) {
+  const about = [type, bytes(length)];
+  if (length > start.length) about.push(`the first ${bytes(start.length)} are shown`);
+  return [element('p', 'quiet', about.join(' · ')), element('pre', '', readable(start, length <= start.length))];
 }
 
-/** A key as text. One that is not UTF-8 stays percent-encoded. */
-function textOf(key) {
-  try {
-    return decodeURIComponent(key);
-  } catch {
-    return key;
-  }
-}
-
-/** Text as it is, and other bytes as hexadecimal numbers. */
-function readable(bytes, isWhole) {
-  try {
-    // The last character may be cut.
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: !isWhole });
-    if (![...text].some((character) => character < ' ' && !'\t\n\r'.includes(character))) return text;
-  } catch {
-    // Not text.
-  }
-  const lines = [];
-  for (let at = 0; at < Math.min(bytes.length, 1_024); at += 16)
-    lines.push([...bytes.subarray(at, at + 16)].map((byte) => byte.toString(16).padStart(2, '0')).join(' '));
-  return lines.join('\n');
-}
-
-async function readStart(response) {
-  const reader = response.body.getReader();
-  const parts = [];
-  let length = 0;
-  for (;;) {
-    const { done, value } = await reader.read();
-    if (done) break;
-    parts.push(value);
-    length += value.length;
-    if (length < shownBytes) continue;
-    void reader.cancel();
-    break;
-  }
-  return new Uint8Array(await new Blob(parts).arrayBuffer()).subarray(0, shownBytes);
-}
-
-/** Finds keys by their beginning, and shows the value of one. */
+/**
+ * Finds keys by a pattern, and shows the value of one. The source is `RedisKeys` or `PlainKeys`:
+ *
+ * - `scan(pattern, cursor)` returns `{ keys, cursor }`. The first cursor and the one after the last keys are undefined.
+ * - `describe(keys)` returns `{ key, type, items, size, ttlMs }` for each.
+ * - `view(key)` returns the elements that show the value.
+ * - `onChange(listener)` reports that it has other keys now.
+ */
 export class KeySearch {
-  #ask;
-  #format;
-  #form;
+  #source;
   #found;
   #list;
   #value;
   #more;
   #status;
-  #prefix = '';
-  #cursor = '';
-  #count = 0;
-  /** Increases with each search, so that a late answer to an earlier one is ignored. */
-  #search = 0;
+  /** The present search. A late answer to an earlier one is ignored. */
+  #search;
 
-  /** `ask` is `fetch` with the token of the page. `format` has functions for bytes and durations. */
-  constructor(section, ask, format) {
-    this.#ask = ask;
-    this.#format = format;
-    this.#form = section.querySelector('form');
+  constructor(section, source) {
+    this.#source = source;
     this.#found = section.querySelector('.found');
     this.#list = section.querySelector('ul');
     this.#value = section.querySelector('.value');
-    this.#more = section.querySelector('.more');
+    this.#more = section.querySelector('.found + .more');
     this.#status = section.querySelector('[role=status]');
-    this.#form.addEventListener('submit', (event) => {
+    const begin = () => this.#begin(section.querySelector('input').value);
+    section.querySelector('form').addEventListener('submit', (event) => {
       event.preventDefault();
-      this.#prefix = this.#form.querySelector('input').value;
-      this.#cursor = '';
-      this.#count = 0;
-      this.#list.replaceChildren();
-      this.#value.replaceChildren();
-      void this.#next();
+      begin();
     });
     this.#more.addEventListener('click', () => void this.#next());
+    if (!source.onChange) return;
+    source.onChange(begin);
+    onVisible(section, (isVisible) => isVisible && !this.#search && begin());
+  }
+
+  #begin(text) {
+    this.#search = {
+      pattern: fromText(/[*?[]/.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`),
+      seen: new Set(),
+    };
+    this.#list.replaceChildren();
+    this.#value.replaceChildren(element('p', 'quiet', 'Choose a key to see its value.'));
+    void this.#next();
   }
 
   async #next() {
-    const search = ++this.#search;
+    const search = this.#search;
+    const { pattern, seen } = search;
     this.#more.hidden = true;
     this.#status.textContent = 'searching';
-    const cursor = this.#cursor ? `&cursor=${encodeURIComponent(this.#cursor)}` : '';
     try {
-      const response = await this.#ask(`/-/keys?prefix=${encodeURIComponent(this.#prefix)}${cursor}`);
-      if (!response.ok) throw new Error((await response.text()).trim());
-      const page = await response.json();
+      const keys = new Map();
+      for (let round = 0; round < maxRounds && keys.size < pageKeys && search === this.#search; round++) {
+        const page = await this.#source.scan(pattern, search.cursor);
+        for (const one of page.keys) if (!seen.has(one.key)) keys.set(one.key, one);
+        search.cursor = page.cursor;
+        if (page.cursor === undefined) break;
+      }
+      const described = await this.#source.describe([...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1)));
       if (search !== this.#search) return;
-      this.#list.append(...page.keys.map((key) => this.#item(key)));
-      this.#count += page.keys.length;
-      this.#cursor = page.cursor ?? '';
-      this.#found.hidden = this.#count === 0;
-      this.#more.hidden = this.#cursor === '';
-      const found = this.#count === 1 ? '1 key' : `${this.#count.toLocaleString('en')} keys`;
-      this.#status.textContent = this.#cursor ? `${found} so far` : found;
+      for (const { key } of described) seen.add(key);
+      this.#list.append(...described.map((one) => this.#item(one)));
+      this.#more.hidden = search.cursor === undefined;
+      this.#status.textContent = `${counted(seen.size, 'key')}${search.cursor === undefined ? '' : ' so far'}`;
     } catch (error) {
       if (search === this.#search) this.#status.textContent = error.message;
     }
+    this.#found.hidden = this.#search.seen.size === 0;
   }
 
-  #item({ key, ttlMs, type, items }) {
-    const button = element('button', '', textOf(key));
-    button.type = 'button';
-    button.title = textOf(key);
-    button.addEventListener('click', () => void this.#show(key, button));
-    const item = element('li');
-    const about = [];
-    if (type) about.push(`${type} · ${items.toLocaleString('en')}`);
-    if (ttlMs) about.push(this.#format.duration(ttlMs));
-    item.append(button, element('span', '', about.join(' · ')));
-    return item;
+  #item(about) {
+    const { key, type, items, size, ttlMs } = about;
+    const name = button(shown(key), () => void this.#show(about, name));
+    name.title = name.textContent;
+    const kind = items === undefined ? [] : [`${type} · ${count(items)}`];
+    const notes = [...kind, ...(ttlMs > 0 ? [`${span(ttlMs / 1_000)} left`] : [])].join(' · ');
+    return element('li', '', name, element('span', '', notes), size && element('span', 'size', bytes(size)));
   }
 
-  async #show(key, button) {
+  async #show(about, name) {
     for (const one of this.#list.querySelectorAll('[aria-current]')) one.removeAttribute('aria-current');
-    button.setAttribute('aria-current', 'true');
-    const isCurrent = () => button.hasAttribute('aria-current');
-    try {
-      const response = await this.#ask(`/${key}`);
-      if (!response.ok) throw new Error((await response.text()).trim());
-      const bytes = await readStart(response);
-      if (!isCurrent()) return;
-      const length = Number(response.headers.get('content-length'));
-      const about = [this.#format.bytes(length), response.headers.get('content-type')];
-      if (length > bytes.length) about.push(`the first ${this.#format.bytes(bytes.length)} are shown`);
-      const text = readable(bytes, length <= bytes.length);
-      this.#value.replaceChildren(element('p', 'quiet', about.join(' · ')), element('pre', '', text));
-    } catch (error) {
-      if (isCurrent()) this.#value.replaceChildren(element('p', 'quiet', error.message));
-    }
+    name.setAttribute('aria-current', 'true');
+    const view = await this.#source.view(about).catch((error) => [element('p', 'quiet', error.message)]);
+    if (name.isConnected && name.hasAttribute('aria-current'))
+      this.#value.replaceChildren(element('h3', '', shown(about.key)), ...view);
   }
 }

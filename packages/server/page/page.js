@@ -1,6 +1,14 @@
 import { Chart } from './chart.js';
+import { Clients } from './clients.js';
+import { Console } from './console.js';
+import { element } from './dom.js';
+import { showErrors } from './errors.js';
+import { bytes, count, counted, duration, percent, short, span } from './format.js';
 import { History } from './history.js';
 import { KeySearch } from './keys.js';
+import { PlainKeys } from './plain-keys.js';
+import { Redis } from './redis.js';
+import { RedisKeys } from './redis-keys.js';
 
 const minuteMs = 60_000;
 /** The spans of the charts. A node that has just started fills a shorter one. */
@@ -17,40 +25,6 @@ const by = (id) => document.getElementById(id);
 const say = (id, text) => {
   if (by(id).textContent !== text) by(id).textContent = text;
 };
-
-const count = (value) => Math.round(value).toLocaleString('en');
-const short = (value) =>
-  value >= 1_000_000 ? `${trim(value / 1_000_000)}M` : value >= 10_000 ? `${trim(value / 1_000)}k` : count(value);
-const trim = (value) => value.toFixed(value < 10 ? 1 : 0).replace(/\.0$/, '');
-const percent = (share) => `${trim(share * 100)}%`;
-
-function bytes(value) {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const power = value < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(value) / 10));
-  return `${trim(value / 1_024 ** power)} ${units[power]}`;
-}
-
-function duration(ms) {
-  if (ms < 1) return [count(ms * 1_000), 'µs'];
-  return ms < 1_000 ? [trim(ms), 'ms'] : [trim(ms / 1_000), 's'];
-}
-
-function span(seconds) {
-  const [unit, size] = [
-    ['d', 86_400],
-    ['h', 3_600],
-    ['min', 60],
-    ['s', 1],
-  ].find(([, size]) => seconds >= size) ?? ['s', 1];
-  return `${Math.floor(seconds / size)} ${unit}`;
-}
-
-function element(name, className, text) {
-  const made = document.createElement(name);
-  if (className) made.className = className;
-  if (text !== undefined) made.textContent = text;
-  return made;
-}
 
 const opsChart = new Chart(by('ops-chart'), {
   series: [
@@ -93,6 +67,8 @@ function render(overview, atMs) {
   showMembers(overview);
   showMemory(overview);
   showSlowest(overview.slowest);
+  showErrors(by('errors'), overview.errorKinds);
+  openTools(overview);
   say('entries', short(store.entries));
   by('main').hidden = false;
   by('main').classList.remove('stale');
@@ -147,7 +123,9 @@ function showTiles({ status, store, errors, hits, misses }, atMs) {
   say('latency-unit', unit);
   say('entries-note', store.evictions > 0 ? `${short(store.evictions)} evicted` : '');
   say('applied', count(status.appliedIndex));
-  say('applied-note', `term ${count(status.term)}${errors > 0 ? ` · ${short(errors)} errors` : ''}`);
+  say('applied-note', `term ${count(status.term)}`);
+  say('errors-link', counted(errors, 'error'));
+  by('errors-link').hidden = errors === 0;
 }
 
 const isVoter = ({ voteStatus }) => voteStatus === 'Voter';
@@ -232,8 +210,16 @@ function showSlowest(slowest) {
 
 function ask(path, options = {}) {
   const token = sessionStorage.getItem(tokenName);
-  const headers = token ? { authorization: `Bearer ${token}` } : {};
-  return fetch(path, { headers, signal: AbortSignal.timeout(patienceMs), cache: 'no-store', ...options });
+  const headers = { ...options.headers, ...(token ? { authorization: `Bearer ${token}` } : {}) };
+  // With the policy of the page, `no-referrer`, a browser may send `Origin: null` with a POST.
+  const referrerPolicy = 'same-origin';
+  return fetch(path, {
+    signal: AbortSignal.timeout(patienceMs),
+    cache: 'no-store',
+    referrerPolicy,
+    ...options,
+    headers,
+  });
 }
 
 async function look() {
@@ -282,7 +268,26 @@ for (const button of by('spans').children)
     showCharts(performance.now());
   });
 
-new KeySearch(by('keys'), ask, { bytes, duration: (ms) => span(ms / 1_000) });
+let hasTools = false;
+
+/** The first answer tells whether the page can send Redis commands. Without them, it lists keys by plain HTTP. */
+function openTools({ servesRedis }) {
+  if (hasTools) return;
+  hasTools = true;
+  // Without a token, the node takes commands only from a page at an address, because anybody can point a name to it.
+  const isTrusted = sessionStorage.getItem(tokenName) || /^(localhost|[\d.]+|\[.*\])$/.test(location.hostname);
+  if (!servesRedis || !isTrusted) {
+    const remedy = servesRedis ? 'open this page by an IP address, or use tokens' : 'start the node with --resp';
+    say('plain', `For databases, tables, clients and a console, ${remedy}.`);
+    new KeySearch(by('keys'), new PlainKeys(ask));
+    return;
+  }
+  for (const id of ['database', 'clients', 'console']) by(id).hidden = false;
+  const redis = new Redis(ask, by('database'));
+  new KeySearch(by('keys'), new RedisKeys(redis));
+  new Clients(by('clients'), redis);
+  new Console(by('console'), redis);
+}
 
 by('login').addEventListener('submit', (event) => {
   event.preventDefault();

@@ -4,15 +4,15 @@ import { readFileSync } from 'node:fs';
 const contentPolicy =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
+const modules = 'page dom format history chart errors keys plain-keys redis redis-keys clients console'.split(' ');
+
 /** The files of the page by their paths. They are in the folder `page` beside `src`, because they need no build. */
 const files: Readonly<Record<string, readonly [file: string, type: string]>> = {
   '/-': ['index.html', 'text/html; charset=utf-8'],
   '/-/': ['index.html', 'text/html; charset=utf-8'],
   '/-/page.css': ['page.css', 'text/css; charset=utf-8'],
-  '/-/page.js': ['page.js', 'text/javascript; charset=utf-8'],
-  '/-/history.js': ['history.js', 'text/javascript; charset=utf-8'],
-  '/-/keys.js': ['keys.js', 'text/javascript; charset=utf-8'],
-  '/-/chart.js': ['chart.js', 'text/javascript; charset=utf-8'],
+  '/-/tools.css': ['tools.css', 'text/css; charset=utf-8'],
+  ...Object.fromEntries(modules.map((name) => [`/-/${name}.js`, [`${name}.js`, 'text/javascript; charset=utf-8']])),
   '/-/icon.svg': ['icon.svg', 'image/svg+xml'],
 };
 

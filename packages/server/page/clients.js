@@ -1,0 +1,90 @@
+import { element, onVisible, table } from './dom.js';
+import { count, counted, fromPercent, shown, span } from './format.js';
+
+const intervalMs = 5_000;
+const maxRows = 200;
+
+/** The fields of a line of CLIENT LIST. */
+function fieldsOf(line) {
+  return Object.fromEntries(line.split(' ').map((field) => /^([^=]*)=?(.*)$/s.exec(field).slice(1)));
+}
+
+const isWaiting = ({ flags }) => flags.includes('b');
+
+function stateOf(client) {
+  const subscriptions = Number(client.sub) + Number(client.psub) + Number(client.ssub);
+  const keys = (client['waits-for'] ?? '').split(',').map((key) => shown(fromPercent(key)));
+  if (isWaiting(client))
+    return element('span', 'waits', client['waits-for'] ? `waits for ${keys.join(', ')}` : 'waits');
+  if (subscriptions > 0) return counted(subscriptions, 'subscription');
+  if (client.flags.includes('O')) return 'monitors';
+  return client.flags.includes('x') ? 'in a transaction' : '';
+}
+
+/** The Redis clients of all nodes, the waiting ones first. Asks only while the list is on the screen. */
+export class Clients {
+  #redis;
+  #content;
+  #status;
+  #isVisible = false;
+  #isAsking = false;
+
+  constructor(section, redis) {
+    this.#redis = redis;
+    this.#content = section.querySelector('.content');
+    this.#status = section.querySelector('.quiet');
+    onVisible(section, (isVisible) => {
+      this.#isVisible = isVisible;
+      void this.#look();
+    });
+    setInterval(() => void this.#look(), intervalMs);
+  }
+
+  async #look() {
+    if (!this.#isVisible || document.hidden || this.#isAsking) return;
+    this.#isAsking = true;
+    try {
+      const commands = [
+        ['CLIENT', 'ID'],
+        ['CLIENT', 'LIST'],
+      ];
+      const [ownId, list] = await this.#redis.all(commands, 0);
+      const clients = list.split('\n').filter(Boolean).map(fieldsOf);
+      this.#show(clients.filter(({ id }) => id !== String(ownId)));
+    } catch (error) {
+      this.#status.textContent = error.message;
+    } finally {
+      this.#isAsking = false;
+    }
+  }
+
+  #show(clients) {
+    const about = [`${count(clients.length)} on all nodes`, `${count(clients.filter(isWaiting).length)} waiting`];
+    if (clients.length > maxRows) about.push(`the first ${maxRows} are shown`);
+    this.#status.textContent = about.join(' · ');
+    const rows = clients
+      .toSorted((a, b) => isWaiting(b) - isWaiting(a))
+      .slice(0, maxRows)
+      .map((one) => [
+        shown(one.name || one['lib-name'], 60),
+        stateOf(one),
+        one.addr,
+        shown(fromPercent(one.node ?? '')),
+        one.db,
+        span(Number(one.idle)),
+        one.cmd === 'NULL' ? '' : one.cmd.toUpperCase().replace('|', ' '),
+      ]);
+    const columns = {
+      Name: '',
+      State: 'data',
+      Address: '',
+      Node: '',
+      Database: 'number',
+      Idle: 'number',
+      Command: 'code',
+    };
+    const { scrollTop = 0, scrollLeft = 0 } = this.#content.firstElementChild ?? {};
+    this.#content.replaceChildren(rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'None is connected.'));
+    this.#content.firstElementChild.scrollTo(scrollLeft, scrollTop);
+  }
+}

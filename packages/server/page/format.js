@@ -1,0 +1,62 @@
+export const count = (value) => Math.round(value).toLocaleString('en');
+export const short = (value) =>
+  value >= 1_000_000 ? `${trim(value / 1_000_000)}M` : value >= 10_000 ? `${trim(value / 1_000)}k` : count(value);
+const trim = (value) => value.toFixed(value < 10 ? 1 : 0).replace(/\.0$/, '');
+export const percent = (share) => `${trim(share * 100)}%`;
+
+export function bytes(value) {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = value < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(value) / 10));
+  return `${trim(value / 1_024 ** power)} ${units[power]}`;
+}
+
+export function duration(ms) {
+  if (ms < 1) return [count(ms * 1_000), 'µs'];
+  return ms < 1_000 ? [trim(ms), 'ms'] : [trim(ms / 1_000), 's'];
+}
+
+export function span(seconds) {
+  const [unit, size] = [
+    ['d', 86_400],
+    ['h', 3_600],
+    ['min', 60],
+    ['s', 1],
+  ].find(([, size]) => seconds >= size) ?? ['s', 1];
+  return `${Math.floor(seconds / size)} ${unit}`;
+}
+
+export const counted = (value, one, many = `${one}s`) => `${count(value)} ${value === 1 ? one : many}`;
+
+// Keys and values are strings with one character for each byte, because they need not be text.
+
+export const toBytes = (binary) => Uint8Array.from(binary, (character) => character.charCodeAt(0));
+export const fromBytes = (array) => Array.from(array, (byte) => String.fromCharCode(byte)).join('');
+export const fromText = (text) => fromBytes(new TextEncoder().encode(text));
+export const fromPercent = (text) => text.replace(/%([\da-f]{2})/gi, (_, digits) => fromHex(digits));
+export const fromHex = (digits) => String.fromCharCode(Number.parseInt(digits, 16));
+const toHex = (character) => character.charCodeAt(0).toString(16).padStart(2, '0');
+
+/** Undefined for bytes that are no text. Unless `isWhole`, the last character may be cut. */
+function toText(binary, isWhole) {
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(toBytes(binary), {
+      stream: !isWhole,
+    });
+    return [...text].some((character) => character < ' ' && !'\t\n\r'.includes(character)) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The first bytes as text, with `\xff` for those that are none. */
+export function shown(binary, most = 400) {
+  const [start, isWhole] = [binary.slice(0, most), binary.length <= most];
+  const text = toText(start, isWhole) ?? start.replace(/[^ -~]/g, (one) => `\\x${toHex(one)}`);
+  return isWhole ? text : `${text}… (${bytes(binary.length)})`;
+}
+
+/** Text as it is, and other bytes as lines of hexadecimal numbers. */
+export function readable(binary, isWhole) {
+  const toLine = (line) => [...line].map(toHex).join(' ');
+  return toText(binary, isWhole) ?? (binary.slice(0, 1_024).match(/.{1,16}/gs) ?? []).map(toLine).join('\n');
+}

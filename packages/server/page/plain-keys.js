@@ -1,0 +1,54 @@
+import { fromBytes, fromPercent } from './format.js';
+import { shownBytes, stringView } from './keys.js';
+import { readStart } from './redis.js';
+
+/** Whether a key fits a pattern in which `*` stands for any text. */
+function fits(key, pattern) {
+  const [first, ...parts] = pattern.split('*');
+  const last = parts.pop();
+  if (last === undefined) return key === first;
+  let at = first.length;
+  for (const part of parts) {
+    const found = key.indexOf(part, at);
+    if (found === -1) return false;
+    at = found + part.length;
+  }
+  return key.startsWith(first) && key.length - last.length >= at && key.endsWith(last);
+}
+
+/** The keys of database 0 by plain HTTP, for a page that cannot send Redis commands. See `KeySearch`. */
+export class PlainKeys {
+  #ask;
+
+  /** `ask` is `fetch` with the token of the page. */
+  constructor(ask) {
+    this.#ask = ask;
+  }
+
+  async scan(escaped, cursor) {
+    const pattern = escaped.replaceAll('\\\\', '\\');
+    const prefix = pattern.split('*')[0].replace(/./gs, (one) => `%${one.charCodeAt(0).toString(16).padStart(2, '0')}`);
+    const response = await this.#get(
+      `/-/keys?prefix=${prefix}${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`,
+    );
+    const page = await response.json();
+    const keys = page.keys.map((one) => ({ ...one, path: one.key, key: fromPercent(one.key.replace(/^\?key=/, '')) }));
+    return { keys: keys.filter(({ key }) => fits(key, pattern)), cursor: page.cursor };
+  }
+
+  async describe(keys) {
+    return keys;
+  }
+
+  async view({ path }) {
+    const response = await this.#get(`/${path}`);
+    const start = fromBytes(new Uint8Array(await (await readStart(response, shownBytes)).arrayBuffer()));
+    return stringView(start, Number(response.headers.get('content-length')), response.headers.get('content-type'));
+  }
+
+  async #get(path) {
+    const response = await this.#ask(path);
+    if (!response.ok) throw new Error((await response.text()).trim());
+    return response;
+  }
+}

@@ -1,0 +1,154 @@
+import { button, element, table } from './dom.js';
+import { count, counted, shown } from './format.js';
+import { shownBytes, stringView } from './keys.js';
+
+const pageItems = 50;
+/** Limit for the fields that are shown of one entry of a stream. */
+const maxFields = 20;
+
+const pairs = (flat) => Array.from({ length: flat.length / 2 }, (_, at) => [flat[2 * at], flat[2 * at + 1]]);
+
+/** Reads a page by a cursor of HSCAN or SSCAN. */
+const scanned = (command, toRows) => async (run, key, cursor) => {
+  const [next, items] = await run(command, key, cursor ?? '0', 'COUNT', pageItems);
+  return { rows: toRows(items), next: next === '0' ? undefined : next };
+};
+
+/** Reads a page by ranks. One more item shows whether another page follows. */
+const ranked = (command, options, toItems) => async (run, key, from) => {
+  const at = from ?? 0;
+  const items = toItems(await run(command, key, at, at + pageItems, ...options));
+  const rows = items.slice(0, pageItems).map((cells, i) => [count(at + i), ...cells.map((one) => shown(one))]);
+  return { rows, next: items.length > pageItems ? at + pageItems : undefined };
+};
+
+async function streamPage(run, key, from) {
+  const entries = await run('XREVRANGE', key, from ?? '+', '-', 'COUNT', pageItems + 1);
+  const toField = ([name, value]) => [element('span', 'field', `${shown(name)} `), `${shown(value)}  `];
+  const rows = entries.slice(0, pageItems).map(([id, flat]) => {
+    const fields = pairs(flat.slice(0, 2 * maxFields)).flatMap(toField);
+    return [id, element('span', '', ...fields, flat.length > 2 * maxFields ? '…' : '')];
+  });
+  return { rows, next: entries[pageItems]?.[0] };
+}
+
+/** For each type of collection: the command for its length, the name of its items, and its table. */
+const types = {
+  hash: {
+    length: 'HLEN',
+    names: ['field'],
+    columns: { Field: 'data', Value: 'data' },
+    page: scanned('HSCAN', (flat) => pairs(flat.map((one) => shown(one)))),
+  },
+  set: {
+    length: 'SCARD',
+    names: ['member'],
+    columns: { Member: 'data' },
+    page: scanned('SSCAN', (members) => members.map((one) => [shown(one)])),
+  },
+  list: {
+    length: 'LLEN',
+    names: ['element'],
+    columns: { Index: 'number', Element: 'data' },
+    page: ranked('LRANGE', [], (elements) => elements.map((one) => [one])),
+  },
+  zset: {
+    length: 'ZCARD',
+    names: ['member'],
+    columns: { Rank: 'number', Member: 'data', Score: 'number' },
+    page: ranked('ZRANGE', ['WITHSCORES'], pairs),
+  },
+  stream: {
+    length: 'XLEN',
+    names: ['entry', 'entries'],
+    columns: { 'Entry, newest first': 'code', Fields: 'data' },
+    page: streamPage,
+  },
+};
+
+function groupsTable(groups) {
+  const columns = { Group: 'data', Consumers: 'number', Pending: 'number', Lag: 'number', 'Last delivered': 'code' };
+  const rows = groups.map((flat) => {
+    const { name, consumers, pending, lag, 'last-delivered-id': lastId } = Object.fromEntries(pairs(flat));
+    // After a deletion in the middle of a stream, the lag is unknown.
+    return [shown(name), count(consumers), count(pending), typeof lag === 'number' ? count(lag) : 'unknown', lastId];
+  });
+  return table(columns, rows);
+}
+
+/** A table with buttons for the previous and the next page. `read` takes the position of a page, or undefined for the first. */
+async function paged(columns, read) {
+  const frame = element('div');
+  const show = async (positions) => {
+    const { rows, next } = await read(positions.at(-1));
+    const go = (text, to) => {
+      const fail = (error) => frame.replaceChildren(element('p', 'quiet', error.message));
+      const refocus = () => frame.querySelector(`[value=${text}]`).focus();
+      const made = button(text, () => void show(to).then(refocus, fail), 'more');
+      return Object.assign(made, { value: text, disabled: !to });
+    };
+    const previous = go('Previous', positions.length > 0 && positions.slice(0, -1));
+    const following = go('Next', next !== undefined && [...positions, next]);
+    const number = element('span', 'quiet', `page ${positions.length + 1}`);
+    frame.replaceChildren(table(columns, rows));
+    if (!previous.disabled || !following.disabled) frame.append(element('div', 'pages', number, previous, following));
+  };
+  await show([]);
+  return frame;
+}
+
+/** The keys of the chosen database, by Redis commands. See `KeySearch`. */
+export class RedisKeys {
+  #redis;
+
+  constructor(redis) {
+    this.#redis = redis;
+  }
+
+  onChange(listener) {
+    this.#redis.addEventListener('select', listener);
+  }
+
+  async scan(pattern, cursor) {
+    // The search reports a failure of the node.
+    if (cursor === undefined) this.#redis.countKeys().catch(() => {});
+    const [next, keys] = await this.#redis.run('SCAN', cursor ?? '0', 'MATCH', pattern, 'COUNT', 500);
+    return { keys: keys.map((key) => ({ key })), cursor: next === '0' ? undefined : next };
+  }
+
+  /** Leaves out the keys that have gone meanwhile. */
+  async describe(keys) {
+    const questions = [['TYPE'], ['PTTL'], ['MEMORY', 'USAGE']];
+    const results = await this.#redis.pipeline(keys.flatMap(({ key }) => questions.map((words) => [...words, key])));
+    const number = (result) => (typeof result === 'number' ? result : undefined);
+    const described = keys.map(({ key }, at) => {
+      const [type, ttlMs, size] = results.slice(3 * at, 3 * at + 3);
+      return { key, type, ttlMs: number(ttlMs), size: number(size) };
+    });
+    const collections = described.filter(({ type }) => Object.hasOwn(types, type));
+    const lengths = await this.#redis.pipeline(collections.map(({ key, type }) => [types[type].length, key]));
+    for (const [at, one] of collections.entries()) one.items = number(lengths[at]);
+    return described.filter(({ type }) => type !== 'none');
+  }
+
+  async view({ key }) {
+    const run = (...words) => this.#redis.run(...words);
+    const type = await run('TYPE', key);
+    if (type === 'string')
+      return stringView(await run('GETRANGE', key, 0, shownBytes - 1), await run('STRLEN', key), type);
+    if (!Object.hasOwn(types, type))
+      throw new Error(type === 'none' ? 'This key has gone.' : `The page cannot show the type ${type}.`);
+    const { length, names, columns, page } = types[type];
+    const groups = type === 'stream' ? await run('XINFO', 'GROUPS', key) : undefined;
+    const about = [
+      type,
+      counted(await run(length, key), ...names),
+      ...(groups ? [counted(groups.length, 'group')] : []),
+    ];
+    return [
+      element('p', 'quiet', about.join(' · ')),
+      ...(groups?.length > 0 ? [groupsTable(groups)] : []),
+      await paged(columns, (position) => page(run, key, position)),
+    ];
+  }
+}

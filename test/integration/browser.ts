@@ -1,0 +1,61 @@
+import { existsSync } from 'node:fs';
+import { after, before, type TestContext } from 'node:test';
+import { eventually } from '@dcache/testing';
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+
+const executablePath = '/usr/bin/chromium';
+/** The folder for screenshots. Without it, none are taken. */
+export const shots: string | undefined = process.env['PAGE_SCREENSHOTS'];
+
+// The browser may be missing on the machine of a developer, but not in CI.
+const isMissing = !existsSync(executablePath);
+if (isMissing && process.env['DCACHE_CI'])
+  throw new Error('chromium is not installed; on Debian: apt-get install chromium');
+export const skip: string | false = isMissing ? `${executablePath} is not there` : false;
+
+const flags = [
+  ...['--headless', '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-sync'],
+  ...['--disable-background-networking', '--disable-component-update'],
+];
+
+export const screens: readonly (readonly [string, BrowserContextOptions])[] = [
+  ['light', { viewport: { width: 1280, height: 900 }, colorScheme: 'light' }],
+  ['dark', { viewport: { width: 1280, height: 900 }, colorScheme: 'dark' }],
+  ['phone', { viewport: { width: 375, height: 812 }, colorScheme: 'dark', deviceScaleFactor: 2, isMobile: true }],
+];
+
+let browser: Browser;
+
+before(async () => {
+  if (!skip) browser = await chromium.launch({ executablePath, args: flags });
+});
+
+after(() => browser?.close());
+
+/** Opens the page in a new window for this kind of screen, until the test ends. Errors in the page are added to `faults`. */
+export async function open(
+  test: TestContext,
+  options: BrowserContextOptions,
+): Promise<{ page: Page; faults: string[] }> {
+  const context = await browser.newContext(options);
+  const page = await context.newPage();
+  test.after(async () => {
+    // Otherwise, intercepted requests in progress would fail when the window closes.
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await context.close();
+  });
+  const faults: string[] = [];
+  page.on('console', (message) => {
+    if (message.type() === 'error') faults.push(message.text());
+  });
+  page.on('pageerror', (error) => faults.push(String(error)));
+  page.on('request', (request) => {
+    if (new URL(request.url()).hostname !== '127.0.0.1') faults.push(`asked for ${request.url()}`);
+  });
+  return { page, faults };
+}
+
+/** The expression is evaluated repeatedly from here, because the content security policy of the page forbids `eval`. */
+export function holds(page: Page, expression: string): Promise<unknown> {
+  return eventually(expression, () => page.evaluate<boolean>(expression));
+}
