@@ -41,7 +41,7 @@ export class RestAnswer {
     const isEvents = format instanceof EventFormat;
     if (format.isDone || format.text === '') return undefined;
     if (!this.#stream) {
-      if (!isEvents && format.text.length <= maxHeldLength) return undefined;
+      if (!isEvents && format.text.length <= maxHeldLength) return void this.#hold(format.text.length);
       const stream = this.#exchange.stream(200, { ...headersOf(format.contentType), 'x-accel-buffering': 'no' });
       this.#stream = stream;
       if (isEvents)
@@ -49,7 +49,15 @@ export class RestAnswer {
     }
     const hasRoom = this.#stream.write(format.text, format.encoding);
     format.text = '';
-    return hasRoom ? undefined : once(this.#stream, 'drain');
+    if (hasRoom) return void this.#exchange.room.release();
+    this.#hold(this.#stream.writableLength);
+    return once(this.#stream, 'drain').then(() => this.#exchange.room.release());
+  }
+
+  /** Counts what the client has not read in the memory of all clients. */
+  #hold(bytes: number): void {
+    this.#exchange.room.hold(bytes);
+    this.#exchange.room.moved();
   }
 
   /** Sends the rest. Returns false, and sends nothing, if replies are missing. */
@@ -57,11 +65,11 @@ export class RestAnswer {
     const [exchange, format] = [this.#exchange, this.#format];
     this.#stopKeepAlive?.();
     if (!format.isDone && !this.#stopKeepAlive) return false;
-    if (this.#stream) this.#stream.end(format.text, format.encoding);
+    if (this.#stream) this.#hold(this.#stream.end(format.text, format.encoding).writableLength);
     else if (format.error !== undefined) answerError(exchange, format.error);
     else {
       const body = Buffer.from(format.text, format.encoding);
-      exchange.room.hold(body.length);
+      this.#hold(body.length);
       exchange.answer(200, { ...headersOf(format.contentType), 'content-length': body.length }, body);
     }
     return true;

@@ -1,5 +1,6 @@
 import { Duplex } from 'node:stream';
-import type { Share, SharedBudget } from '@dcache/base';
+import type { Share } from '@dcache/base';
+import type { ClientResources } from '../client-resources.js';
 import type { HttpClient } from '../http/exchange.js';
 
 /** Like a real socket, this one passes so many bytes at once. Other clients are served before the next ones. */
@@ -15,17 +16,16 @@ export class InnerSocket extends Duplex {
   bytesRead = 0;
   bytesWritten = 0;
   onReplies: (chunk: Buffer) => Promise<unknown> | undefined = () => undefined;
-  readonly #budget: SharedBudget;
+  readonly #resources: ClientResources;
   /** The memory of `#unsent`, if that is large. */
   #share: Share | undefined;
   #unsent: Buffer = Buffer.alloc(0);
-  #turnBytes = 0;
 
-  constructor({ address, port }: HttpClient, budget: SharedBudget) {
+  constructor({ address, port }: HttpClient, resources: ClientResources) {
     super({ allowHalfOpen: true });
     this.remoteAddress = address;
     this.remotePort = port;
-    this.#budget = budget;
+    this.#resources = resources;
     this.on('error', () => {});
   }
 
@@ -33,7 +33,7 @@ export class InnerSocket extends Duplex {
   send(text: string): void {
     this.#unsent = Buffer.from(text, 'latin1');
     if (text.length > chunkBytes) {
-      this.#share ??= this.#budget.open(() => this.destroy());
+      this.#share ??= this.#resources.requests.open(() => this.destroy());
       this.#share.hold(text.length);
     }
     this.#pass();
@@ -54,15 +54,15 @@ export class InnerSocket extends Duplex {
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: (error?: Error) => void): void {
     this.bytesWritten += chunk.length;
-    this.#turnBytes += chunk.length;
     this.#share?.moved();
-    const full = chunk.length > 0 ? this.onReplies(chunk) : undefined;
-    if (full) full.then(() => written(), written);
-    else if (this.#turnBytes < chunkBytes) written();
-    else {
-      this.#turnBytes = 0;
-      setImmediate(written);
-    }
+    const take = (): void => {
+      const full = chunk.length > 0 && !this.destroyed ? this.onReplies(chunk) : undefined;
+      if (full) full.then(() => written(), written);
+      else written();
+    };
+    const { slices } = this.#resources;
+    if (this.bytesWritten >= chunkBytes && !slices.hasTime) slices.next().then(take).catch(written);
+    else take();
   }
 
   override _final(done: () => void): void {

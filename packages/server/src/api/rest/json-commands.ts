@@ -7,6 +7,7 @@ const maxWords = 1_000_000;
 /** Other clients are served after this many bytes. */
 const stepBytes = 131_072;
 
+const space = /[ \n\r\t]+/y;
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
@@ -109,8 +110,9 @@ class JsonText {
   }
 
   #skipSpace(): void {
-    for (let next = this.#text[this.at]; next === ' ' || next === '\n' || next === '\r' || next === '\t'; )
-      next = this.#text[++this.at];
+    if (this.#text.charCodeAt(this.at) > 0x20) return;
+    space.lastIndex = this.at;
+    if (space.test(this.#text)) this.at = space.lastIndex;
   }
 
   #expected(what: string): DcacheError {

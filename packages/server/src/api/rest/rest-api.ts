@@ -75,7 +75,7 @@ export class RestApi {
   async #run(exchange: HttpExchange, request: RestRequest, commands: string, format: Format): Promise<void> {
     const answer = new RestAnswer(exchange, format);
     if (format.isDone) return void answer.end();
-    const socket = new InnerSocket(exchange.client, this.#options.resources.requests);
+    const socket = new InnerSocket(exchange.client, this.#options.resources);
     this.#options.accept(socket as unknown as Socket);
     // A subscriber that goes only ends its side. Other clients may do so and still read their answer.
     const stopWatching = exchange.onClose(() => socket.destroy(), request.kind === 'events');
