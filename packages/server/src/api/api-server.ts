@@ -133,7 +133,7 @@ export class ApiServer {
     }
     if (settings.http) {
       const resp = this.#resp;
-      const accept = (socket: Socket): void => resp?.accept(guard.socket(socket));
+      const accept = (socket: Socket): void => resp?.accept(guard.socket(socket), 'mixed');
       const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...api, accept });
       this.#http = new HttpApi({
         ...api,

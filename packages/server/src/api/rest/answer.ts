@@ -4,8 +4,11 @@ import { systemClock } from '@dcache/base';
 import type { AnswerHeaders, HttpExchange } from '../http/exchange.js';
 import { EventFormat, type Format } from './formats.js';
 
-/** A longer body is sent while it is created, and its connection closes after it. In characters. */
-const maxHeldLength = 1_048_576;
+/**
+ * A longer body is sent while it is created, and its connection closes after it. In characters. A shorter beginning is not counted
+ * in the memory of all clients: requests that hold some while their next reply waits for more would wait for each other.
+ */
+const maxHeldLength = 262_144;
 /** Interval of the comments that keep a subscription open in proxies, in milliseconds. */
 const keepAliveMs = 15_000;
 
@@ -41,7 +44,7 @@ export class RestAnswer {
     const isEvents = format instanceof EventFormat;
     if (format.isDone || format.text === '') return undefined;
     if (!this.#stream) {
-      if (!isEvents && format.text.length <= maxHeldLength) return void this.#hold(format.text.length);
+      if (!isEvents && format.text.length <= maxHeldLength) return undefined;
       const stream = this.#exchange.stream(200, { ...headersOf(format.contentType), 'x-accel-buffering': 'no' });
       this.#stream = stream;
       if (isEvents)

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { Share } from '@dcache/base';
 import type { ClientResources } from '../client-resources.js';
@@ -56,6 +57,7 @@ export class InnerSocket extends Duplex {
     this.bytesWritten += chunk.length;
     this.#share?.moved();
     const take = (): void => {
+      this.#resources.answersOf(this as unknown as Socket).moved();
       const full = chunk.length > 0 && !this.destroyed ? this.onReplies(chunk) : undefined;
       if (full) full.then(() => written(), written);
       else written();
