@@ -17,7 +17,7 @@ function replacing(filter, from, to) {
   return { name: `replace ${from}`, setup };
 }
 
-/** An embedded node serves only Redis clients, in one thread. It never loads these modules. */
+/** An embedded node serves no gRPC, and has one thread. It never loads these modules. */
 const unused = {
   name: 'unused parts',
   setup({ onResolve }) {
@@ -41,6 +41,9 @@ export async function bundleThread(common, built) {
     define: { 'import.meta.url': '"file:///dcache/embedded.js"' },
     plugins: [
       unused,
+      // The thread has neither the files of the page nor the library for metrics, so these paths do not exist.
+      replacing(/server\/dist\/page\/files\.js$/, '!Object.hasOwn(files, path)', 'true'),
+      replacing(/server\/dist\/api\/http\/internal\.js$/, "case '/-/metrics':", 'case undefined:'),
       replacing(
         /raft\/dist\/disk\/write-worker\.js$/,
         "new URL('./write-worker.js', import.meta.url)",

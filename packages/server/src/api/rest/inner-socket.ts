@@ -56,8 +56,11 @@ export class InnerSocket extends Duplex {
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: (error?: Error) => void): void {
     this.bytesWritten += chunk.length;
     this.#share?.moved();
+    const answers = this.#resources.answersOf(this as unknown as Socket);
+    // The wait for time is not the fault of the client, so it must not be disconnected as one that does not read.
+    answers.isPaused = true;
     const take = (): void => {
-      this.#resources.answersOf(this as unknown as Socket).moved();
+      answers.isPaused = false;
       const full = chunk.length > 0 && !this.destroyed ? this.onReplies(chunk) : undefined;
       if (full) full.then(() => written(), written);
       else written();

@@ -90,7 +90,7 @@ export class RestApi {
       if (!answer.end())
         throw new DcacheError(
           'unknown-outcome',
-          'the node stops, or has ended this client, before all commands had their replies; some of them may have run',
+          'this request was ended before all commands had their replies, by a stop of the node, CLIENT KILL or a lack of memory (--client-memory); some commands may have run',
         );
     } finally {
       stopWatching();
