@@ -1,6 +1,7 @@
 import { type Random, SeededRandom } from '@dcache/base';
 import { definitions } from 'dcache/simulation';
 import { CommandGenerator, dataCommands, fillCommands } from './generator.js';
+import { isNewer } from './newer.js';
 import { longShapes } from './values.js';
 import { type Draft, describeDraft, longWord, repeated, type Words } from './words.js';
 
@@ -25,7 +26,7 @@ export const databases: readonly number[] = [0, 1, 2, 15];
 const stepsPerCase = 40;
 /** The session commands whose replies depend only on their arguments. */
 const plainCommands = definitions.filter(({ name }) => ['select', 'ping', 'echo'].includes(name));
-const sessionCommands = definitions.filter(({ kind }) => kind === 'session');
+const sessionCommands = definitions.filter((one) => one.kind === 'session' && !isNewer(one));
 
 /**
  * The case of a seed. Most cases use only the commands of two or three groups, so that these meet more often (Groce et al., "Swarm

@@ -1,6 +1,7 @@
 import type { Random } from '@dcache/base';
 import { type Argument, definitions, parseSyntax, type RespCommand } from 'dcache/simulation';
 import { kindOf, type Place } from './kinds.js';
+import { isNewer, withoutNewerOptions } from './newer.js';
 import { damagedPayload, payloads } from './payloads.js';
 import { type Kind, longShapes, values } from './values.js';
 import { type Draft, longWord, type Part, repeated, type Size, sizeWord, type Words, wordsOf } from './words.js';
@@ -12,10 +13,14 @@ export interface GeneratorOptions {
   readonly boundary?: number;
   /** The probability of a very long word, or of thousands of repetitions, for each argument. Default 0. */
   readonly large?: number;
+  /** Whether commands get options that Redis 7.0 lacks. Default false. */
+  readonly hasNewerOptions?: boolean;
 }
 
-/** The commands that read or write entries. */
-export const dataCommands: readonly RespCommand[] = definitions.filter(({ kind }) => kind !== 'session');
+/** The commands of Redis 7.0 that read or write entries. */
+export const dataCommands: readonly RespCommand[] = definitions.filter(
+  (one) => one.kind !== 'session' && !isNewer(one),
+);
 
 /** Gives the first key of each group a value. The second one is missing at first. */
 export const fillCommands: readonly Words[] = [
@@ -59,9 +64,12 @@ export class CommandGenerator {
   /** Boundary values of earlier commands, which may have stored them. */
   readonly #used = { keys: [] as Part[], others: [] as Part[] };
 
-  constructor(random: Random, { commands = dataCommands, boundary = 0, large = 0 }: GeneratorOptions = {}) {
+  constructor(
+    random: Random,
+    { commands = dataCommands, boundary = 0, large = 0, hasNewerOptions = false }: GeneratorOptions = {},
+  ) {
     this.#random = random;
-    this.#options = { commands, boundary, large };
+    this.#options = { commands, boundary, large, hasNewerOptions };
   }
 
   next(): Words {
@@ -77,11 +85,13 @@ export class CommandGenerator {
       size: { times: this.#chance(2 * this.#options.large) ? manyTimes : 1 + this.#random.below(3) },
       hasCount: false,
     };
-    const parts = parseSyntax(syntax).flatMap((argument) => this.#argument(argument, context));
+    const parts = parseSyntax(this.#options.hasNewerOptions ? syntax : withoutNewerOptions(syntax)).flatMap(
+      (argument) => this.#argument(argument, context),
+    );
     if (this.#chance(this.#options.boundary / 3)) this.#damage(parts, syntax.includes('idle') ? parts.length : 0);
     const hasTtl = command.group !== 'stream' && /seconds|ttl/.test(syntax);
     const names = subcommand === undefined ? [command.name] : [command.name, subcommand];
-    return [...names.map((name) => name.toUpperCase()), ...(hasTtl ? parts.map(withoutShortTtl) : parts)];
+    return [...names.map((name) => name.toUpperCase()), ...(hasTtl ? withoutShortTtls(parts, command.name) : parts)];
   }
 
   #argument(argument: Argument, context: Context): Part[] {
@@ -113,7 +123,7 @@ export class CommandGenerator {
     const kind = type === 'key' ? 'key' : kindOf(name, context);
     if (kind === 'idle')
       return [this.#pick(values.idle[this.#chance(this.#options.boundary) ? 'boundary' : 'ordinary'])];
-    if (name !== 'numkeys') return [this.#value(kind, context)];
+    if (!/^num(keys|fields)$/.test(name)) return [this.#value(kind, context)];
     context.hasCount = true;
     if (this.#chance(this.#options.boundary / 2)) return [this.#pick(values.count.boundary)];
     return [context.size.times < manyTimes ? `${context.size.times}` : sizeWord(context.size)];
@@ -160,6 +170,13 @@ export class CommandGenerator {
 /** Names of options stay as they are. */
 function numbered(word: string): string {
   return /^[A-Z]+$/.test(word) ? word : `${word}{n}`;
+}
+
+/** The numbers of fields and keys stay as they are. */
+function withoutShortTtls(parts: readonly Part[], name: string): Part[] {
+  const isCount = (at: number): boolean =>
+    `${parts[at - 1]}`.toUpperCase() === 'FIELDS' || (name === 'msetex' && at === 0);
+  return parts.map((part, at) => (isCount(at) ? part : withoutShortTtl(part)));
 }
 
 /** Any word can move to the place of the TTL, so this applies to all words of a command. */

@@ -47,6 +47,7 @@ const forms: readonly (readonly [RegExp, Form])[] = [
   // Pages, estimates, and texts about the server.
   [/^([HSZ]?SCAN|DUMP|MEMORY|OBJECT|FUNCTION)$/, typeOnly],
   [/^P?(TTL|EXPIRETIME)$/, signOnly],
+  [/^HP?(TTL|EXPIRETIME)$/, ({ items }, words) => `${items!.map((one) => signOnly(one, words))}`],
   [/^(XINFO|XPENDING)$/, (reply) => plain(without(reply, isStreamDetail))],
   // dcache stores the score -0 as 0. Redis does so only in small sorted sets.
   [/^B?Z/, (reply) => plain(reply).replaceAll('"-0"', '"0"')],

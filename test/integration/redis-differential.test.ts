@@ -6,6 +6,7 @@ import { after, before, describe, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
+import { isNewer } from '../fuzz/newer.js';
 import { engine, Node } from './harness.js';
 import { collections } from './redis-collections.js';
 import { databases, questions, scripts, subscribers, trackers, transactions } from './redis-commands.js';
@@ -300,9 +301,11 @@ describe('beside a real Redis', { skip }, () => {
         const right = theirs[at];
         // SENTINEL belongs to another program of Redis. Here, the names of channels have no slots.
         if (!right || /^s((un)?subscribe|publish)$/.test(mine[0])) {
-          assert.ok(right || mine[0] === 'sentinel');
+          assert.ok(right || mine[0] === 'sentinel' || isNewer({ name: mine[0] }));
           continue;
         }
+        // Redis 7.2 has added an optional argument.
+        if (/^z(rev)?rank$/.test(mine[0])) Object.assign(right, { 1: -3 });
         assert.deepEqual(about(mine), about(right));
         for (const one of mine.at(-1) as Row[]) {
           const same: Row | undefined = (right.at(-1) as Row[]).find(([name]) => name === one[0]);

@@ -1,16 +1,18 @@
 /** Random commands have the same replies, data, TTLs and events on every path through a cluster, and in Redis. */
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
-import { commands as table } from 'dcache/simulation';
+import { definitions, commands as table } from 'dcache/simulation';
 import { Redis } from 'ioredis';
 import type { Mode } from '../fuzz/cases.js';
 import { readers } from '../fuzz/comparison.js';
+import type { Reply } from '../fuzz/connection.js';
 import { differences, equivalentOf, mayChangeScores, replacementOf } from '../fuzz/differences.js';
 import { CommandGenerator, dataCommands, fillCommands } from '../fuzz/generator.js';
 import { repliesOf, requestsOf } from '../fuzz/modes.js';
+import { isNewer, newRedis } from '../fuzz/newer.js';
 import { normalForm } from '../fuzz/normal-form.js';
 import { Peer } from '../fuzz/peer.js';
 import type { Words } from '../fuzz/words.js';
@@ -27,6 +29,7 @@ type Path = Mode | 'alone';
 /** A server with a subscriber of its keyspace events. */
 class Observed {
   readonly peer: Peer;
+  isForNewer = false;
   readonly #subscriber: Redis;
   #events: Record<string, string[]> = {};
   #onMark: () => void = () => {};
@@ -51,7 +54,9 @@ class Observed {
 
   async run(path: Path, commands: readonly Words[]) {
     const { peer } = this;
-    await peer.run(0, [['FLUSHALL'], ['FUNCTION', 'FLUSH'], ...fillCommands]);
+    // Redis 8 tells more about streams.
+    const fill = fillCommands.filter(([name]) => !this.isForNewer || !name!.startsWith('X'));
+    await peer.run(0, [['FLUSHALL'], ['FUNCTION', 'FLUSH'], ...fill]);
     await this.#takeEvents();
     const answers = [];
     if (path === 'alone') for (const words of commands) answers.push(...(await peer.run(0, [words])));
@@ -94,10 +99,18 @@ class Observed {
       for (const [at, value] of (await this.peer.run(database, reads)).entries()) {
         const atMs = Math.min(Number(about[2 * at + 1]!.text), Number.MAX_SAFE_INTEGER);
         const expiry = atMs < 0 || atMs > 1e13 ? atMs : Math.round((atMs - Date.now()) / 1e6);
-        data[`${database} ${keys[at]}`] = `${expiry} ${normalForm(reads[at]!, value)}`;
+        const times =
+          reads[at]![0] === 'HGETALL' && this.isForNewer ? await this.#fieldTimes(database, keys[at]!, value) : '';
+        data[`${database} ${keys[at]}`] = `${expiry} ${normalForm(reads[at]!, value)} ${times}`;
       }
     }
     return data;
+  }
+
+  async #fieldTimes(database: number, key: string, { items }: Reply): Promise<string> {
+    const fields = items!.flatMap(({ text }, at) => (at % 2 === 0 ? text! : [])).sort();
+    const [ttls] = await this.peer.run(database, [['HPTTL', key, 'FIELDS', `${fields.length}`, ...fields]]);
+    return `${ttls!.items!.map(({ text }) => (text === '-1' ? 'never' : Math.round(Number(text) / 1e6)))}`;
   }
 }
 
@@ -114,6 +127,19 @@ function caseOf(seed: number): readonly Words[] {
   return commands;
 }
 
+/** The same for the commands and options that Redis 7.0 lacks, among the other commands for hashes. Only Valkey has DELIFEQ. */
+function newerCaseOf(seed: number): readonly Words[] {
+  const usable = definitions.filter(
+    ({ name, group }) =>
+      group === 'hash' ||
+      /^(set|zrank|zrevrank|rename|copy|del)$/.test(name) ||
+      (group === 'string' && isNewer({ name }) && name !== 'delifeq'),
+  );
+  const generator = new CommandGenerator(new SeededRandom(seed), { commands: usable, hasNewerOptions: true });
+  const commands = Array.from({ length: 2 * commandsOfCase }, () => generator.next());
+  return commands.filter((words) => !/^HP?EXPIRE .* [GL]T /.test(words.join(' ')));
+}
+
 /**
  * The known differences to the events of Redis: BITFIELD can have one for each field, MSET has one for a repeated key, RESTORE also reports
  * the replaced key and the TTL, and LTRIM has none if it removes nothing.
@@ -126,42 +152,55 @@ function likeRedis(events: readonly string[]): string {
     .replace(/(del )?restore( expire)*/g, 'restore');
 }
 
-test('random commands have the same results alone, pipelined, in MULTI, in a script, through a follower, and in Redis', {
-  skip,
-}, async (t) => {
+test(
+  'random commands have the same results alone, pipelined, in MULTI, in a script, through a follower, and in Redis',
+  { skip },
+  (t) => compare(t, 'redis-server', caseOf),
+);
+
+test('so have the commands of later versions, which are compared with Redis 8 if it is installed', (t) =>
+  compare(t, newRedis(), newerCaseOf));
+
+/** Without `program`, the paths are only compared with each other. */
+async function compare(t: TestContext, program: string | undefined, commandsOf: typeof caseOf): Promise<void> {
   const port = await freePort();
-  const child = spawn('redis-server', ['--port', `${port}`, '--save', '', '--bind', '127.0.0.1'], { stdio: 'ignore' });
-  t.after(() => child.kill('SIGKILL'));
+  const child = program
+    ? spawn(program, ['--port', `${port}`, '--save', '', '--bind', '127.0.0.1'], { stdio: 'ignore' })
+    : undefined;
+  t.after(() => child?.kill('SIGKILL'));
   const cluster = await Cluster.start(3, ['--resp', '--notify-keyspace-events', 'KA', '--max-value-bytes', '1mb']);
   t.after(() => cluster.destroy());
-  await eventually('Redis answers', () => spawnSync('redis-cli', ['-p', `${port}`, 'PING']).status === 0);
-  const ports = [port, (await cluster.leader()).rpcPort, (await cluster.followers())[0]!.rpcPort];
+  if (child) await eventually('Redis answers', () => spawnSync('redis-cli', ['-p', `${port}`, 'PING']).status === 0);
+  const ports = [(await cluster.leader()).rpcPort, (await cluster.followers())[0]!.rpcPort, ...(child ? [port] : [])];
   const servers = await Promise.all(ports.map((one) => new Observed(one).subscribe()));
   t.after(() => servers.map((server) => server.close()));
-  const [redis, leader, follower] = servers as [Observed, Observed, Observed];
+  for (const server of servers) server.isForNewer = commandsOf === newerCaseOf;
+  const [leader, follower, redis] = servers as [Observed, Observed, Observed?];
 
   for (let seed = 1; seed <= seeds; seed++) {
-    const commands = caseOf(seed);
+    const commands = commandsOf(seed);
     const isForScripts = commands.every(([name]) => table.get(name!.toLowerCase())!.isForScripts);
     const compared = (result: Awaited<ReturnType<Observed['run']>>): object => ({
       replies: commands.map((words, at) => `${words.join(' ')}: ${normalForm(words, result.answers[at]!)}`),
       data: result.data,
       events: Object.fromEntries(
         Object.entries(result.events)
-          .map(([key, names]) => [key, likeRedis(names)])
+          // MSETEX of Redis reports the TTL before the value.
+          .map(([key, names]) => [key, likeRedis(names.filter((name) => !leader.isForNewer || name !== 'expire'))])
           .filter(([, names]) => names),
       ),
     });
     let alone: object | undefined;
     for (const path of ['alone', 'pipeline', 'multi', ...(isForScripts ? ['script' as const] : [])] as const) {
       const [theirs, ours] = await Promise.all([
-        redis.run(path, commands.map(equivalentOf)),
+        redis?.run(path, commands.map(equivalentOf)),
         (seed % 2 === 0) === (path === 'alone' || path === 'multi')
           ? leader.run(path, commands)
           : follower.run(path, commands),
       ]);
       alone ??= [ours.data, ours.events];
       assert.deepEqual([ours.data, ours.events], alone, `seed ${seed}, ${path} and alone`);
+      if (!theirs) continue;
       const mode = path === 'alone' ? 'pipeline' : path;
       for (const [at, words] of commands.entries()) {
         const exchange = { words, mode, ours: ours.answers[at]!, theirs: theirs.answers[at]!, hasExactErrors: false };
@@ -171,4 +210,4 @@ test('random commands have the same results alone, pipelined, in MULTI, in a scr
       assert.deepEqual(compared(ours), compared(theirs), `seed ${seed}, ${path}`);
     }
   }
-});
+}

@@ -48,6 +48,14 @@ export interface Collection {
   /** Logical size of the items in bytes, as the limit of the store counts it. */
   readonly bytes: number;
 
+  /** The number of fields of a hash that have an expiry time, including expired ones that the log has not removed yet. */
+  readonly expiring: number;
+  /** The earliest of their times, or 0. */
+  readonly firstExpiryMs: number;
+  /** The expiry time of a field, in log time. 0 if it has none. */
+  expiryOf(member: Uint8Array): number;
+  /** The collection without the fields that have expired by this time. It is the same object if there are none. */
+  asOf(nowMs: number): Collection;
   /** Finds an item by its member. Not for lists. */
   find(member: Uint8Array): Item | undefined;
   /** As `find(member) !== undefined`, without a copy. */
@@ -98,8 +106,10 @@ export type Ranks = ArrayLike<number>;
 
 /** A collection that can be changed. It can be empty. */
 export interface CollectionDraft extends Collection {
-  /** Adds an item, or replaces the one with the same member. Returns whether it is new. Not for lists. */
+  /** Adds an item, or replaces the one with the same member. Returns whether it is new. Not for lists. A field loses its expiry time. */
   put(item: Item): boolean;
+  /** Sets the expiry time of a field that exists. 0 removes it. The time must be later than that of the store. */
+  expire(member: Uint8Array, expiresAtMs: number): void;
   /** Removes a member. Returns whether it existed. Not for lists. */
   remove(member: Uint8Array): boolean;
   /** Removes `count` items, beginning with the one at `rank`. They must exist. */

@@ -4,8 +4,9 @@ import { CollectionType, item, utf8 } from '@dcache/base';
 import { checkCommand } from './check-command.js';
 import { type Command, CommandType, type TransactionWrite } from './command.js';
 import { typedValue } from './content-type.js';
+import { keepExpiry } from './expiry.js';
 import { type ItemsOperation, ItemsOperationType } from './items-update.js';
-import { keepExpiry, type Update, UpdateType } from './update.js';
+import { type Update, UpdateType } from './update.js';
 
 const limits = { maxKeyBytes: 10, maxValueBytes: 20 };
 const short = utf8('k');

@@ -98,6 +98,7 @@ function checkUpdate(update: Update, limits: Limits): void {
 function checkItems(operation: ItemsOperation, limits: Limits): void {
   switch (operation.type) {
     case ItemsOperationType.put:
+    case ItemsOperationType.putTimed:
       for (const { member, value } of operation.items)
         refuse(valueSizeFault(Math.max(member.length, value.length), limits));
       return;
@@ -110,6 +111,7 @@ function checkItems(operation: ItemsOperation, limits: Limits): void {
     case ItemsOperationType.transfer:
       return checkKeySize(operation.to, limits);
     case ItemsOperationType.remove:
+    case ItemsOperationType.expire:
     case ItemsOperationType.cut:
     case ItemsOperationType.drop:
     case ItemsOperationType.combine:

@@ -1,6 +1,6 @@
 import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
 import { checksBytes, readChecks, readCondition, writeChecks, writeCondition } from './check-codec.js';
-import { upTo } from './codec-checks.js';
+import { placeIn, upTo } from './codec-checks.js';
 import {
   type Atomic,
   atomically,
@@ -81,6 +81,9 @@ interface Definition<Kind extends Command> {
   bytes(command: Kind): number;
 }
 
+/** Append only: the log contains the position of `ConfigureCommand.only`. */
+const settings = ['maxBytes', 'eviction'] as const;
+
 /** Approximate size of a command without its keys and values. */
 const overheadBytes = 32;
 
@@ -138,12 +141,12 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     allows: isExtended,
     write(writer, { maxBytes, eviction, only }) {
       writer.varint(maxBytes).text(eviction);
-      if (only) writer.u8(Number(only === 'eviction'));
+      if (only !== undefined) writer.u8(placeIn(settings, only, 'setting'));
     },
     read(reader, _condition, _session, _idempotency, present) {
       const command = { type: CommandType.configure, maxBytes: reader.varint(), eviction: reader.text() };
       if ((present & isExtended) === 0) return command;
-      return { ...command, only: upTo(reader.u8(), 1, 'setting') === 1 ? 'eviction' : 'maxBytes' };
+      return { ...command, only: settings[upTo(reader.u8(), 1, 'setting')] };
     },
     bytes: () => overheadBytes,
   },

@@ -70,6 +70,7 @@ export {
 export { maxDurationMs, parseDuration } from './duration.js';
 export { entryTooLarge, maxEntryBytes, maxTransactionBytes } from './entry-size.js';
 export { DcacheError, type ErrorCode, errorMetadata, errorTable, NotAppendedError, toDcacheError } from './errors.js';
+export { atTime, ExpireOnly, type Expiry, ExpiryType, keepExpiry } from './expiry.js';
 export { type EtagList, formatEtag, judgeRead, type ReadConditions } from './http/condition.js';
 export {
   allowedMethods,
@@ -86,6 +87,7 @@ export { maxIdempotencyKeyBytes, parseIdempotencyKey } from './idempotency-key.j
 export { itemsValue, readItems } from './items-codec.js';
 export {
   type Bound,
+  FieldOutcome,
   type ItemRange,
   type ItemsChange,
   type ItemsEvent,
@@ -94,6 +96,7 @@ export {
   itemsEvents,
   type ListEnd,
   PutRule,
+  restoring,
 } from './items-update.js';
 export { deletedOf, deleteManyCommand, type FoundKey, incrementCommand, sumOf, touchCommand } from './key-commands.js';
 export {
@@ -173,13 +176,8 @@ export {
 } from './resp/request.js';
 export { ttlLeft } from './ttl.js';
 export {
-  atTime,
-  ExpireOnly,
-  type Expiry,
-  ExpiryType,
   type ItemsUpdate,
   isInteger64,
-  keepExpiry,
   type MoveUpdate,
   parseInteger,
   type Update,

@@ -4,12 +4,14 @@ import {
   ByteWriter,
   CollectionType,
   type Item,
+  item,
   readItem,
   readScore,
   writeItem,
   writeScore,
 } from '@dcache/base';
 import { placeIn, upTo } from './codec-checks.js';
+import { checkedOnly, readExpiry, writeExpiry } from './expiry.js';
 import {
   type Bound,
   type ItemRange,
@@ -38,6 +40,8 @@ import { type ItemsUpdate, UpdateType } from './update.js';
  *   combine    how:u8 | aggregate:u8 | count:varint | count x (key:bytes | weight:f64)
  *   select     from:bytes | isReverse:u8 | offset:rank | most:rank | range
  *   sort       from:bytes | order:u8 | isDescending:u8 | offset:rank | most:rank
+ *   expire     expiry | only:u8 | isReturned:u8 | count:varint | count x member:bytes
+ *   putTimed   rules:u8 | hasExpiry:u8 | [expiry] | count:varint | count x (item | without expiry: time:varint)
  *
  *   rank       2 * rank, or -2 * rank - 1 if it is negative: varint
  *   range      by:u8 | rank: from:rank | to:rank
@@ -117,6 +121,22 @@ export function writeItemsUpdate(writer: ByteWriter, update: ItemsUpdate): void 
       writeRank(writer, operation.offset);
       writeRank(writer, operation.most);
       return;
+    case ItemsOperationType.expire:
+      writeExpiry(writer, operation.expiry);
+      writer.u8(checkedOnly(operation.only)).u8(Number(operation.isReturned));
+      writeMany(writer, operation.members);
+      return;
+    case ItemsOperationType.putTimed: {
+      const { rules, expiry, items } = operation;
+      writer.u8(upTo(rules, PutRule.present, 'rules of a put')).u8(Number(expiry !== undefined));
+      if (expiry) writeExpiry(writer, expiry);
+      writer.varint(items.length);
+      for (const one of items) {
+        writeItem(writer, collection, one);
+        if (!expiry) writer.varint(one.score);
+      }
+      return;
+    }
     default:
       throw new BytesError(`unknown operation ${(operation as ItemsOperation).type} on a collection`);
   }
@@ -179,6 +199,19 @@ function readOperation(reader: ByteReader, collection: CollectionType): ItemsOpe
       if (!order) throw new BytesError('unknown order of elements');
       return { type, from, order, isDescending, offset: readRank(reader), most: readRank(reader) };
     }
+    case ItemsOperationType.expire: {
+      const [expiry, only, isReturned] = [readExpiry(reader), checkedOnly(reader.u8()), readBits(reader, 1) === 1];
+      return { type, members: reader.many(() => reader.bytes()), expiry, only, isReturned };
+    }
+    case ItemsOperationType.putTimed: {
+      const rules = upTo(reader.u8(), PutRule.present, 'rules of a put');
+      const expiry = readBits(reader, 1) === 1 ? readExpiry(reader) : undefined;
+      const read = (): Item => {
+        const one = readItem(reader, collection);
+        return expiry ? one : item(one.member, one.value, reader.varint());
+      };
+      return { type, items: reader.many(read), rules, expiry };
+    }
     default:
       throw new BytesError(`unknown operation ${type as number} on a collection`);
   }
@@ -194,6 +227,8 @@ const typesOf: Partial<Record<ItemsOperationType, readonly CollectionType[]>> = 
   [ItemsOperationType.combine]: [CollectionType.set, CollectionType.sortedSet],
   [ItemsOperationType.select]: [CollectionType.sortedSet],
   [ItemsOperationType.sort]: [CollectionType.list],
+  [ItemsOperationType.expire]: [CollectionType.hash],
+  [ItemsOperationType.putTimed]: [CollectionType.hash],
 };
 
 function checkOperation(collection: CollectionType, { type }: ItemsOperation): void {
@@ -224,9 +259,12 @@ export function itemsValue(items: readonly Item[], type: CollectionType): Uint8A
 /** Approximate size of an update, for batches. */
 export function itemsUpdateBytes({ operation }: ItemsUpdate): number {
   switch (operation.type) {
+    case ItemsOperationType.putTimed:
+      return operation.items.reduce((sum, { member, value }) => sum + member.length + value.length + 16, 16);
     case ItemsOperationType.put:
       return operation.items.reduce((sum, { member, value }) => sum + member.length + value.length + 10, 8);
     case ItemsOperationType.remove:
+    case ItemsOperationType.expire:
       return manyBytes(operation.members);
     case ItemsOperationType.insert:
       return manyBytes(operation.elements);

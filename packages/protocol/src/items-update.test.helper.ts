@@ -1,5 +1,6 @@
 import { CollectionType, type Item, item } from '@dcache/base';
 import fc from 'fast-check';
+import { ExpireOnly, ExpiryType } from './expiry.js';
 import { type Bound, type ItemRange, type ItemsOperation, ItemsOperationType, itemsEvents } from './items-update.js';
 import { type ItemsUpdate, UpdateType } from './update.js';
 
@@ -66,6 +67,21 @@ const sorted = record({
   most: rank,
 });
 
+const expiry = record({ type: fc.constantFrom(...Object.values(ExpiryType)), ms: natural });
+const field = (timeMs: fc.Arbitrary<number>) => fc.tuple(bytes, bytes, timeMs).map((parts) => item(...parts));
+const putTimed = { type: fc.constant(ItemsOperationType.putTimed), rules: fc.nat(2) };
+const timed = [
+  record({
+    type: fc.constant(ItemsOperationType.expire),
+    members: many,
+    expiry,
+    only: fc.constantFrom(...Object.values(ExpireOnly)),
+    isReturned: fc.boolean(),
+  }),
+  record({ ...putTimed, items: fc.array(field(fc.constant(0))), expiry }),
+  record({ ...putTimed, items: fc.array(field(natural)), expiry: fc.constant(undefined) }),
+];
+
 function operationOf(type: CollectionType): fc.Arbitrary<ItemsOperation> {
   return fc.oneof(
     record({
@@ -100,6 +116,7 @@ function operationOf(type: CollectionType): fc.Arbitrary<ItemsOperation> {
     ...(type === CollectionType.set || type === CollectionType.sortedSet ? [combined] : []),
     ...(type === CollectionType.sortedSet ? [selected] : []),
     ...(type === CollectionType.list ? [sorted] : []),
+    ...(type === CollectionType.hash ? timed : []),
   );
 }
 

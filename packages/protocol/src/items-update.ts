@@ -1,4 +1,5 @@
-import type { CollectionType, Combining, Item } from '@dcache/base';
+import { CollectionType, type Combining, type Item } from '@dcache/base';
+import type { ExpireOnly, Expiry } from './expiry.js';
 
 /** Changes of hashes, sets, sorted sets and lists. */
 
@@ -15,6 +16,8 @@ export const ItemsOperationType = {
   combine: 9,
   select: 10,
   sort: 11,
+  expire: 12,
+  putTimed: 13,
 } as const;
 export type ItemsOperationType = (typeof ItemsOperationType)[keyof typeof ItemsOperationType];
 
@@ -36,6 +39,10 @@ export const PutRule = {
   /** `count` of the reply includes the members whose score or value has changed. */
   countsChanged: 32,
 } as const;
+
+/** What an `expire` has done with a field. Append only: these numbers are in replies. */
+export const FieldOutcome = { unchanged: 0, changed: 1, deleted: 2, missing: 3 } as const;
+export type FieldOutcome = (typeof FieldOutcome)[keyof typeof FieldOutcome];
 
 /** The end of a range. `isOpen` excludes the value itself. */
 export interface Bound<Value> {
@@ -157,7 +164,37 @@ export type ItemsOperation =
       readonly isDescending: boolean;
       readonly offset: number;
       readonly most: number;
+    }
+  /**
+   * Changes the expiry times of fields of a hash. A time that has passed deletes them. `value` of the reply has a `FieldOutcome` for each
+   * member. With `isReturned`, it has the fields that were found instead, each once: `readItems`.
+   */
+  | {
+      readonly type: typeof ItemsOperationType.expire;
+      readonly members: readonly Uint8Array[];
+      readonly expiry: Expiry;
+      readonly only: ExpireOnly;
+      readonly isReturned: boolean;
+    }
+  /**
+   * Sets fields of a hash with their expiry times. Without `expiry`, the score of each item is its time, or 0 for none. With the rule
+   * `absent` or `present`, nothing changes unless it holds for all fields. `count` of the reply is 1 if they were set, else 0.
+   */
+  | {
+      readonly type: typeof ItemsOperationType.putTimed;
+      readonly items: readonly Item[];
+      readonly rules: number;
+      readonly expiry: Expiry | undefined;
     };
+
+/** The operation that adds items to a collection, as a copy or a backup has them. In a hash, their scores are expiry times. */
+export function restoring(collection: CollectionType, items: readonly Item[]): ItemsOperation {
+  if (collection === CollectionType.list)
+    return { type: ItemsOperationType.insert, at: -1, elements: items.map(({ value }) => value) };
+  return collection === CollectionType.hash && items.some(({ score }) => score !== 0)
+    ? { type: ItemsOperationType.putTimed, items, rules: 0, expiry: undefined }
+    : { type: ItemsOperationType.put, items, rules: 0 };
+}
 
 /**
  * The names of changes for `notify-keyspace-events`, as in Redis. Append only: the log contains the position of a name.
@@ -209,6 +246,9 @@ export const itemsEvents = [
   'quiet',
   'georadiusstore',
   'geosearchstore',
+  'hexpire',
+  'hpersist',
+  'hexpired',
 ] as const;
 export type ItemsEvent = (typeof itemsEvents)[number];
 
@@ -219,7 +259,7 @@ export type ItemsEvent = (typeof itemsEvents)[number];
 export interface ItemsChange {
   readonly collection: CollectionType;
   readonly operation: ItemsOperation;
-  /** A transfer has the events of its two parts instead. */
+  /** A transfer has the events of its two parts instead, and an `expire` that of its effect. */
   readonly event: ItemsEvent;
   /** Deletes the entry first, whatever its type. For commands that store a result. Always true for `combine`, `select` and `sort`. */
   readonly replaces: boolean;

@@ -1,6 +1,7 @@
 import { fromUtf8 } from '@dcache/base';
 import { type Command, CommandType, type Reply, ReplyType, type SessionStamp } from './command.js';
-import { ExpireOnly, type Expiry, UpdateType } from './update.js';
+import { ExpireOnly, type Expiry } from './expiry.js';
+import { UpdateType } from './update.js';
 
 /** A key that was found by a scan. */
 export interface FoundKey {

@@ -3,8 +3,9 @@
 import { type Command, CommandType, type EntryWrite, type TransactionWrite } from './command.js';
 import { databaseOf, isLibrariesKey } from './database.js';
 import { DcacheError } from './errors.js';
+import { ItemsOperationType } from './items-update.js';
 import { withMarkerChecks } from './marker-checks.js';
-import { UpdateType } from './update.js';
+import { type Update, UpdateType } from './update.js';
 
 /** Feature level for commands with another database than 0. An earlier version would mix the databases. */
 export const databasesLevel = 5;
@@ -12,7 +13,7 @@ export const databasesLevel = 5;
 export const renewalLevel = 6;
 /** Feature level for collections, moved entries, named changes and functions. */
 export const collectionsLevel = 7;
-/** Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only` and `UpdateCommand.newTtlMs`. */
+/** Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only`, `UpdateCommand.newTtlMs` and expiring fields. */
 export const atomicLevel = 8;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = atomicLevel;
@@ -21,6 +22,11 @@ export const latestLevel: number = atomicLevel;
 function levelOfKey(key: Uint8Array, first: number): number {
   if (databaseOf(key) === 0) return first;
   return isLibrariesKey(key) ? collectionsLevel : databasesLevel;
+}
+
+function timesFields(update: Update): boolean {
+  if (update.type !== UpdateType.items) return false;
+  return update.operation.type === ItemsOperationType.expire || update.operation.type === ItemsOperationType.putTimed;
 }
 
 function levelOfEntries(entries: readonly EntryWrite[]): number {
@@ -34,7 +40,7 @@ export function levelOf(command: Command): number {
     case CommandType.delete:
       return levelOfKey(command.key, 1);
     case CommandType.update: {
-      if (command.newTtlMs !== undefined) return atomicLevel;
+      if (command.newTtlMs !== undefined || timesFields(command.update)) return atomicLevel;
       const { type } = command.update;
       if (type === UpdateType.items || type === UpdateType.move || 'event' in command.update) return collectionsLevel;
       return levelOfKey(command.key, 2);
@@ -70,6 +76,7 @@ export function earlierForm(command: Command): Command {
     case CommandType.swap:
       return { ...command, checksKeys: undefined };
     case CommandType.update:
+      if (timesFields(command.update)) throw needsUpgrade('this command for fields of hashes');
       return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
     case CommandType.configure:
       if (command.only === 'eviction' || command.eviction === 'volatile') throw needsUpgrade('another eviction policy');

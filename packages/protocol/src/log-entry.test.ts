@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { checkCommand } from './check-command.js';
 import { atomically, type Command, CommandType, ConditionType, ReplyType, type TransactionCommand } from './command.js';
 import { DcacheError } from './errors.js';
+import { ExpireOnly, ExpiryType } from './expiry.js';
 import { ItemsOperationType } from './items-update.js';
 import { anyItemsUpdate, record } from './items-update.test.helper.js';
 import { earlierForm, latestLevel } from './levels.js';
@@ -12,7 +13,7 @@ import { maxLimits } from './limits.js';
 import { decodeLogEntry, encodeLogEntry } from './log-entry.js';
 import { atomicOf } from './marker-checks.js';
 import { readReply, writeReply } from './reply-codec.js';
-import { ExpireOnly, ExpiryType, type Update, UpdateType } from './update.js';
+import { type Update, UpdateType } from './update.js';
 
 const bytes = fc.uint8Array({ maxLength: 40 });
 const number = fc.maxSafeNat();
@@ -105,6 +106,12 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     session,
   }),
   record({ type: fc.constant(CommandType.configure), maxBytes: number, eviction: fc.constantFrom('sieve', 'none') }),
+  record({
+    type: fc.constant(CommandType.configure),
+    maxBytes: number,
+    eviction: fc.constant('volatile'),
+    only: fc.constantFrom('maxBytes' as const, 'eviction' as const),
+  }),
 );
 
 test('an entry survives encoding and decoding', () => {

@@ -1,18 +1,9 @@
 import { type ByteReader, BytesError, type ByteWriter, fromUtf8 } from '@dcache/base';
 import { placeIn, upTo } from './codec-checks.js';
+import { checkedOnly, readExpiry, writeExpiry } from './expiry.js';
 import { checkFlags } from './flags.js';
 import { itemsUpdateBytes, readItemsUpdate, writeItemsUpdate } from './items-codec.js';
-import {
-  type ExpireOnly,
-  type Expiry,
-  type ExpiryType,
-  isInteger64,
-  type MoveUpdate,
-  parseInteger,
-  type Update,
-  UpdateType,
-  valueEvents,
-} from './update.js';
+import { isInteger64, type MoveUpdate, parseInteger, type Update, UpdateType, valueEvents } from './update.js';
 
 /*
  * The encoding of an update: type:u8 | body
@@ -52,7 +43,7 @@ export function writeUpdate(writer: ByteWriter, update: Update): void {
       return;
     case UpdateType.expire:
       writeExpiry(writer, update.expiry);
-      writer.u8(upTo(update.only, 4, 'condition of an expiry'));
+      writer.u8(checkedOnly(update.only));
       return;
     case UpdateType.items:
       writeItemsUpdate(writer, update);
@@ -78,7 +69,7 @@ export function readUpdate(reader: ByteReader): Update {
     case UpdateType.replace:
       return { type, value: reader.bytes(), flags: checkFlags(reader.varint()), expiry: readExpiry(reader) };
     case UpdateType.expire:
-      return { type, expiry: readExpiry(reader), only: upTo(reader.u8(), 4, 'condition of an expiry') as ExpireOnly };
+      return { type, expiry: readExpiry(reader), only: checkedOnly(reader.u8()) };
     case UpdateType.items:
       return readItemsUpdate(reader);
     case UpdateType.move:
@@ -125,12 +116,4 @@ function readAmount(reader: ByteReader): bigint {
   const amount = /^-?\d{1,19}$/.test(text) ? BigInt(text) : undefined;
   if (amount === undefined || !isInteger64(amount)) reader.invalid(notInteger64);
   return amount ?? 0n;
-}
-
-function writeExpiry(writer: ByteWriter, { type, ms }: Expiry): void {
-  writer.u8(upTo(type, 3, 'expiry')).varint(ms);
-}
-
-function readExpiry(reader: ByteReader): Expiry {
-  return { type: upTo(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
 }

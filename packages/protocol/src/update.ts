@@ -1,32 +1,8 @@
 import { fromLatin1 } from '@dcache/base';
+import type { ExpireOnly, Expiry } from './expiry.js';
 import type { ItemsChange } from './items-update.js';
 
 /** Operations that read and write the value of a key atomically. */
-
-// Append only: these numbers are in the log.
-export const ExpiryType = {
-  /** Keeps the current time. A new entry has no limit. */
-  keep: 0,
-  never: 1,
-  /** `ms` milliseconds after the stamp of the entry. */
-  after: 2,
-  /** At `ms` of log time, which is the time of day. */
-  at: 3,
-} as const;
-export type ExpiryType = (typeof ExpiryType)[keyof typeof ExpiryType];
-
-export interface Expiry {
-  readonly type: ExpiryType;
-  /** 0 for `keep` and `never`. */
-  readonly ms: number;
-}
-
-export const keepExpiry: Expiry = { type: ExpiryType.keep, ms: 0 };
-
-/** The expiry at a log time. 0 means never. */
-export function atTime(ms: number): Expiry {
-  return { type: ms === 0 ? ExpiryType.never : ExpiryType.at, ms };
-}
 
 // Append only: these numbers are in the log.
 export const UpdateType = {
@@ -40,19 +16,6 @@ export const UpdateType = {
   named: 8,
 } as const;
 export type UpdateType = (typeof UpdateType)[keyof typeof UpdateType];
-
-// Append only: these numbers are in the log.
-export const ExpireOnly = {
-  always: 0,
-  /** Only if the entry has no time to live. */
-  ifNone: 1,
-  /** Only if the entry has a time to live. */
-  ifSome: 2,
-  /** Only if the entry then lives longer. No limit counts as the longest time. */
-  ifLater: 3,
-  ifEarlier: 4,
-} as const;
-export type ExpireOnly = (typeof ExpireOnly)[keyof typeof ExpireOnly];
 
 /** Names of changes for Redis clients, if another command than that of the log made them. Append only, as above. */
 export const valueEvents = ['incrby', 'incrbyfloat', 'append', 'setrange', 'setbit', 'pfadd', 'restore'] as const;

@@ -62,6 +62,9 @@ const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
  */
 export const renewedBy: number = 2 ** 36;
 
+/** The part of `workBudget` that an expired field takes. Part of the format. */
+const fieldWork = 2;
+
 /** The commands that change entries. */
 export type ContentCommand =
   | KeyWrite
@@ -121,7 +124,7 @@ export class CacheContent implements Keyspace {
   }
 
   /**
-   * Starts to apply a log entry: log time passes, and expired entries are removed. Returns whether log time has
+   * Starts to apply a log entry: log time passes, and expired entries and fields are removed. Returns whether log time has
    * advanced.
    */
   begin(index: number, stampMs: number): boolean {
@@ -132,9 +135,21 @@ export class CacheContent implements Keyspace {
     this.room.wasFilled = isFilledByLibraries(this.store);
     const hasOnlyLibraries = this.room.wasFilled && keyCountOf(this.store) === 0;
     // Also needed for an equal stamp, because the work budget may have left expired entries.
-    this.store.advance(this.stampMs, hasOnlyLibraries ? 0 : workBudget);
+    const expired = this.store.advance(this.stampMs, hasOnlyLibraries ? 0 : workBudget);
     this.#keepLibraries();
+    this.#expireFields(Math.floor((workBudget - expired) / fieldWork));
     return isLater;
+  }
+
+  /** Each hash that loses fields gets a new revision, so that transactions and the caches of clients notice it. */
+  #expireFields(most: number): void {
+    for (let left = most; left > 0; ) {
+      const expired = this.store.expireFields(this.revision + 1, left);
+      if (!expired) return;
+      left -= expired.work;
+      this.tell('set', expired.key, ++this.revision, { by: 'hexpired' });
+      if (expired.isGone) this.tell('delete', expired.key, this.revision);
+    }
   }
 
   /** Other threads that read the store see all changes of a command at once. */

@@ -11,6 +11,8 @@ import {
   ReplyType,
 } from '@dcache/protocol/commands';
 import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, type Store } from '@dcache/store';
+import { effectOf, timesFields } from './collections/fields.js';
+import type { FieldsOperation } from './collections/items.js';
 import { isFilledByLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
 import type { Room, Written } from './keyspace.js';
@@ -54,10 +56,12 @@ export class StoreRoom implements Room {
   }
 
   forItems(key: Uint8Array, { collection, operation }: ItemsUpdate): Reply | undefined {
-    const { store } = this.#host;
+    const { store, stampMs } = this.#host;
     const added = addedBy(store, key, operation);
     const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
-    return added.length === 0 ? undefined : this.#make(store.growthOf(target, collection, added));
+    const timesBytes = timesFields(operation) ? store.growthOfTimes(key, timedBy(store, key, operation, stampMs)) : 0;
+    const bytes = timesBytes + (added.length === 0 ? 0 : store.growthOf(target, collection, added));
+    return bytes === 0 ? undefined : this.#make(bytes);
   }
 
   /** The entry that is replaced gives its own room. */
@@ -114,7 +118,7 @@ export class StoreRoom implements Room {
   /** Removes some expired entries. Returns false if there are none. */
   #expireMore(): boolean {
     const { store, stampMs } = this.#host;
-    const dueMs = store.nextExpiryMs();
+    const dueMs = store.nextKeyExpiryMs();
     if (dueMs === undefined || dueMs > stampMs) return false;
     store.advance(stampMs, workBudget);
     return true;
@@ -132,6 +136,8 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
       return (operation.rules & PutRule.add) === 0
         ? operation.items
         : operation.items.map(({ member }) => item(member, longest));
+    case ItemsOperationType.putTimed:
+      return operation.items;
     case ItemsOperationType.insert:
       return operation.elements.map((element) => item(noBytes, element));
     case ItemsOperationType.replace:
@@ -144,6 +150,7 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
       return moved ? [moved] : [];
     }
     case ItemsOperationType.remove:
+    case ItemsOperationType.expire:
     case ItemsOperationType.cut:
     case ItemsOperationType.drop:
     case ItemsOperationType.combine:
@@ -151,6 +158,14 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
     case ItemsOperationType.sort:
       return [];
   }
+}
+
+/** The fields to which an operation can give an expiry time. */
+function timedBy(store: Store, key: Uint8Array, operation: FieldsOperation, stampMs: number): readonly Uint8Array[] {
+  if (effectOf(operation, stampMs) !== 'hexpire') return [];
+  if (operation.type === ItemsOperationType.putTimed) return operation.items.map(({ member }) => member);
+  const hash = store.get(key)?.collection;
+  return operation.members.filter((member) => hash?.has(member));
 }
 
 /** Stands for a decimal integer of 64 bits, which has at most this length. */

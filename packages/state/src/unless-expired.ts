@@ -1,15 +1,24 @@
+import type { Found } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
+import { foundOf, storedOf } from './found.js';
 
 /**
- * An entry, or undefined if it has expired by the clock of this node, which can be before the log removes it. `toleratedMs` is
- * the time for which such an entry is still returned.
+ * An entry, or undefined if it has expired by the clock of this node, which can be before the log removes it. A hash with such fields
+ * becomes another object without them. `toleratedMs` is the time for which both are still returned.
  */
-export function unlessExpired<Entry extends { readonly expiresAtMs: number }>(
+export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collection'>>(
   found: Entry | undefined,
   nowMs: () => number,
   toleratedMs = 0,
 ): Entry | undefined {
   // Most entries never expire, so the clock is not read.
-  if (!found || found.expiresAtMs === 0) return found;
-  return hasExpired(found.expiresAtMs, nowMs() - toleratedMs) ? undefined : found;
+  if (!found || (found.expiresAtMs === 0 && !found.collection?.expiring)) return found;
+  const timeMs = nowMs() - toleratedMs;
+  if (hasExpired(found.expiresAtMs, timeMs)) return undefined;
+  const collection = found.collection?.asOf(timeMs);
+  if (collection === found.collection) return found;
+  // Only a `Found` has a collection.
+  return collection!.size === 0
+    ? undefined
+    : (foundOf({ ...storedOf(found as Entry & Found), collection }) as Entry & Found);
 }

@@ -100,15 +100,20 @@ function writeAt(
 function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly): Outcome {
   const unchanged: Outcome = { refusal: { type: ReplyType.ok, revision: entry?.revision ?? 0, count: 0 } };
   if (!entry) return { refusal: { type: ReplyType.notFound, revision: 0, count: 0 } };
-  const now = entry.expiresAtMs === 0 ? Number.POSITIVE_INFINITY : entry.expiresAtMs;
-  const then = expiresAtMs === 0 ? Number.POSITIVE_INFINITY : expiresAtMs;
-  const holds =
+  return mayExpire(only, entry.expiresAtMs, expiresAtMs) ? { expiresAtMs } : unchanged;
+}
+
+/** Whether a condition allows a change of an expiry time. 0 means never. */
+export function mayExpire(only: ExpireOnly, oldMs: number, newMs: number): boolean {
+  const now = oldMs === 0 ? Number.POSITIVE_INFINITY : oldMs;
+  const then = newMs === 0 ? Number.POSITIVE_INFINITY : newMs;
+  return (
     only === ExpireOnly.always ||
-    (only === ExpireOnly.ifNone && entry.expiresAtMs === 0) ||
-    (only === ExpireOnly.ifSome && entry.expiresAtMs !== 0) ||
+    (only === ExpireOnly.ifNone && oldMs === 0) ||
+    (only === ExpireOnly.ifSome && oldMs !== 0) ||
     (only === ExpireOnly.ifLater && then > now) ||
-    (only === ExpireOnly.ifEarlier && then < now);
-  return holds ? { expiresAtMs } : unchanged;
+    (only === ExpireOnly.ifEarlier && then < now)
+  );
 }
 
 /** Keeps the expiry and type of an existing entry. A new one gets `newExpiresAtMs`. */
@@ -126,7 +131,8 @@ function bareValue(entry: Entry | undefined): Uint8Array {
   return hasTypePrefix(entry.flags) ? splitTyped(entry.value).value : entry.value;
 }
 
-function expiresAt({ type, ms }: Expiry, keptMs: number, stampMs: number): number {
+/** The log time of an expiry, or 0 for never. */
+export function expiresAt({ type, ms }: Expiry, keptMs: number, stampMs: number): number {
   switch (type) {
     case ExpiryType.keep:
       return keptMs;

@@ -66,6 +66,7 @@ function mayGrow(write: TransactionWrite): boolean {
   if (update.type !== UpdateType.items) return update.type !== UpdateType.expire;
   const shrinking: readonly ItemsOperationType[] = [
     ItemsOperationType.remove,
+    ItemsOperationType.expire,
     ItemsOperationType.cut,
     ItemsOperationType.drop,
     ItemsOperationType.transfer,

@@ -1,10 +1,18 @@
-import type { Collection, CollectionDraft, CollectionType, Combining, Item, Steps } from '@dcache/base';
+import {
+  type Collection,
+  type CollectionDraft,
+  CollectionType,
+  type Combining,
+  type Item,
+  item,
+  type Steps,
+} from '@dcache/base';
 import { HEADER_BYTES } from './collection/collection-header.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import type { Engine } from './engine.js';
 import { ENTRY_OVERHEAD_BYTES } from './options.js';
-import { assign, edit } from './rewrite.js';
-import type { SetMeta } from './types.js';
+import { assign, edit, expireFields } from './rewrite.js';
+import type { ExpiredFields, SetMeta } from './types.js';
 
 /** The methods of `Store` for collections. */
 export abstract class CollectionStore {
@@ -33,7 +41,24 @@ export abstract class CollectionStore {
   growthOf(key: Uint8Array, type: CollectionType, added: readonly Item[]): number {
     const engine = this.engine;
     const id = engine.find(key);
-    return engine.collections.growthOf(id === 0 ? undefined : this.#collectionOf(id), type, key.length, added);
+    return engine.collections.growthOf(id === 0 ? undefined : engine.collectionOf(id), type, key.length, added);
+  }
+
+  /** The same if these fields of a hash get an expiry time. Those that have one need no memory. */
+  growthOfTimes(key: Uint8Array, fields: readonly Uint8Array[]): number {
+    const engine = this.engine;
+    const id = engine.find(key);
+    const times = id === 0 ? undefined : engine.collectionOf(id)?.times;
+    const added = fields.filter((field) => !times?.has(field)).map((field) => item(field));
+    return added.length === 0 ? 0 : engine.collections.growthOf(times, CollectionType.sortedSet, 0, added);
+  }
+
+  /**
+   * Removes at most `most` expired fields of the hash that has the earliest one. This is a write, so it needs a revision. Undefined if
+   * no field has expired. Readers do not see expired fields, even before this call.
+   */
+  expireFields(revision: number, most: number): ExpiredFields | undefined {
+    return expireFields(this.engine, revision, most);
   }
 
   /**
@@ -90,10 +115,5 @@ export abstract class CollectionStore {
   /** An empty collection for an attempt. */
   newDraft(type: CollectionType): CollectionDraft {
     return this.engine.collections.create(type);
-  }
-
-  #collectionOf(id: number): StoredCollection | undefined {
-    const engine = this.engine;
-    return engine.collections.open(id, engine.record, engine.read(id));
   }
 }

@@ -17,6 +17,7 @@ export interface EngineView {
   readonly collections: CollectionsView;
   /** Whether the store has any collection. */
   readonly hasCollections: boolean;
+  readonly hasExpiringFields: boolean;
   close(): void;
 }
 
@@ -34,6 +35,7 @@ export function viewOf(engine: Engine): EngineView {
     ghostAt: engine.ghosts.view(),
     collections: engine.collections.view(),
     hasCollections: engine.collectionCount > 0,
+    hasExpiringFields: engine.fieldExpiry.size > 0,
   };
   const epoch = engine.epochs.open();
   const close = (): void => {

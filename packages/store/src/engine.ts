@@ -1,7 +1,9 @@
 import { collectionTypeOf, compareBytes } from '@dcache/base';
 import { Arena, Stream } from './arena.js';
-import { Collections, isInTrees, logicalBytes } from './collection/collections.js';
+import { Collections } from './collection/collections.js';
+import { firstTimeMs, hasTimes, hasTrees, logicalBytes } from './collection/entry-parts.js';
 import { SEGMENT_BYTES } from './collection/page-memory.js';
+import type { StoredCollection } from './collection/stored-collection.js';
 import { Compactor } from './compactor.js';
 import { Digest } from './digest.js';
 import { Bit, Entries, Queue } from './entries.js';
@@ -52,6 +54,8 @@ export class Engine {
   readonly arena: Arena;
   readonly table: Table = new Table();
   readonly expiry: ExpiryTree;
+  /** The hashes with expiring fields, by the earliest of their times. */
+  readonly fieldExpiry: ExpiryTree;
   readonly ghosts: Ghosts;
   eviction: Eviction;
   readonly sample: TouchSample = new TouchSample();
@@ -81,6 +85,7 @@ export class Engine {
     this.arena = new Arena(this.#pools[0]!, this.epochs, this.index);
     this.collections = new Collections(this.epochs, this.#pools.at(-1)!);
     this.expiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
+    this.fieldExpiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
     this.ghosts = new Ghosts(local.seed, ghostsFrom);
     this.eviction = createEviction(settings.eviction, this);
     this.compactor = new Compactor(this.arena, this.entries, this.table, local.hash, this.record, this.index);
@@ -92,7 +97,12 @@ export class Engine {
 
   get allocatedBytes(): number {
     const { entries, arena, table, expiry, ghosts } = this;
-    const rows = entries.allocatedBytes + table.allocatedBytes + expiry.allocatedBytes + ghosts.allocatedBytes;
+    const rows =
+      entries.allocatedBytes +
+      table.allocatedBytes +
+      expiry.allocatedBytes +
+      this.fieldExpiry.allocatedBytes +
+      ghosts.allocatedBytes;
     const free = this.#pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
     return free + rows + arena.allocatedBytes + this.collections.allocatedBytes + (this.index?.allocatedBytes ?? 0);
   }
@@ -117,9 +127,15 @@ export class Engine {
     return 0;
   }
 
-  /** Whether the entry has expired. It can still exist if the budget of `advance` was too small. */
+  /** Whether the entry has expired, or all of its fields. It can still exist if the budget of `advance` was too small. */
   isDue(id: number): boolean {
-    return (this.entries.bits(id) & Bit.expires) !== 0 && this.expiry.timeMs(id) <= this.nowMs;
+    if ((this.entries.bits(id) & Bit.expires) !== 0 && this.expiry.timeMs(id) <= this.nowMs) return true;
+    return this.fieldExpiry.size > 0 && this.fieldExpiry.timeMs(id) <= this.nowMs && this.collectionOf(id)!.size === 0;
+  }
+
+  /** Undefined for a value. Sets `record`. Valid until the next change. */
+  collectionOf(id: number): StoredCollection | undefined {
+    return this.collections.open(id, this.record, this.read(id), this.nowMs);
   }
 
   /** The expiry time of the entry, or 0 if it does not expire. */
@@ -159,6 +175,7 @@ export class Engine {
     this.table.add(hash, id);
     this.groupEntries[this.local.groupOf(key, 0, key.length)]!++;
     this.#setExpiry(id, expiresAtMs);
+    if (hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
     this.index?.add(hash, this.sharedId(id), this.entries.offset(id), revision, expiresAtMs);
     this.#contentTerm(id, length).add();
     if (collectionTypeOf(flags) !== undefined) this.collectionCount++;
@@ -199,6 +216,8 @@ export class Engine {
     const length = this.record.end - this.entries.offset(id);
     this.#contentTerm(id, length).subtract();
     this.entries.setRevision(id, revision);
+    // The revision orders equal times.
+    if (hasTimes(this.record.flags)) this.fieldExpiry.set(id, this.fieldExpiry.timeMs(id));
     const didExpire = this.#setExpiry(id, expiresAtMs);
     if (this.index) {
       const [segment, offset] = [this.sharedId(id), this.entries.offset(id)];
@@ -303,9 +322,10 @@ export class Engine {
     }
     entries.setRevision(id, revision);
     const didExpire = this.#setExpiry(id, expiresAtMs);
+    if (hasTimes(oldFlags) || hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
     index?.change(hash, sharedId, offset, this.sharedId(id), entries.offset(id), revision, expiresAtMs);
     this.#contentTerm(id, length).add();
-    if (isInTrees(oldFlags) && !isInTrees(flags)) this.collections.free(id);
+    if (hasTrees(oldFlags) && !hasTrees(flags)) this.collections.free(id);
     this.collectionCount +=
       Number(collectionTypeOf(flags) !== undefined) - Number(collectionTypeOf(oldFlags) !== undefined);
     const growth = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES - oldSize;
@@ -330,8 +350,9 @@ export class Engine {
   /** Removes an entry. `hash` is that of its key. */
   remove(id: number, hash: number): void {
     const size = this.sizeOf(id);
-    if (isInTrees(this.record.flags)) this.collections.free(id);
-    if (collectionTypeOf(this.record.flags) !== undefined) this.collectionCount--;
+    const { flags } = this.record;
+    if (hasTrees(flags)) this.collections.free(id);
+    if (collectionTypeOf(flags) !== undefined) this.collectionCount--;
     this.count(id, -1);
     const segment = this.entries.segment(id);
     const offset = this.entries.offset(id);
@@ -342,6 +363,7 @@ export class Engine {
       this.entries.setExpires(id, false);
       this.expiringBytes -= size;
     }
+    if (hasTimes(flags)) this.fieldExpiry.set(id, Number.POSITIVE_INFINITY);
     this.eviction.leaving(id, size);
     this.sample.forget(id);
     this.entries.unlink(id);

@@ -1,9 +1,3 @@
-import { collectionTypeOf } from '@dcache/base';
-import { CollectionHeader } from './collection/collection-header.js';
-import { isInTrees } from './collection/collections.js';
-import { PackedItems } from './collection/packed-items.js';
-import { StoredCollection } from './collection/stored-collection.js';
-import { TreeItems } from './collection/tree-items.js';
 import type { EngineView } from './engine-view.js';
 import { Bit, Queue } from './entries.js';
 import { RecordView } from './record.js';
@@ -16,6 +10,8 @@ export interface FrozenEntry extends Entry {
 
 /** All entries at one moment, also expired ones that were not removed yet. Later writes do not change them. */
 export interface FrozenEntries extends Iterable<FrozenEntry> {
+  /** Whether any hash has fields with an expiry time. */
+  readonly hasExpiringFields: boolean;
   /** Releases the memory that only these entries use. Required. Can be called twice. */
   close(): void;
 }
@@ -23,6 +19,7 @@ export interface FrozenEntries extends Iterable<FrozenEntry> {
 export function frozenEntries(view: EngineView): FrozenEntries {
   let isClosed = false;
   return {
+    hasExpiringFields: view.hasExpiringFields,
     *[Symbol.iterator]() {
       for (const queue of [Queue.small, Queue.main] as const)
         for (let id = view.entries.oldest[queue]; id !== 0; id = view.entries.newer(id)) yield entryOf(view, id);
@@ -34,22 +31,16 @@ export function frozenEntries(view: EngineView): FrozenEntries {
   };
 }
 
-function entryOf({ entries, segments, timeMs, collections }: EngineView, id: number): FrozenEntry {
+function entryOf({ entries, segments, timeMs, collections, nowMs }: EngineView, id: number): FrozenEntry {
   const record = new RecordView();
   const bytes = segments[entries.segment(id)]!;
   record.read(bytes, entries.offset(id));
   const { keyAt, valueAt, valueBytes, end, flags } = record;
-  const type = collectionTypeOf(flags);
-  const { trees } = collections;
-  const items =
-    type &&
-    (isInTrees(flags)
-      ? new TreeItems(trees.tree, type, CollectionHeader.read(bytes, valueAt), collections.rootsOf(id))
-      : new PackedItems(type, bytes, valueAt, end));
+  const collection = collections.open(id, record, bytes, nowMs);
   return {
     key: bytes.subarray(keyAt, valueAt),
-    value: bytes.subarray(valueAt, items ? valueAt : end),
-    collection: items && new StoredCollection(trees, items),
+    value: bytes.subarray(valueAt, collection ? valueAt : end),
+    collection,
     revision: entries.revision(id),
     expiresAtMs: (entries.bits(id) & Bit.expires) === 0 ? 0 : timeMs(id),
     flags,

@@ -1,8 +1,8 @@
-import { assert, type CollectionDraft, type CollectionType, equalBytes } from '@dcache/base';
-import { isInTrees } from './collection/collections.js';
+import { assert, CollectionType, equalBytes } from '@dcache/base';
+import { hasTrees } from './collection/entry-parts.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import type { Engine } from './engine.js';
-import type { DamageListener } from './types.js';
+import type { DamageListener, ExpiredFields } from './types.js';
 
 // Operations that read an entry and write it again. All ignore the limits.
 
@@ -12,20 +12,21 @@ export function edit(
   key: Uint8Array,
   type: CollectionType,
   revision: number,
-  change: (draft: CollectionDraft) => boolean,
+  change: (draft: StoredCollection) => boolean,
   newExpiresAtMs: number,
 ): void {
   const { collections } = engine;
   assert(!collections.memory.isAttempting, 'an attempt cannot change entries');
   const hash = engine.local.hash(key, 0, key.length);
   let id = engine.findOrExpire(key, hash);
-  const old = id === 0 ? undefined : collections.open(id, engine.record, engine.read(id));
-  const wasInTrees = id !== 0 && isInTrees(engine.record.flags);
+  const old = id === 0 ? undefined : engine.collectionOf(id);
+  const wasInTrees = id !== 0 && hasTrees(engine.record.flags);
   const collection = old ?? collections.create(type);
   if (!change(collection)) return;
   collection.pack();
-  if (wasInTrees) collections.setRoots(id, collection.roots);
+  if (wasInTrees) collections.setRoots(id, collection.roots, collection.times?.roots);
   if (collection.size === 0) {
+    if (!wasInTrees) collection.discard();
     if (id !== 0) engine.remove(id, hash);
   } else {
     const { value, flags } = collections.encode(collection);
@@ -35,9 +36,28 @@ export function edit(
       engine.touch(id);
       engine.replace(id, hash, key, value, revision, engine.expiresAtMs(id), flags);
     }
-    if (isInTrees(flags)) collections.setRoots(id, collection.roots);
+    if (hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
   }
   engine.compactor.run();
+}
+
+/** See `Store.expireFields`. */
+export function expireFields(engine: Engine, revision: number, most: number): ExpiredFields | undefined {
+  const { first, firstMs } = engine.fieldExpiry;
+  if (firstMs > engine.nowMs) return undefined;
+  const key = engine.keyView(first).slice();
+  if (engine.isDue(first)) {
+    engine.remove(first, engine.hashOf(first));
+    engine.compactor.run();
+    return { key, work: 1, isGone: true };
+  }
+  let work = 0;
+  const remove = (hash: StoredCollection): boolean => {
+    work = hash.removeDue(most);
+    return true;
+  };
+  edit(engine, key, CollectionType.hash, revision, remove, 0);
+  return { key, work, isGone: false };
 }
 
 /** See `Store.assign`. */
@@ -53,7 +73,7 @@ export function assign(
   const hash = engine.local.hash(key, 0, key.length);
   const { value, flags } = collections.encode(collection);
   const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key, expiresAtMs));
-  if (isInTrees(flags)) collections.setRoots(id, collection.roots);
+  if (hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
   engine.compactor.run();
 }
 
@@ -128,7 +148,7 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   const value = bytes.slice(valueAt, end);
   const expiresAtMs = engine.expiresAtMs(id);
   const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, engine.queueFor(to, expiresAtMs));
-  if (isInTrees(flags)) engine.collections.copy(id, copy);
+  if (hasTrees(flags)) engine.collections.copy(id, copy);
   engine.compactor.run();
 }
 

@@ -62,7 +62,7 @@ export function scanFrom(
       return true;
     }
     const key = bytes.slice(engine.record.keyAt, engine.record.valueAt);
-    const collection = engine.collections.open(id, engine.record, engine.read(id));
+    const collection = engine.collectionOf(id);
     const about = collection && { items: visibleRanks(collection).count };
     entries.push({ key, ...metaOf(engine, id), ...about });
     return true;

@@ -22,7 +22,7 @@ import type { EvictionPolicy } from './options.js';
  * entry u8 EntryBit, varint revision, [varint expiry], [varint flags], varint-length key,
  *         varint value length, and the value unless it comes in parts
  * part the next bytes of the value of the entry before, or of a large item
- * items the next items of the entry before, whose value only describes them: see `Collections`
+ * items the next items of the entry before, whose value only describes them: see `entry-parts.ts`. Each part begins a frame
  * largeItem varint length of an item that follows in parts
  * ghost u32, u32
  * end text: the state hash
@@ -35,6 +35,8 @@ export const MAGIC = 0x64637374;
 export const VERSION = 1;
 /** With collections. */
 export const COLLECTIONS_VERSION = 2;
+/** With expiring fields. */
+export const FIELDS_VERSION = 3;
 export const FrameKind = { header: 1, entries: 2, part: 3, ghosts: 4, end: 5, items: 6, largeItem: 7 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 export const EntryBit = {

@@ -1,8 +1,8 @@
 import { type ByteReader, CollectionType, collectionTypeOf, equalBytes, readItem } from '@dcache/base';
 import { CollectionHeader, HEADER_BYTES } from './collection/collection-header.js';
-import { isInTrees } from './collection/collections.js';
+import { hasTimes, hasTrees, type Part, partsOf, TAIL_BYTES } from './collection/entry-parts.js';
 import { checkPacked } from './collection/packed-items.js';
-import { append } from './collection/stored-collection.js';
+import { append, noRoots } from './collection/stored-collection.js';
 import { TreeItems } from './collection/tree-items.js';
 import { Engine } from './engine.js';
 import { Queue } from './entries.js';
@@ -10,9 +10,9 @@ import { StoreError } from './errors.js';
 import { type Local, MAX_KEY_BYTES, MAX_VALUE_BYTES } from './options.js';
 import { deleteDuplicates } from './rewrite.js';
 import {
-  COLLECTIONS_VERSION,
   corrupt,
   EntryBit,
+  FIELDS_VERSION,
   FrameKind,
   FrameReader,
   MAGIC,
@@ -29,6 +29,14 @@ interface Partial {
   readonly done: (value: Uint8Array) => void;
 }
 
+/** A part of a collection whose items are in trees. */
+interface ExpectedPart {
+  /** Its `CollectionHeader` in the value of the entry. */
+  readonly header: Uint8Array;
+  /** The items that have arrived. */
+  readonly items: TreeItems;
+}
+
 /**
  * Creates a new engine from the bytes of a snapshot. `finish()` returns it only if the number of entries and the state
  * hash are correct.
@@ -40,10 +48,11 @@ export class SnapshotReader implements StoreRestorer {
   readonly #frames: FrameReader = new FrameReader();
   #engine: Engine | undefined;
   #entriesLeft = 0;
+  #version = 0;
   #hasDuplicates = false;
   #partial: Partial | undefined;
-  /** The entry whose items are expected next, and those that have arrived. */
-  #collection: { readonly id: number; readonly items: TreeItems } | undefined;
+  /** The entry whose items are expected next. Its packed parts are undefined. */
+  #collection: { readonly id: number; readonly parts: readonly (ExpectedPart | undefined)[] } | undefined;
   #stage: FrameKind | 'failed' | 'over' | 'empty' = 'empty';
 
   constructor(local: Local, install: (engine: Engine) => void, onDamage?: DamageListener) {
@@ -96,7 +105,11 @@ export class SnapshotReader implements StoreRestorer {
     } else {
       if (this.#partial !== undefined) throw corrupt(`a value ends in the middle, before a frame of kind ${kind}`);
       if (this.#collection && (kind === FrameKind.items || kind === FrameKind.largeItem)) {
-        this.#takeItems(this.#collection.items, payload, kind === FrameKind.largeItem);
+        const part = this.#collection.parts.find(
+          (one) => one && one.items.size < CollectionHeader.read(one.header, 0).count,
+        );
+        if (!part) throw corrupt('a collection does not have the items that it should');
+        this.#takeItems(part.items, payload, kind === FrameKind.largeItem);
         return;
       }
       this.#endCollection();
@@ -119,11 +132,12 @@ export class SnapshotReader implements StoreRestorer {
     const magic = reader.u32();
     if (magic !== MAGIC) throw corrupt(`it begins with 0x${magic.toString(16)}, not with 0x${MAGIC.toString(16)}`);
     const version = reader.u8();
-    if (version < 1 || version > COLLECTIONS_VERSION)
+    if (version < 1 || version > FIELDS_VERSION)
       throw new StoreError(
         'unsupported-snapshot',
-        `the snapshot has format ${version}; this version reads formats 1 and ${COLLECTIONS_VERSION}`,
+        `the snapshot has format ${version}; this version reads formats 1 to ${FIELDS_VERSION}`,
       );
+    this.#version = version;
     const policy = reader.u8();
     const eviction = POLICIES[policy];
     if (eviction === undefined)
@@ -193,13 +207,11 @@ export class SnapshotReader implements StoreRestorer {
   /** Checks the items of the last entry. The state hash only covers their description in its value. */
   #endCollection(): void {
     if (this.#collection === undefined) return;
-    const { id, items } = this.#collection;
+    const { id, parts } = this.#collection;
     this.#collection = undefined;
-    const engine = this.#engine!;
-    const wanted = engine.read(id).subarray(engine.record.valueAt, engine.record.end);
-    if (!equalBytes(items.header.encode(), wanted))
+    if (parts.some((part) => part && !equalBytes(part.items.header.encode(), part.header)))
       throw corrupt('a collection does not have the items that it should');
-    engine.collections.setRoots(id, items.roots);
+    this.#engine!.collections.setRoots(id, parts[0]?.items.roots ?? noRoots, parts[1]?.items.roots);
   }
 
   #add(bits: number, key: Uint8Array, value: Uint8Array, revision: number, expiresAtMs: number, flags: number): void {
@@ -213,9 +225,13 @@ export class SnapshotReader implements StoreRestorer {
     const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, queue);
     if (touches !== 0) engine.entries.setTouches(id, touches);
     if ((bits & EntryBit.hand) !== 0) engine.eviction.hand = id;
-    if (!isInTrees(flags)) return;
-    const items = new TreeItems(engine.collections.tree, collectionTypeOf(flags)!, new CollectionHeader());
-    this.#collection = { id, items };
+    if (!hasTrees(flags)) return;
+    const expect = ({ type, at, end }: Part): ExpectedPart => ({
+      header: value.slice(at, end),
+      items: new TreeItems(engine.collections.tree, type, new CollectionHeader()),
+    });
+    const parts = partsOf(flags, value, 0, value.length).map((part) => (part?.isInTrees ? expect(part) : undefined));
+    this.#collection = { id, parts };
   }
 
   #checkCollection(value: Uint8Array, flags: number): void {
@@ -226,16 +242,21 @@ export class SnapshotReader implements StoreRestorer {
         'unsupported-snapshot',
         `the snapshot has a collection of type ${type}; this version knows 1 to 5`,
       );
-    if (isInTrees(flags)) {
-      if (value.length !== HEADER_BYTES) throw corrupt(`the description of a collection has ${value.length} bytes`);
-      return;
+    const parts = hasTimes(flags) && value.length < TAIL_BYTES ? undefined : partsOf(flags, value, 0, value.length);
+    if (!parts || parts[0].end < 0) throw corrupt(`the times of a hash do not fit into its ${value.length} bytes`);
+    for (const part of parts) {
+      const bytes = value.subarray(part!.at, part!.end);
+      if (!part!.isInTrees) readPayload(bytes, false, (reader) => checkPacked(part!.type, reader));
+      else if (bytes.length !== HEADER_BYTES)
+        throw corrupt(`the description of a collection has ${bytes.length} bytes`);
     }
-    readPayload(value, false, (reader) => checkPacked(type, reader));
   }
 
   #readEnd(reader: ByteReader): void {
     const wanted = reader.text();
     if (this.#entriesLeft !== 0) throw corrupt(`${this.#entriesLeft} entries are missing`);
+    if ((this.#version === FIELDS_VERSION) !== this.#engine!.fieldExpiry.size > 0)
+      throw corrupt(`its hashes do not fit its format ${this.#version}`);
     const got = this.#engine!.stateHash();
     if (got !== wanted) throw corrupt(`its state hash is ${wanted}, and that of the restored state is ${got}`);
   }

@@ -1,6 +1,6 @@
-import { ByteWriter, type CollectionType, collectionTypeOf, noBytes, writeItem } from '@dcache/base';
-import { CollectionHeader } from './collection/collection-header.js';
-import { isInTrees } from './collection/collections.js';
+import { ByteWriter, writeItem } from '@dcache/base';
+import { hasTrees } from './collection/entry-parts.js';
+import type { StoredCollection } from './collection/stored-collection.js';
 import { TreeItems } from './collection/tree-items.js';
 import type { EngineView } from './engine-view.js';
 import { Bit, Queue } from './entries.js';
@@ -11,6 +11,7 @@ import {
   COLLECTIONS_VERSION,
   EntryBit,
   encodeFrame,
+  FIELDS_VERSION,
   FrameKind,
   MAGIC,
   MAX_WHOLE_VALUE_BYTES,
@@ -30,9 +31,8 @@ const MAX_SLICE_ITEMS = 128;
 export class SnapshotWriter implements StoreSnapshot {
   readonly #view: EngineView;
   readonly #writer: ByteWriter = new ByteWriter(CHUNK_BYTES + MAX_WHOLE_VALUE_BYTES);
-  /** Whether the items of the last entry are in trees. Then `#collection` has its type and value. */
-  #isInTrees = false;
-  #collection: { readonly type: CollectionType; readonly value: Uint8Array } = { type: 1, value: noBytes };
+  /** The collection of the last entry, if it has trees. */
+  #collection: StoredCollection | undefined;
   #isUsed = false;
   #isClosed = false;
 
@@ -67,9 +67,10 @@ export class SnapshotWriter implements StoreSnapshot {
     for (const queue of [Queue.small, Queue.main] as const) {
       for (let id = this.#view.entries.oldest[queue]; id !== 0; id = this.#view.entries.newer(id)) {
         const value = this.#writeEntry(id);
-        if (this.#isInTrees) {
+        if (this.#collection) {
           yield this.#frame(FrameKind.entries);
-          yield* this.#items(id);
+          for (const part of [this.#collection, this.#collection.times])
+            if (part?.items instanceof TreeItems) yield* this.#items(part.items);
           continue;
         }
         if (value === undefined && writer.length < CHUNK_BYTES) continue;
@@ -91,10 +92,8 @@ export class SnapshotWriter implements StoreSnapshot {
   }
 
   /** The items of an entry, whose pages do not change while the view is open. */
-  *#items(id: number): Generator<Uint8Array, void, undefined> {
-    const { trees, rootsOf } = this.#view.collections;
-    const { type, value } = this.#collection;
-    const items = new TreeItems(trees.tree, type, CollectionHeader.read(value, 0), rootsOf(id));
+  *#items(items: TreeItems): Generator<Uint8Array, void, undefined> {
+    const { type } = items;
     const writer = this.#writer;
     const slice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
     for (let rank = 0; rank < items.size; rank += slice) {
@@ -123,10 +122,10 @@ export class SnapshotWriter implements StoreSnapshot {
   }
 
   #writeHeader(): void {
-    const { settings, nowMs, entries, ghostRange, hasCollections } = this.#view;
+    const { settings, nowMs, entries, ghostRange, hasCollections, hasExpiringFields } = this.#view;
     this.#writer
       .u32(MAGIC)
-      .u8(hasCollections ? COLLECTIONS_VERSION : VERSION)
+      .u8(hasExpiringFields ? FIELDS_VERSION : hasCollections ? COLLECTIONS_VERSION : VERSION)
       .u8(POLICIES.indexOf(settings.eviction));
     this.#writer.varint(settings.maxBytes).varint(settings.maxKeyBytes).varint(settings.maxValueBytes);
     this.#writer
@@ -137,7 +136,7 @@ export class SnapshotWriter implements StoreSnapshot {
 
   /** Returns the value if it is too large for the payload of its entry. */
   #writeEntry(id: number): Uint8Array | undefined {
-    const { entries, segments, hand, timeMs } = this.#view;
+    const { entries, segments, hand, timeMs, collections } = this.#view;
     const record = new RecordView();
     const bytes = segments[entries.segment(id)]!;
     record.read(bytes, entries.offset(id));
@@ -157,8 +156,7 @@ export class SnapshotWriter implements StoreSnapshot {
     if (expires) this.#writer.varint(timeMs(id));
     if (record.flags !== 0) this.#writer.varint(record.flags);
     const value = bytes.subarray(record.valueAt, record.end);
-    this.#isInTrees = isInTrees(record.flags);
-    if (this.#isInTrees) this.#collection = { type: collectionTypeOf(record.flags)!, value };
+    this.#collection = hasTrees(record.flags) ? collections.open(id, record, bytes, 0) : undefined;
     this.#writer.bytes(bytes.subarray(record.keyAt, record.valueAt)).varint(record.valueBytes);
     if (inParts) return value;
     this.#writer.raw(value);

@@ -192,7 +192,7 @@ test('the error for a snapshot of a newer format or policy differs from that for
   const header = (version: number, policy: number): Uint8Array =>
     encodeFrame(FrameKind.header, new Uint8Array([0x64, 0x63, 0x73, 0x74, version, policy, 0, 0, 0, 0, 0, 0]));
   const unsupported = { code: 'unsupported-snapshot' };
-  assert.throws(() => restore(new Store(), header(3, 0)), unsupported);
+  assert.throws(() => restore(new Store(), header(4, 0)), unsupported);
   assert.throws(() => restore(new Store(), header(1, 9)), unsupported);
 });
 

@@ -106,7 +106,7 @@ export class Store extends CollectionStore {
     const { flags, valueAt, valueBytes, end } = engine.record;
     const revision = engine.entries.revision(id);
     const expiresAtMs = engine.expiresAtMs(id);
-    const collection = engine.collections.open(id, engine.record, bytes);
+    const collection = engine.collections.open(id, engine.record, bytes, engine.nowMs);
     if (collection) return { revision, expiresAtMs, flags, valueBytes, value: noValue, collection };
     return { revision, expiresAtMs, flags, valueBytes, value: this.#copies.take(bytes, valueAt, end) };
   }
@@ -278,9 +278,15 @@ export class Store extends CollectionStore {
   }
 
   /** The earliest expiry time of all entries, in log time. It can be in the past. Undefined if no entry expires. */
-  nextExpiryMs(): number | undefined {
+  nextKeyExpiryMs(): number | undefined {
     const { first, firstMs } = this.engine.expiry;
     return first === 0 ? undefined : firstMs;
+  }
+
+  /** The same for entries and fields. */
+  nextExpiryMs(): number | undefined {
+    const firstMs = Math.min(this.engine.expiry.firstMs, this.engine.fieldExpiry.firstMs);
+    return firstMs === Number.POSITIVE_INFINITY ? undefined : firstMs;
   }
 
   /**

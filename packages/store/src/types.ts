@@ -113,6 +113,15 @@ export interface StoreStats {
   readonly expirations: number;
 }
 
+/** A hash that has lost expired fields. */
+export interface ExpiredFields {
+  readonly key: Uint8Array;
+  /** The number of fields that were removed one by one, and at least 1. */
+  readonly work: number;
+  /** Whether no field is left. */
+  readonly isGone: boolean;
+}
+
 /** Counts the entries of a group. */
 export interface EntryCount {
   readonly entries: number;

@@ -2,6 +2,7 @@ import { create } from '@bufbuild/protobuf';
 import { type Command, type Reply, ReplyType } from '../command.js';
 import { maxDurationMs } from '../duration.js';
 import { DcacheError } from '../errors.js';
+import { type Expiry, ExpiryType, keepExpiry } from '../expiry.js';
 import {
   type DeleteManyRequest,
   type DeleteManyResponse,
@@ -18,7 +19,6 @@ import {
 import { deletedOf, deleteManyCommand, type FoundKey, incrementCommand, sumOf, touchCommand } from '../key-commands.js';
 import { checkKey, type Limits, maxManyKeys } from '../limits.js';
 import { ttlLeft } from '../ttl.js';
-import { type Expiry, ExpiryType, keepExpiry } from '../update.js';
 import { checkStamped, sessionStamp, toNumber, v1Keys } from './cache.js';
 
 export function v1IncrementCommand(request: IncrementRequest, limits: Limits): Command {

@@ -2,11 +2,12 @@ import { type Command, CommandType, type Condition, type Found, noTtl, type Read
 import { contentTypeOf, typedValue } from '../content-type.js';
 import { parseDuration } from '../duration.js';
 import { DcacheError } from '../errors.js';
+import { ExpireOnly, type Expiry, ExpiryType, keepExpiry } from '../expiry.js';
 import { parseIdempotencyKey } from '../idempotency-key.js';
 import { checkKey, type Limits } from '../limits.js';
 import { parseReadLevel } from '../read-level.js';
 import { ttlLeft } from '../ttl.js';
-import { ExpireOnly, type Expiry, ExpiryType, isInteger64, keepExpiry, type Update, UpdateType } from '../update.js';
+import { isInteger64, type Update, UpdateType } from '../update.js';
 import { formatEtag, parseReadConditions, parseWriteCondition, type ReadConditions } from './condition.js';
 import { decodeKey } from './key.js';
 import { type HttpKeysRequest, parseKeysRequest } from './keys.js';

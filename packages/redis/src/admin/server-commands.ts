@@ -37,6 +37,18 @@ function wait([, wanted, timeout]: Arguments, client: RespClient): RespReply {
   return Math.floor(client.server.status().servers.filter((one) => one.voteStatus === 'Voter').length / 2);
 }
 
+/** WAITAOF: with logs on disk, every acknowledged write is already on the disks of a majority. One of them counts as the local one. */
+function waitForDisks([name, local, replicas, timeout]: Arguments, client: RespClient): RespReply {
+  if (integer(local) !== 0n && integer(local) !== 1n)
+    throw new RespError('ERR value is out of range, value must between 0 and 1');
+  const negative = 'ERR value is out of range, must be positive';
+  if (integer(replicas, negative) < 0n) throw new RespError(negative);
+  const others = wait([name!, replicas!, timeout!], client);
+  if (client.server.isDurable) return [1, others];
+  if (integer(local) === 0n) return [0, 0];
+  throw new RespError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
+}
+
 function time(_: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const nowUs = server.time.nextUs(server.data.nowMs());
   return [String(Math.floor(nowUs / 1_000_000)), String(nowUs % 1_000_000)];
@@ -115,6 +127,14 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     summary: 'Returns how many replicas have the last write.',
     right: 'read',
     session: wait,
+  },
+  {
+    syntax: 'waitaof numlocal numreplicas timeout',
+    flags: 'noscript',
+    categories: ['@connection'],
+    summary: 'Returns how many disks have the last write.',
+    right: 'read',
+    session: waitForDisks,
   },
   {
     syntax: 'memory',

@@ -463,6 +463,8 @@ export interface RespServer extends Topology {
   readonly pause: Pause;
   readonly monitors: Monitors;
   readonly traffic: Traffic;
+  /** Whether the log is on disk. */
+  readonly isDurable?: boolean | undefined;
   /** How many clients can be connected. Undefined if this is not limited. */
   readonly maxClients?: number | undefined;
   /** How many connections of all protocols were refused because of a limit. */

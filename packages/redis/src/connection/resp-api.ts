@@ -51,6 +51,8 @@ export interface RespApiOptions
   /** The cache, or what is known about the data of an engine. */
   readonly data: RespCache | RespData;
   readonly relay: RespRelay;
+  /** Whether the log is on disk. Default false. */
+  readonly isDurable?: boolean;
   /** How many clients can be connected. Default: no limit. */
   readonly maxClients?: number;
   /** See `Topology`. Default: all nodes answer. */

@@ -13,8 +13,10 @@ import { scriptCommands } from '../scripts/commands.js';
 import { functionCommands } from '../scripts/function-commands.js';
 import { CommandTable } from '../syntax/command-table.js';
 import { bitmapCommands } from '../types/bitmaps.js';
+import { conditionalCommands } from '../types/conditional-writes.js';
 import { databaseCommands } from '../types/databases.js';
 import { geoCommands } from '../types/geo.js';
+import { hashFieldCommands } from '../types/hash-fields.js';
 import { hashCommands } from '../types/hashes.js';
 import { hyperLogLogCommands } from '../types/hyperloglog-commands.js';
 import { keyCommands } from '../types/keys.js';
@@ -32,9 +34,11 @@ import { transactionCommands } from './transactions.js';
 /** The definition of every command. No name may occur twice. */
 export const definitions: readonly RespCommand[] = [
   ...stringCommands,
+  ...conditionalCommands,
   ...bitmapCommands,
   ...hyperLogLogCommands,
   ...hashCommands,
+  ...hashFieldCommands,
   ...setCommands,
   ...sortedSetCommands,
   ...geoCommands,

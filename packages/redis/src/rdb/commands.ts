@@ -1,17 +1,17 @@
-import { CollectionType, finish } from '@dcache/base';
+import { finish } from '@dcache/base';
 import {
   atTime,
   CommandType,
   ExpireOnly,
-  ItemsOperationType,
   keepExpiry,
   ok,
   RespError,
   type RespReply,
+  restoring,
   UpdateType,
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
-import { changeOf, put } from '../command/collections.js';
+import { changeOf } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
@@ -94,11 +94,7 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
   }
   const { collection, items } = dumped;
   if (items.length === 0) throw new RespError('ERR Bad data format: an empty collection');
-  const operation =
-    collection === CollectionType.list
-      ? ({ type: ItemsOperationType.insert, at: -1, elements: items.map(({ value }) => value) } as const)
-      : put(items);
-  checkRefused(entries.apply(changeOf(key, collection, 'restore', operation)));
+  checkRefused(entries.apply(changeOf(key, collection, 'restore', restoring(collection, items))));
   if (expiresAtMs !== 0) expire(entries, key, expiresAtMs);
 }
 

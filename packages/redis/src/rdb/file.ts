@@ -3,11 +3,11 @@ import { databaseOf, hasTypePrefix, isLibrariesKey, keyWithoutDatabase, splitTyp
 import { type FrozenEntry, hasExpired } from '@dcache/store';
 import { redisVersion } from '../syntax/version.js';
 import { crc64 } from './crc64.js';
-import { collectionParts, latest, libraryType, typeByte } from './payload.js';
+import { collectionParts, fieldsVersion, latest, libraryType, typeByte } from './payload.js';
 import { lengthBytes, stringParts } from './payload-writer.js';
 
 /*
- * The RDB file of Redis 7.0. Types and values are those of DUMP, and numbers are little-endian.
+ * The RDB file of Redis 7.0, or of 7.4 if fields expire. Types and values are those of DUMP, and numbers are little-endian.
  *
  *   file    "REDIS" | version:4 digits | (0xfa | name | text)* | (0xf5 | library)* | entry* | 0xff | crc64:u64
  *   entry   [0xfe | database] | [0xfc | expiry in milliseconds:u64] | type:u8 | key | value
@@ -21,7 +21,7 @@ const chunkParts = 4_096;
 export interface FileContent {
   /** The code of each library of functions. */
   readonly libraries: readonly Uint8Array[];
-  readonly entries: Iterable<FrozenEntry>;
+  readonly entries: Iterable<FrozenEntry> & { readonly hasExpiringFields?: boolean };
   /** Log time. */
   readonly nowMs: number;
 }
@@ -54,12 +54,12 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
 }
 
 function* stepsOf({ libraries, entries, nowMs }: FileContent): Generator<readonly Uint8Array[], void> {
-  yield [utf8(`REDIS${String(latest).padStart(4, '0')}`)];
+  yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : latest).padStart(4, '0')}`)];
   yield [Uint8Array.of(Mark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(libraryType), ...stringParts(code)];
   let selected: number | undefined;
   for (const { key, value, flags, expiresAtMs, collection } of entries) {
-    if (isLibrariesKey(key) || hasExpired(expiresAtMs, nowMs)) {
+    if (isLibrariesKey(key) || hasExpired(expiresAtMs, nowMs) || collection?.size === 0) {
       yield [];
       continue;
     }

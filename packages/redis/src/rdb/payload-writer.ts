@@ -23,6 +23,13 @@ export function doubleBytes(value: number): Uint8Array {
   return bytes;
 }
 
+/** A time in milliseconds. */
+export function timeBytes(timeMs: number): Uint8Array {
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setBigUint64(0, BigInt(timeMs), true);
+  return bytes;
+}
+
 /** A string after its length. */
 export const stringParts = (value: Uint8Array): readonly Uint8Array[] => [lengthBytes(value.length), value];
 

@@ -5,7 +5,7 @@ import { Stream } from '../types/stream-data.js';
 import { crc64 } from './crc64.js';
 import { intset, listpack, ziplist } from './packed-lists.js';
 import { PayloadError, PayloadReader } from './payload-reader.js';
-import { doubleBytes, lengthBytes, sealed, stringParts } from './payload-writer.js';
+import { doubleBytes, lengthBytes, sealed, stringParts, timeBytes } from './payload-writer.js';
 import { type DumpedStream, dumpStream, readStream, streamTypes } from './streams.js';
 
 /*
@@ -17,10 +17,13 @@ import { type DumpedStream, dumpStream, readStream, streamTypes } from './stream
 /** The version of Redis 7.0, which has added functions and another form of streams. That of Redis 7.2 and later can contain types that do not exist here. */
 export const latest = 10;
 
-// The types that this server writes. Redis reads them, although it packs small collections itself.
-const Type = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5 } as const;
+/** The version of Redis 7.4, which has added expiring fields. Only what has such fields is written with it, because Valkey refuses it. */
+export const fieldsVersion = 12;
 
-/** A value that was dumped. The elements of a list are the values of its items. */
+// The types that this server writes. Redis reads them, although it packs small collections itself.
+const Type = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, timedHash: 24 } as const;
+
+/** A value that was dumped. The elements of a list are the values of its items. The score of a field is its expiry time, or 0. */
 export type Dumped =
   | { readonly value: Uint8Array }
   | { readonly stream: DumpedStream }
@@ -40,6 +43,7 @@ const collectionTypes: Readonly<Record<CollectionType, number>> = {
 
 /** The first byte of a value, or of a collection. */
 export function typeByte(collection: Collection | undefined): Uint8Array {
+  if (collection?.expiring) return Uint8Array.of(Type.timedHash);
   return Uint8Array.of(collection ? collectionTypes[collection.type] : Type.string);
 }
 
@@ -54,6 +58,7 @@ export function* dumpCollection(collection: Collection): Generator<undefined, Ui
     for (const part of parts) all.push(part);
     yield;
   }
+  if (collection.expiring > 0) return sealed(all, fieldsVersion);
   return sealed(all, collection.type === CollectionType.stream ? latest : undefined);
 }
 
@@ -63,7 +68,7 @@ const stepBytes = 262_144;
 
 /** What follows the type of a collection, in steps. A step can be empty. */
 export function* collectionParts(collection: Collection): Generator<readonly Uint8Array[], void> {
-  const { type, size } = collection;
+  const { type, size, expiring, firstExpiryMs: firstMs } = collection;
   if (type === CollectionType.stream) {
     const steps = dumpStream(new Stream(collection));
     for (let step = steps.next(); ; step = steps.next()) {
@@ -73,8 +78,12 @@ export function* collectionParts(collection: Collection): Generator<readonly Uin
   }
   const count = Math.ceil(Math.min(stepItems, (stepBytes * size) / collection.bytes));
   for (let at = 0; at < size; at += count) {
-    const parts = at === 0 ? [lengthBytes(size)] : [];
+    const parts = at > 0 ? [] : expiring > 0 ? [timeBytes(firstMs), lengthBytes(size)] : [lengthBytes(size)];
     for (const { member, value, score } of collection.range(at, count)) {
+      if (expiring > 0) {
+        const atMs = collection.expiryOf(member);
+        parts.push(lengthBytes(atMs === 0 ? 0 : atMs - firstMs + 1));
+      }
       if (type !== CollectionType.list) parts.push(...stringParts(member));
       if (type === CollectionType.list || type === CollectionType.hash) parts.push(...stringParts(value));
       if (type === CollectionType.sortedSet) parts.push(doubleBytes(score));
@@ -94,7 +103,7 @@ export function opened(payload: Uint8Array, maxVersion: number = latest): Payloa
 }
 
 /** Reads what DUMP of this server or of Redis has returned. Undefined if the version or checksum is wrong. Throws a `PayloadError`. */
-export function readDump(payload: Uint8Array, maxVersion: number = latest): Dumped | undefined {
+export function readDump(payload: Uint8Array, maxVersion: number = fieldsVersion): Dumped | undefined {
   const reader = opened(payload, maxVersion);
   if (!reader) return undefined;
   const dumped = readValue(reader);
@@ -137,6 +146,14 @@ function readValue(reader: PayloadReader): Dumped {
       return listOf(reader.many(() => (reader.length() === 1 ? [string()] : listpack(reader.part()))).flat());
     case 20:
       return setOf(listpack(reader.part()));
+    case Type.timedHash: {
+      const firstMs = reader.time();
+      const field = (): Item => {
+        const offset = reader.length();
+        return item(string(), string(), offset === 0 ? 0 : Math.max(1, firstMs + offset - 1));
+      };
+      return hashOf(reader.many(field));
+    }
     case streamTypes.old:
     case streamTypes.current:
     case streamTypes.withActivity:

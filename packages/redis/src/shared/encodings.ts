@@ -44,7 +44,7 @@ function encodingOfItems(collection: Collection, limits: EncodingLimits): string
   };
   switch (type) {
     case CollectionType.hash:
-      return isPacked('hash') ? 'listpack' : 'hashtable';
+      return isPacked('hash') ? `listpack${collection.expiring > 0 ? 'ex' : ''}` : 'hashtable';
     case CollectionType.sortedSet:
       return isPacked('zset') ? 'listpack' : 'skiplist';
     case CollectionType.set: {

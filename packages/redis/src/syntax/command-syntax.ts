@@ -13,7 +13,7 @@ export interface Argument {
 
 const keyNames = /^(key\d?|source|destination|destkey|sourcekey|newkey)$/;
 const integerNames =
-  /^(seconds|milliseconds|offset|start|end|index\d?|count|numkeys|timeout|db|destination-db|increment|decrement)$/;
+  /^(seconds|milliseconds|offset|start|end|index\d?|count|numkeys|numfields|timeout|db|destination-db|increment|decrement)$/;
 
 /** Reads a sequence up to its end, or to the bracket that closes it. Several alternatives become one argument. */
 function readSequence(words: string[]): readonly Argument[] {
@@ -125,15 +125,17 @@ export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
   const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
   if (at === 0) return undefined;
   const fixed = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
+  // Each key can have a value.
+  const step = parts[at]?.type === 'block' && isKey(parts[at]!) ? sizeOf(parts[at]!) : 1;
   return (args) => {
     const given = args[at];
     // Most commands have up to nine keys.
     const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
     const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
-    if (!(Number.isInteger(count) && count > 0 && count < args.length - at)) return undefined;
+    if (!(Number.isInteger(count) && count > 0 && step * count < args.length - at)) return undefined;
     const places = new Array<number>(fixed.length + count);
     for (let index = 0; index < places.length; index++)
-      places[index] = index < fixed.length ? fixed[index]! : at + 1 + index - fixed.length;
+      places[index] = index < fixed.length ? fixed[index]! : at + 1 + step * (index - fixed.length);
     return places;
   };
 }

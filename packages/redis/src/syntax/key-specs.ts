@@ -18,8 +18,8 @@ interface KeySpec {
   /** `RO`, `RW`, `OW` (overwrites) or `RM` (removes), and what happens with the value. */
   readonly flags: string;
   readonly first: First;
-  /** `counted`: a number is before the keys. */
-  readonly find: Range | 'counted';
+  /** `counted`: a number is before the keys. The same with `pairs`, in which each key has a value. */
+  readonly find: Range | 'counted' | 'pairs';
 }
 
 const one = (flags: string, first: First = 1): KeySpec => ({ flags, first, find: { last: 0, step: 1, limit: 0 } });
@@ -42,19 +42,21 @@ const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[]
   ['smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange', one(reads)],
   ['zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos', one(reads)],
   ['georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl', one(reads)],
-  ['expiretime pexpiretime dump', one(reads)],
+  ['expiretime pexpiretime dump httl hpttl hexpiretime hpexpiretime', one(reads)],
   ['strlen hlen hexists hstrlen scard sismember zcard llen xlen type', one('RO')],
-  ['getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex', one(changes)],
+  ['getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex hgetex', one(changes)],
   ['set bitfield', one(`${changes} variable_flags`)],
   ['setex psetex restore', one(writes)],
   ['setnx', one('OW insert')],
-  ['getdel spop zpopmin zpopmax lpop rpop', one(takes)],
+  ['getdel hgetdel delifeq spop zpopmin zpopmax lpop rpop', one(takes)],
   ['append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert', one(adds)],
   ['setrange hset hmset zadd geoadd lset xsetid xack xclaim expire pexpire expireat pexpireat', one('RW update')],
-  ['persist xadd', one('RW update')],
+  ['persist xadd hexpire hpexpire hexpireat hpexpireat hpersist hsetex', one('RW update')],
   ['hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim', one(removes)],
   ['mget sinter sunion sdiff', many(reads)],
   ['mset', many(writes, 1, { step: 2 })],
+  ['msetex', { flags: writes, first: 1, find: 'pairs' }],
+  ['delex', one(`${removes} variable_flags`)],
   ['msetnx', many('OW insert', 1, { step: 2 })],
   ['lcs', many(reads, 1, { last: 1 })],
   ['pfcount', many('RW access')],
@@ -114,10 +116,11 @@ function firstAt(first: First, args: Arguments): number | undefined {
 function placesOf({ first, find }: KeySpec, args: Arguments): readonly number[] | undefined {
   const start = firstAt(first, args);
   if (start === undefined) return [];
-  if (find === 'counted') {
+  if (typeof find === 'string') {
+    const step = find === 'pairs' ? 2 : 1;
     const count = Number(args[start] && textOf(args[start]));
-    if (!(count > 0 && start + count < args.length)) return undefined;
-    return Array.from({ length: count }, (_, at) => start + 1 + at);
+    if (!(count > 0 && start + step * count < args.length)) return undefined;
+    return Array.from({ length: count }, (_, at) => start + 1 + step * at);
   }
   const { last, step, limit } = find;
   const end =
@@ -133,6 +136,7 @@ function placesOf({ first, find }: KeySpec, args: Arguments): readonly number[] 
 /** Commands whose use of the key depends on the arguments. */
 const variable: Readonly<Record<string, (args: Arguments) => string>> = {
   set: (args) => (args.slice(3).some((arg) => word(arg) === 'GET') ? changes : writes),
+  delex: (args) => (args.length > 2 ? removes : 'RM delete'),
   bitfield: (args) => {
     for (let at = 2; at < args.length; ) {
       const size = { GET: 3, OVERFLOW: 2 }[word(args[at])];
@@ -188,11 +192,11 @@ function beginning(first: First): RespReply {
 
 function finding({ first, find }: KeySpec): RespReply {
   if (first === 'unknown') return described(first, []);
-  if (find === 'counted')
+  if (typeof find === 'string')
     return described('keynum', [
       ['keynumidx', 0],
       ['firstkey', 1],
-      ['keystep', 1],
+      ['keystep', find === 'pairs' ? 2 : 1],
     ]);
   return described('range', [
     ['lastkey', find.last],

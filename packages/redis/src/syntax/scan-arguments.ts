@@ -1,4 +1,4 @@
-import type { Collection, Item } from '@dcache/base';
+import { type Collection, CollectionType, type Item } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
 import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
@@ -12,6 +12,7 @@ export interface ScanOptions {
   readonly count: number;
   /** In lower case. */
   readonly type: string | undefined;
+  readonly omitsValues: boolean;
 }
 
 /** The position in a cursor. Throws a `RespError`. */
@@ -25,22 +26,29 @@ export function cursorOf(argument: Uint8Array): number {
 }
 
 /** The options of SCAN and its relatives from the argument `from` on. */
-export function scanOptions(args: Arguments, from: number, hasTypes = false): ScanOptions {
+export function scanOptions(args: Arguments, from: number, own?: 'TYPE' | 'NOVALUES'): ScanOptions {
   let [pattern, count, type] = [undefined as Uint8Array | undefined, 10, undefined as string | undefined];
-  for (let at = from; at < args.length; at += 2) {
-    const [option, value] = [word(args[at]), args[at + 1]];
+  let omitsValues = false;
+  for (let at = from; at < args.length; at++) {
+    const option = word(args[at]);
+    if (option === 'NOVALUES') {
+      if (own !== option) throw new RespError('ERR NOVALUES option can only be used in HSCAN');
+      omitsValues = true;
+      continue;
+    }
+    const value = args[++at];
     if (!value) throw syntaxError();
     if (option === 'MATCH') {
       checkPattern(value);
       pattern = value;
-    } else if (option === 'TYPE' && hasTypes) type = textOf(value).toLowerCase();
+    } else if (option === 'TYPE' && own === option) type = textOf(value).toLowerCase();
     else if (option !== 'COUNT') throw syntaxError();
     else {
       count = Number(integer(value));
       if (count < 1) throw syntaxError();
     }
   }
-  return { pattern, count: Math.min(count, maxScanned), type };
+  return { pattern, count: Math.min(count, maxScanned), type, omitsValues };
 }
 
 /** HSCAN, SSCAN and ZSCAN. `toReplies` returns the elements of the reply for an item. */
@@ -52,8 +60,12 @@ export function scanItems(
   const place = cursorOf(args[2]!);
   const collection = find(args[1]!);
   if (!collection) return ['0', []];
-  const { pattern, count } = scanOptions(args, 3);
+  const { pattern, count, omitsValues } = scanOptions(
+    args,
+    3,
+    collection.type === CollectionType.hash ? 'NOVALUES' : undefined,
+  );
   const { items, next } = collection.scan(place, count);
   const found = pattern ? items.filter(({ member }) => matches(pattern, member)) : items;
-  return [String(next), found.flatMap(toReplies)];
+  return [String(next), omitsValues ? found.map(({ member }) => member) : found.flatMap(toReplies)];
 }

@@ -60,7 +60,7 @@ export function commonCommands(
       toCommand: ([, key, ...names]) => changeOf(key!, type, removal, remove(names)),
     },
     {
-      syntax: `${scan} key cursor [MATCH pattern] [COUNT count]`,
+      syntax: `${scan} key cursor [MATCH pattern] [COUNT count]${item === 'field' ? ' [NOVALUES]' : ''}`,
       summary: `Returns the ${item}s page by page.`,
       read: (args, entries) => scanItems(args, (key) => find(entries, key), toElements),
     },

@@ -7,6 +7,7 @@ import {
   RespError,
   type RespReply,
   type RespShape,
+  restoring,
 } from '@dcache/protocol/commands';
 import { changeOf, collectionsOf, countOf, put } from '../command/collections.js';
 import type { Arguments, Entries, Listing, RespCommand } from '../command/command.js';
@@ -47,10 +48,12 @@ function listingAll(name: string, summary: string, shape: RespShape, toElements:
 
 function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): RespReply {
   if (!checkDecimal(amount!, 'ERR value is not a valid float')) throw new RespError('ERR value is NaN or Infinity');
-  const old = hashOf(entries, key)?.find(field!)?.value ?? utf8('0');
+  const found = hashOf(entries, key);
+  const old = found?.find(field!)?.value ?? utf8('0');
   checkDecimal(old, 'ERR hash value is not a float');
   const sum = utf8(addDecimals(textOf(old), textOf(amount!)));
-  checkRefused(entries.apply(changeOf(key!, hash, 'hincrbyfloat', put([item(field!, sum)]))));
+  const operation = restoring(hash, [item(field!, sum, found?.expiryOf(field!))]);
+  checkRefused(entries.apply(changeOf(key!, hash, 'hincrbyfloat', operation)));
   return sum;
 }
 

@@ -156,7 +156,7 @@ function renaming(name: string, flags: string, summary: string, onlyNew: boolean
 /** `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`. */
 function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number): RespReply {
   const place = cursorOf(args[1]!);
-  const { pattern, count: limit, type } = scanOptions(args, 2, true);
+  const { pattern, count: limit, type } = scanOptions(args, 2, 'TYPE');
   const keys: Uint8Array[] = [];
   let [next, left, bytes] = [place, limit, 0];
   // The first part shows the length of the keys. Each part has a fixed cost, so there are few parts.

@@ -2,6 +2,7 @@ import { type Collection, CollectionType, type Item, item, times } from '@dcache
 import {
   type ItemRange,
   type ItemsEvent,
+  nullArray,
   PutRule,
   type Reply,
   RespDouble,
@@ -71,13 +72,16 @@ const isIncrement = (args: Arguments): boolean => {
 
 function ranking(name: string, summary: string, toRank: (rank: number, size: number) => number): Definition {
   return {
-    syntax: `${name} key member`,
+    syntax: `${name} key member [WITHSCORE]`,
     flags: 'readonly fast',
     summary,
-    read: ([, key, member], entries) => {
+    read: ([, key, member, option, more], entries) => {
+      if (more) throw new RespError(`ERR wrong number of arguments for '${name}' command`);
+      if (option && word(option) !== 'WITHSCORE') throw syntaxError();
       const found = sortedSetOf(entries, key);
       const rank = found?.rankOf(member!);
-      return rank === undefined ? undefined : toRank(rank, found!.size);
+      if (rank === undefined) return option && nullArray;
+      return option ? [toRank(rank, found!.size), scoreReply(found, member!)] : toRank(rank, found!.size);
     },
   };
 }

@@ -4,7 +4,6 @@ import {
   type Command,
   CommandType,
   type Condition,
-  ConditionType,
   contentTypeOf,
   ExpireOnly,
   type Expiry,
@@ -30,10 +29,8 @@ import { inSteps } from '../command/steps.js';
 import { checkRefused, count, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
 import { expiryOf, isExpiryWord, never } from '../syntax/expiry-arguments.js';
+import { absent, holdsFor, setOptions } from '../syntax/set-arguments.js';
 import { lcs } from './lcs.js';
-
-const absent: Condition = { type: ConditionType.absent, revision: 0 };
-const present: Condition = { type: ConditionType.present, revision: 0 };
 
 /**
  * The command of the log that writes a value. It is a `set`, which is the smallest one, if the value never expires or
@@ -51,61 +48,35 @@ export function updateCommand(key: Uint8Array, update: Update, condition?: Condi
   return { type: CommandType.update, key, update, condition, session: undefined, idempotency: undefined };
 }
 
-interface SetOptions {
-  readonly expiry: Expiry;
-  readonly condition: Condition | undefined;
-  readonly wantsOld: boolean;
-}
-
-/** The options of SET. An option can be repeated; the last time counts. */
-function setOptions(args: Arguments, { nowMs }: Pick<Entries, 'nowMs'>): SetOptions {
-  let [lifetime, condition] = ['', ''];
-  let time: Uint8Array | undefined;
-  let wantsOld = false;
-  for (let at = 3; at < args.length; at++) {
-    const option = word(args[at]);
-    if (option === 'GET') wantsOld = true;
-    else if ((option === 'NX' || option === 'XX') && (condition === '' || condition === option)) condition = option;
-    else if (option === 'KEEPTTL' && (lifetime === '' || lifetime === option)) lifetime = option;
-    else if (isExpiryWord(option) && (lifetime === '' || lifetime === option) && at + 1 < args.length) {
-      lifetime = option;
-      time = args[++at];
-    } else throw syntaxError();
-  }
-  const expiry = time ? expiryOf('set', lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never;
-  return { expiry, condition: condition === 'NX' ? absent : condition === 'XX' ? present : undefined, wantsOld };
-}
-
-/** Whether SET has an option. */
-function hasOption(args: Arguments, option: string): boolean {
-  for (let at = 3; at < args.length; at++)
-    if (args[at]!.length === option.length && word(args[at]) === option) return true;
+/** Whether SET has one of these options. */
+function hasOption(args: Arguments, ...options: readonly string[]): boolean {
+  for (let at = 3; at < args.length; at++) if (args[at]!.length <= 4 && options.includes(word(args[at]))) return true;
   return false;
 }
 
-/** SET with NX and GET returns the value that prevented the write. The reply of the log does not contain it. */
-function setNewAndGet(args: Arguments, entries: Entries): RespReply {
-  const { expiry } = setOptions(args, entries);
-  const [, key, value] = args;
-  const old = entries.find(key!)?.value;
-  if (old === undefined) checkRefused(entries.apply(setCommand(key!, value!, expiry)));
-  return old;
-}
-
-/** Sets a key that has a collection. The log does this in one step only without an expiry time. */
+/** SET if it needs the old value, or replaces a collection. The log does the latter in one step only without an expiry time. */
 function setAnew(args: Arguments, entries: Entries): RespReply {
-  const { expiry, condition, wantsOld } = setOptions(args, entries);
+  const { expiry, condition, compared, wantsOld } = setOptions('set', args, 3, entries.nowMs);
   const [, key, value] = args;
   const found = entries.find(key!);
-  if (wantsOld && found?.collection) throw wrongType();
-  if (condition && (found === undefined) !== (condition === absent)) return undefined;
-  const time = expiry === keepExpiry ? atTime(found?.expiresAtMs ?? 0) : expiry;
-  if (found?.collection) entries.apply({ type: CommandType.delete, key: key! });
-  checkRefused(entries.apply(setCommand(key!, value!, time)));
-  return ok;
+  if ((wantsOld || compared) && found?.collection) throw wrongType();
+  const old = wantsOld || compared ? found?.value : undefined;
+  const isWanted =
+    (!condition || (found === undefined) === (condition === absent)) && (!compared || holdsFor(compared, old));
+  if (isWanted) replaceAny(entries, key!, value!, expiry);
+  return wantsOld ? old : isWanted ? ok : undefined;
 }
 
-function withWrite(reply: Reply | undefined): RespReply {
+/** Sets a key of any type. */
+export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
+  const found = entries.find(key);
+  const time = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
+  const needsTwo = found?.collection !== undefined && time.type === ExpiryType.at;
+  checkRefused(entries.apply(setCommand(key, value, needsTwo ? never : time)));
+  if (needsTwo) entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: time, only: ExpireOnly.always }));
+}
+
+export function withWrite(reply: Reply | undefined): RespReply {
   if (!reply) return ok;
   checkRefused(reply);
   return reply.type === ReplyType.ok ? ok : undefined;
@@ -175,11 +146,11 @@ function range(name: string): Definition {
 }
 
 /** If a key occurs twice, the last value counts. */
-function setMany(args: Arguments, condition?: Condition): Command {
+export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Command {
   if (args.length % 2 === 0)
     throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
   let sets = times(args.length >> 1, (at) => {
-    return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs: 0, flags: 0, condition };
+    return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs, flags: 0, condition };
   });
   if (mayRepeat(sets)) sets = [...new Map(sets.map((set) => [nameOf(set.key), set])).values()];
   return { type: CommandType.setMany, sets, session: undefined };
@@ -215,11 +186,11 @@ export const stringCommands: readonly RespCommand[] = define('string', [
   },
   {
     syntax:
-      'set key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+      'set key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
     flags: 'write denyoom',
     summary: 'Sets the value of a key.',
     toCommand: (args, entries) => {
-      const { expiry, condition, wantsOld } = setOptions(args, entries);
+      const { expiry, condition, wantsOld } = setOptions('set', args, 3, entries.nowMs);
       const [, key, value] = args;
       if (!wantsOld) return setCommand(key!, value!, expiry, condition);
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
@@ -229,7 +200,9 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       checkRefused(reply!);
       return reply!.value;
     },
-    insteadFor: (args) => (hasOption(args, 'GET') && hasOption(args, 'NX') ? setNewAndGet : undefined),
+    // The log compares no values, and its reply lacks the value that has prevented a write.
+    insteadFor: (args) =>
+      hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAnew : undefined,
     replaceCollection: setAnew,
   },
   {

@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, type Item, utf8 } from '@dcache/base';
+import { type Collection, type CollectionType, type Item, item, utf8 } from '@dcache/base';
 import {
   atomically,
   CommandType,
@@ -6,11 +6,10 @@ import {
   databaseOf,
   ExpireOnly,
   ExpiryType,
-  type ItemsOperation,
-  ItemsOperationType,
   keyIn,
   type Reply,
   ReplyType,
+  restoring,
   type StampedCommand,
   type TransactionWrite,
   UpdateType,
@@ -91,10 +90,7 @@ function wasWritten({ type, results }: Reply): boolean {
 }
 
 function put(key: Uint8Array, collection: CollectionType, items: readonly Item[]): TransactionWrite {
-  const operation: ItemsOperation =
-    collection === CollectionType.list
-      ? { type: ItemsOperationType.insert, at: -1, elements: items.map(({ value }) => value) }
-      : { type: ItemsOperationType.put, items, rules: 0 };
+  const operation = restoring(collection, items);
   return {
     type: CommandType.update,
     key,
@@ -113,7 +109,7 @@ function* batchesOf(collection: Collection): Generator<readonly Item[]> {
       batch = [];
       bytes = 0;
     }
-    batch.push(one);
+    batch.push(collection.expiring === 0 ? one : item(one.member, one.value, collection.expiryOf(one.member)));
     bytes += size;
   }
   yield batch;

@@ -117,6 +117,7 @@ export class ApiServer {
         status: () => diagnostics.status(),
         // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
         firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,
+        isDurable: !settings.inMemory && !options.engine,
         maxClients: clientLimit(maxConnections),
         refusedClients: () => this.stats().refused,
         ...(options.isAlive ? { isAlive: options.isAlive } : {}),

@@ -9,7 +9,7 @@ import {
   typedValue,
 } from '@dcache/protocol/commands';
 import { type Dumped, type FunctionFlag, FunctionLibraries, fill, readDump, Stream } from '@dcache/redis';
-import { Store } from '@dcache/store';
+import { hasExpired, Store } from '@dcache/store';
 import { typeBeside } from './beside.js';
 import type { EngineLink } from './engine-link.js';
 import { bulkLane, placeOf, type UsedDatabase, usedDatabases } from './keyspace.js';
@@ -113,9 +113,12 @@ export class EngineBackup {
     } else if (isStored && !('value' in dumped)) {
       const [type, items] = itemsOf(dumped);
       const change: Parameters<Store['edit']>[3] = (draft) => {
-        for (const one of items)
+        for (const one of items) {
+          const fieldMs = type === CollectionType.hash ? one.score : 0;
           if (type === CollectionType.list) draft.insert(draft.size, one.value);
-          else draft.put(one);
+          else if (!hasExpired(fieldMs, store.nowMs)) draft.put(one);
+          if (fieldMs > store.nowMs) draft.expire(one.member, fieldMs);
+        }
         return true;
       };
       store.edit(key, type, revision, change, expiresAtMs);

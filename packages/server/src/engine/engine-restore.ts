@@ -127,7 +127,7 @@ export class EngineRestore {
     try {
       for (const entry of entries) {
         if (!this.#slices.hasTime) await this.#slices.next();
-        if (!entry.collection && databaseOf(entry.key) === 0) continue;
+        if (entry.collection ? entry.collection.size === 0 : databaseOf(entry.key) === 0) continue;
         const payload = await this.#dump(entry);
         bytes += payload.length;
         if (batch.push([entry, payload]) === batchKeys || bytes >= batchBytes) await send();
@@ -173,6 +173,6 @@ function explained(what: string, error: Error): Error {
   if (!(error instanceof DcacheError) || error.code !== 'internal') return error;
   return new DcacheError(
     'unsupported',
-    `${what} cannot be restored: ${error.message}; streams and functions need Valkey, or Redis 7`,
+    `${what} cannot be restored: ${error.message}; streams and functions need Valkey, or Redis 7, and expiring fields need Redis 7.4`,
   );
 }

@@ -200,7 +200,7 @@ class SoloNode implements RedisNode {
 }
 
 /**
- * Starts a Redis server in this process. It has no files and no other ports, and gives the replies of Redis 7.0.
+ * Starts a Redis server in this process. It has no files and no other ports, and gives the replies of Redis.
  *
  * ```ts
  * const redis = await startRedis();

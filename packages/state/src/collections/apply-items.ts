@@ -18,6 +18,7 @@ import {
 import { type EntryTable, expiresAfter, type Keyspace } from '../keyspace.js';
 import { okWith } from '../ok-with.js';
 import { derivingItems, isDerivation } from './derived-items.js';
+import { applyFields, timesFields } from './fields.js';
 import { applyItems, applyTransfer, type Derivation, type ItemsOutcome, type Transfer } from './items.js';
 
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
@@ -39,10 +40,14 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   const outcome =
     operation.type === ItemsOperationType.transfer
       ? transfer(keyspace, key, update, operation)
-      : (applyPrepared(keyspace, key, update) ?? edit(keyspace, key, update, (draft) => applyItems(draft, operation)));
+      : timesFields(operation)
+        ? edit(keyspace, key, update, (draft) => applyFields(draft, operation, update.event, keyspace.stampMs))
+        : (applyPrepared(keyspace, key, update) ??
+          edit(keyspace, key, update, (draft) => applyItems(draft, operation)));
   if ('refusal' in outcome) return outcome.refusal;
-  const { isChanged, isTargetChanged, said } = outcome;
-  if (isChanged) tellChanged(keyspace, key, update, isTargetChanged);
+  const { isChanged, isTargetChanged, said, events } = outcome;
+  if (isChanged && events) tellItems(keyspace, key, ++keyspace.revision, ...events);
+  else if (isChanged) tellChanged(keyspace, key, update, isTargetChanged);
   else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
   else return okWith(entries.peekMeta(key)?.revision ?? 0, said);
   return okWith(keyspace.revision, said);
@@ -166,7 +171,7 @@ function tellChanged(
   }
 }
 
-function tellItems(keyspace: Keyspace, key: Uint8Array, revision: number, by: ItemsEvent): void {
-  keyspace.tell('set', key, revision, { by });
+function tellItems(keyspace: Keyspace, key: Uint8Array, revision: number, ...events: readonly ItemsEvent[]): void {
+  for (const by of events) keyspace.tell('set', key, revision, { by });
   if (!keyspace.entries.peekMeta(key)) keyspace.tell('delete', key, revision);
 }

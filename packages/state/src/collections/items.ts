@@ -13,6 +13,7 @@ import {
 } from '@dcache/base';
 import {
   type ItemRange,
+  type ItemsEvent,
   type ItemsOperation,
   ItemsOperationType,
   isInteger64,
@@ -28,7 +29,12 @@ import { drawingRanks } from './random-ranks.js';
 /** All operations that concern one key. */
 export type OwnOperation = Exclude<
   ItemsOperation,
-  { readonly type: typeof ItemsOperationType.transfer | Derivation['type'] }
+  { readonly type: typeof ItemsOperationType.transfer | Derivation['type'] | FieldsOperation['type'] }
+>;
+/** The operations that depend on log time: see `fields.ts`. */
+export type FieldsOperation = Extract<
+  ItemsOperation,
+  { readonly type: typeof ItemsOperationType.expire | typeof ItemsOperationType.putTimed }
 >;
 /** The operations that create a collection from those of other keys: see `derived-items.ts`. */
 export type Derivation = Extract<
@@ -64,6 +70,8 @@ interface Applied {
   /** For a transfer: false if the other set already has the member. */
   readonly isTargetChanged?: boolean;
   readonly said: Said;
+  /** Reported instead of the event of the update. */
+  readonly events?: readonly ItemsEvent[];
 }
 
 const notInteger: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0 } };
@@ -193,7 +201,9 @@ function add(draft: CollectionDraft, { items, rules }: Put): ItemsOutcome {
   if (!allows(rules, old ? (isHash ? undefined : old.score) : 'missing', sum.score))
     return { isChanged: false, said: { count: 0 } };
   const isChanged = isHash || old?.score !== sum.score;
+  const expiresAtMs = draft.expiryOf(one.member);
   if (isChanged) draft.put(sum);
+  if (expiresAtMs !== 0) draft.expire(one.member, expiresAtMs);
   return { isChanged, said: { count: old ? 0 : 1, value: isHash ? sum.value : itemsValue([sum], draft.type) } };
 }
 

@@ -1,26 +1,25 @@
-import {
-  type CollectionType,
-  type Combining,
-  collectionFlags,
-  collectionTypeOf,
-  type Item,
-  type Steps,
-} from '@dcache/base';
+import { type CollectionType, type Combining, collectionTypeOf, type Item, type Steps } from '@dcache/base';
 import type { Epochs } from '../epochs.js';
 import { ENTRY_OVERHEAD_BYTES } from '../options.js';
 import { Pages, pageOf } from '../pages.js';
 import type { RecordView } from '../record.js';
 import type { SegmentPool } from '../segment-pool.js';
-import { CollectionHeader, HEADER_BYTES, itemSize, treeBytesAt } from './collection-header.js';
+import { CollectionHeader, HEADER_BYTES, itemSize } from './collection-header.js';
 import { combiningItems } from './combine.js';
+import { type EncodedPart, type EncodedValue, type Part, partsOf, valueOfItems, withTimes } from './entry-parts.js';
 import { PackedItems } from './packed-items.js';
 import { PageMemory } from './page-memory.js';
-import { append, freeTrees, packedSize, StoredCollection, staysPacked, type TreeMemory } from './stored-collection.js';
+import {
+  append,
+  freeTrees,
+  noRoots,
+  packedSize,
+  StoredCollection,
+  staysPacked,
+  type TreeMemory,
+} from './stored-collection.js';
 import { Tree } from './tree.js';
 import { type Roots, TreeItems } from './tree-items.js';
-
-/** A bit of the flags: the items are in trees, and the value of the entry is a `CollectionHeader`. */
-const IN_TREES = 0x1000;
 
 /** Number of bytes that are freed for each byte written. */
 const FREED_FOR_WRITTEN = 4;
@@ -32,20 +31,13 @@ const COPIED_SHARE = 1 / 8;
 /** Number of items that are copied in one step. */
 const STEP_ITEMS = 256;
 
-/** Whether the items of an entry with these flags are in trees. */
-export function isInTrees(flags: number): boolean {
-  return (flags & IN_TREES) !== 0 && collectionTypeOf(flags) !== undefined;
-}
-
-/** Logical size of the value of an entry, with its items in trees. */
-export function logicalBytes(flags: number, bytes: Uint8Array, valueAt: number, valueBytes: number): number {
-  return isInTrees(flags) ? valueBytes + treeBytesAt(bytes, valueAt) : valueBytes;
-}
+/** The index of a part of an entry: 0 for its items, 1 for its times. */
+type PartIndex = 0 | 1;
 
 /** The trees of a snapshot. */
 export interface CollectionsView {
-  readonly trees: TreeMemory;
-  readonly rootsOf: (id: number) => Roots;
+  /** As `Collections.open`. */
+  open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined;
   close(): void;
 }
 
@@ -55,7 +47,7 @@ export class Collections implements TreeMemory {
   readonly tree: Tree;
   /** Finds the children of pages without a change of the path in `tree`. */
   readonly #visitor: Tree;
-  /** The roots by entry id. They are local, so they are not in the value of the entry. */
+  /** The roots of both parts by entry id. They are local, so they are not in the value of the entry. */
   readonly #roots: Pages;
   #owedBytes = 0;
 
@@ -63,26 +55,36 @@ export class Collections implements TreeMemory {
     this.memory = new PageMemory((id) => this.#visitor.childrenOf(id), pool);
     this.tree = new Tree(this.memory);
     this.#visitor = new Tree(this.memory);
-    this.#roots = new Pages(2, epochs);
+    this.#roots = new Pages(4, epochs);
   }
 
   get allocatedBytes(): number {
     return this.memory.allocatedBytes + this.#roots.allocatedBytes;
   }
 
-  /** The collection in a record. Undefined for a value. Valid until the store changes. */
-  open(id: number, record: RecordView, bytes: Uint8Array): StoredCollection | undefined {
-    const type = collectionTypeOf(record.flags);
-    if (type === undefined) return undefined;
-    const items = isInTrees(record.flags)
-      ? new TreeItems(
-          this.tree,
-          type,
-          CollectionHeader.read(bytes, record.valueAt),
-          this.#rootsIn(this.#roots.read(id), id),
-        )
-      : new PackedItems(type, bytes, record.valueAt, record.end);
-    return new StoredCollection(this, items);
+  /** The collection in a record, without the fields that have expired by `nowMs`. Undefined for a value. Valid until the store changes. */
+  open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined {
+    return this.#open(this, this.#pageOf, id, record, bytes, nowMs);
+  }
+
+  readonly #pageOf = (id: number): Uint32Array => this.#roots.read(id);
+
+  #open(
+    trees: TreeMemory,
+    rootsPage: (id: number) => Uint32Array,
+    id: number,
+    { flags, valueAt, end }: RecordView,
+    bytes: Uint8Array,
+    nowMs: number,
+  ): StoredCollection | undefined {
+    if (collectionTypeOf(flags) === undefined) return undefined;
+    const itemsOf = ({ type, isInTrees, at, end }: Part, index: PartIndex): PackedItems | TreeItems =>
+      isInTrees
+        ? new TreeItems(trees.tree, type, CollectionHeader.read(bytes, at), this.#rootsIn(rootsPage(id), id, index))
+        : new PackedItems(type, bytes, at, end);
+    const parts = partsOf(flags, bytes, valueAt, end);
+    const times = parts[1] && new StoredCollection(trees, itemsOf(parts[1], 1));
+    return new StoredCollection(trees, itemsOf(parts[0], 0), times, nowMs);
   }
 
   /** An empty collection. */
@@ -128,39 +130,47 @@ export class Collections implements TreeMemory {
    * A collection with the same items that belongs to no entry. It shares the pages of the other one, until one of them changes. It
    * can be changed in steps, because its tree is not used for others.
    */
-  twin({ items, type }: StoredCollection): StoredCollection {
+  twin({ items, type, times, nowMs }: StoredCollection): StoredCollection {
     const trees = { memory: this.memory, tree: new Tree(this.memory) };
-    if (items instanceof PackedItems) return new StoredCollection(trees, new PackedItems(type, items.encoded.slice()));
-    const { header, roots } = items;
-    for (const root of [roots.ordered, roots.scores]) if (root !== 0) this.memory.share(root);
-    return new StoredCollection(trees, new TreeItems(trees.tree, type, header.copy(), roots));
+    if (items instanceof TreeItems) this.#share(items.roots);
+    const copy =
+      items instanceof PackedItems
+        ? new PackedItems(type, items.encoded.slice())
+        : new TreeItems(trees.tree, type, items.header.copy(), items.roots);
+    return new StoredCollection(trees, copy, times && this.twin(times), nowMs);
   }
 
   /** The value and flags of an entry with this collection. */
-  encode({ items }: StoredCollection): { readonly value: Uint8Array; readonly flags: number } {
-    const flags = collectionFlags(items.type);
-    if (items instanceof PackedItems) return { value: items.encoded, flags };
-    return { value: items.header.encode(), flags: flags | IN_TREES };
+  encode(collection: StoredCollection): EncodedValue {
+    const { type, times } = collection;
+    const items = valueOfItems(type, encodedPart(collection));
+    if (!times) return items;
+    // All headers are encoded in the same bytes.
+    return withTimes({ ...items, value: items.value.slice() }, encodedPart(times), collection.firstExpiryMs);
   }
 
   /** Stores the roots of an entry. They are 0 if its trees were deleted. */
-  setRoots(id: number, { ordered, scores }: Roots): void {
+  setRoots(id: number, items: Roots, times: Roots = noRoots): void {
     const page = this.#roots.write(id);
     const at = this.#roots.at(id);
-    page[at] = ordered;
-    page[at + 1] = scores;
+    page[at] = items.ordered;
+    page[at + 1] = items.scores;
+    page[at + 2] = times.ordered;
+    page[at + 3] = times.scores;
   }
 
   /** Gives an entry the items of another one, in constant time. */
   copy(from: number, to: number): void {
-    const roots = this.#rootsIn(this.#roots.read(from), from);
-    for (const root of [roots.ordered, roots.scores]) if (root !== 0) this.memory.share(root);
-    this.setRoots(to, roots);
+    const page = this.#roots.read(from);
+    const [items, times] = [this.#rootsIn(page, from, 0), this.#rootsIn(page, from, 1)];
+    this.#share(items);
+    this.#share(times);
+    this.setRoots(to, items, times);
   }
 
   /** Deletes the trees of an entry, in constant time. */
   free(id: number): void {
-    freeTrees(this.memory, this.#rootsIn(this.#roots.read(id), id));
+    for (const index of [0, 1] as const) freeTrees(this.memory, this.#rootsIn(this.#roots.read(id), id, index));
   }
 
   /** The most bytes by which a collection grows with some more items, and with its entry if there is none. */
@@ -198,11 +208,16 @@ export class Collections implements TreeMemory {
   view(): CollectionsView {
     const roots = this.#roots.view();
     const trees = { memory: this.memory, tree: new Tree(this.memory) };
-    return { trees, rootsOf: (id) => this.#rootsIn(pageOf(roots, id), id), close: this.memory.view() };
+    const rootsPage = (id: number): Uint32Array => pageOf(roots, id);
+    return { open: (...entry) => this.#open(trees, rootsPage, ...entry), close: this.memory.view() };
   }
 
-  #rootsIn(page: Uint32Array, id: number): Roots {
-    const at = this.#roots.at(id);
+  #share({ ordered, scores }: Roots): void {
+    for (const root of [ordered, scores]) if (root !== 0) this.memory.share(root);
+  }
+
+  #rootsIn(page: Uint32Array, id: number, index: PartIndex): Roots {
+    const at = this.#roots.at(id) + 2 * index;
     return { ordered: page[at]!, scores: page[at + 1]! };
   }
 }
@@ -210,4 +225,10 @@ export class Collections implements TreeMemory {
 function packed(collection: StoredCollection): StoredCollection {
   collection.pack();
   return collection;
+}
+
+function encodedPart({ items }: StoredCollection): EncodedPart {
+  return items instanceof PackedItems
+    ? { bytes: items.encoded, isInTrees: false }
+    : { bytes: items.header.encode(), isInTrees: true };
 }

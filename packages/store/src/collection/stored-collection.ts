@@ -1,5 +1,6 @@
 import {
   assert,
+  atOnce,
   type CollectionDraft,
   CollectionType,
   type Item,
@@ -9,7 +10,8 @@ import {
   type Steps,
 } from '@dcache/base';
 import { CollectionHeader } from './collection-header.js';
-import type { Items } from './items.js';
+import { DueFields } from './due-fields.js';
+import { type Items, removeSingly } from './items.js';
 import { PackedItems } from './packed-items.js';
 import type { PageMemory } from './page-memory.js';
 import type { Tree } from './tree.js';
@@ -43,7 +45,7 @@ export function packedSize({ member, value }: Item): number {
   return member.length + value.length + 12;
 }
 
-const noRoots: Roots = { ordered: 0, scores: 0 };
+export const noRoots: Roots = { ordered: 0, scores: 0 };
 
 /** Adds an item after all others, in the order of another collection. */
 export function append(items: Pick<Items, 'type' | 'size' | 'insert' | 'put'>, one: Item): void {
@@ -51,16 +53,61 @@ export function append(items: Pick<Items, 'type' | 'size' | 'insert' | 'put'>, o
   else items.put(one);
 }
 
-/** A collection that begins packed, and moves to trees when it becomes large. */
+/** A collection that begins packed, and moves to trees when it becomes large. A hash hides its expired fields. */
 export class StoredCollection implements CollectionDraft, KeptCollection {
   readonly #trees: TreeMemory;
   #items: PackedItems | TreeItems;
   #release: (() => void) | undefined;
+  /** A sorted set of the fields that expire, with their times as scores. Invariant: all its members are in `#items`. */
+  #times: StoredCollection | undefined;
+  /** The time by which fields count as expired. */
+  readonly nowMs: number;
+  #due: DueFields | undefined;
 
-  constructor(trees: TreeMemory, items: PackedItems | TreeItems, release?: () => void) {
+  constructor(trees: TreeMemory, items: PackedItems | TreeItems, times?: StoredCollection, nowMs = 0) {
     this.#trees = trees;
     this.#items = items;
-    this.#release = release;
+    this.#times = times;
+    this.nowMs = nowMs;
+    if (times) this.#due = DueFields.of(items, times, nowMs);
+  }
+
+  get times(): StoredCollection | undefined {
+    return this.#times;
+  }
+
+  get expiring(): number {
+    return this.#times?.size ?? 0;
+  }
+
+  get firstExpiryMs(): number {
+    return this.#times?.at(0)?.score ?? 0;
+  }
+
+  expiryOf(member: Uint8Array): number {
+    const timeMs = this.#times?.find(member)?.score ?? 0;
+    return timeMs <= this.nowMs ? 0 : timeMs;
+  }
+
+  asOf(nowMs: number): StoredCollection {
+    const hasMoreDue = this.#times !== undefined && this.#times.countBelow(nowMs, true) > (this.#due?.count ?? 0);
+    return hasMoreDue ? new StoredCollection(this.#trees, this.#items, this.#times, nowMs) : this;
+  }
+
+  expire(member: Uint8Array, expiresAtMs: number): void {
+    if (expiresAtMs === 0) return void this.#times?.remove(member);
+    this.#times ??= new StoredCollection(this.#trees, new PackedItems(CollectionType.sortedSet));
+    this.#times.put(item(member, undefined, expiresAtMs));
+  }
+
+  /** Removes at most `most` expired fields, the earliest first. Returns their number. */
+  removeDue(most: number): number {
+    const count = Math.min(most, this.#due?.count ?? 0);
+    if (count === 0) return 0;
+    for (const { member } of this.#times!.range(0, count)) this.#items.remove(member);
+    this.#times!.removeAt(0, count);
+    this.#changed();
+    return count;
   }
 
   /** The items in their present form. */
@@ -81,19 +128,19 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
   }
 
   get size(): number {
-    return this.#items.size;
+    return this.#due ? this.#items.size - this.#due.count : this.#items.size;
   }
 
   get bytes(): number {
-    return this.#items.bytes;
+    return this.#items.bytes + (this.#times?.bytes ?? 0);
   }
 
   find(member: Uint8Array): Item | undefined {
-    return this.#items.find(member);
+    return this.#due?.has(member) ? undefined : this.#items.find(member);
   }
 
   has(member: Uint8Array): boolean {
-    return this.#items.has(member);
+    return !this.#due?.has(member) && this.#items.has(member);
   }
 
   rankOf(member: Uint8Array): number | undefined {
@@ -118,16 +165,21 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
   }
 
   range(rank: number, count: number, step: 1 | -1 = 1): Item[] {
-    return count > 0 && rank >= 0 && rank < this.size ? this.#items.range(rank, count, step) : [];
+    if (!(count > 0 && rank >= 0 && rank < this.size)) return [];
+    return this.#due ? this.#due.othersFrom(rank, count, step) : this.#items.range(rank, count, step);
   }
 
   scan(place: number, count: number): { readonly items: readonly Item[]; readonly next: number } {
-    return this.#items.scan(place, count);
+    const page = this.#items.scan(place, count);
+    const due = this.#due;
+    return due ? { items: page.items.filter(({ member }) => !due.has(member)), next: page.next } : page;
   }
 
   keep(): KeptCollection {
-    const release = this.#items instanceof TreeItems ? this.#trees.memory.view() : undefined;
-    return new StoredCollection(this.#trees, this.#copy(), release);
+    const times = this.#times && new StoredCollection(this.#trees, this.#times.#copy());
+    const kept = new StoredCollection(this.#trees, this.#copy(), times, this.nowMs);
+    if (this.#items instanceof TreeItems || times?.items instanceof TreeItems) kept.#release = this.memory.view();
+    return kept;
   }
 
   release(): void {
@@ -136,35 +188,44 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
   }
 
   draft(): StoredCollection {
+    const times = this.#times?.draft();
     // The entries do not change during an attempt.
     if (this.#items instanceof PackedItems && this.memory.isAttempting)
-      return new StoredCollection(this.#trees, this.#items.share());
+      return new StoredCollection(this.#trees, this.#items.share(), times, this.nowMs);
     if (this.#items instanceof TreeItems) this.#trees.memory.fork();
-    return new StoredCollection(this.#trees, this.#copy());
+    return new StoredCollection(this.#trees, this.#copy(), times, this.nowMs);
   }
 
   put({ member, value, score }: Item): boolean {
     // There is no negative zero, because it would have another place in the order than zero.
     const one = item(member, value, score === 0 ? 0 : score);
-    return this.#withSpace(packedSize(one)).put(one);
+    const wasDue = this.#due?.has(member) ?? false;
+    const isNew = this.#withSpace(packedSize(one)).put(one);
+    if (!isNew) this.#times?.remove(member);
+    this.#changed();
+    return isNew || wasDue;
   }
 
   remove(member: Uint8Array): boolean {
-    return this.#items.remove(member);
+    if (this.#due?.has(member) || !this.#items.remove(member)) return false;
+    this.#times?.remove(member);
+    this.#changed();
+    return true;
   }
 
   removeAt(rank: number, count: number): void {
     this.#check(rank, count);
-    this.#items.removeAt(rank, count);
+    if (this.#times) for (const { member } of this.range(rank, count)) this.remove(member);
+    else this.#items.removeAt(rank, count);
   }
 
   removingAt(rank: number, count: number): Steps<void> {
     this.#check(rank, count);
-    return this.#items.removingAt(rank, count);
+    return this.#times ? atOnce(() => this.removeAt(rank, count)) : this.#items.removingAt(rank, count);
   }
 
   removingEach(ranks: Ranks, visit?: (one: Item) => void): Steps<void> {
-    return this.#items.removingEach(ranks, visit);
+    return this.#times ? atOnce(() => removeSingly(this, ranks, visit)) : this.#items.removingEach(ranks, visit);
   }
 
   insert(rank: number, element: Uint8Array): void {
@@ -187,11 +248,14 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
     assert(other.memory === this.memory, 'both collections belong to the same store');
     this.discard();
     this.#items = other.#items;
+    this.#times = other.#times;
+    this.#due = this.#times && DueFields.of(this.#items, this.#times, this.nowMs);
   }
 
   /** Deletes the trees of a collection that belongs to no key. */
   discard(): void {
     freeTrees(this.#trees.memory, this.roots);
+    this.#times?.discard();
   }
 
   /** The items in trees. Those of a packed collection are copied, and `release` deletes them. */
@@ -204,11 +268,20 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
 
   /** Packs a small collection, and deletes its trees. */
   pack(): void {
-    if (this.#items instanceof PackedItems || this.bytes >= MIN_TREE_BYTES || this.size > MAX_PACKED_ITEMS / 2) return;
+    this.#times?.pack();
+    if (this.#times?.size === 0) this.#times = undefined;
+    if (this.#items instanceof PackedItems) return;
+    if (this.#items.bytes >= MIN_TREE_BYTES || this.#items.size > MAX_PACKED_ITEMS / 2) return;
     const packed = new PackedItems(this.type);
     this.#items.each((one) => append(packed, one));
     freeTrees(this.#trees.memory, this.#items.roots);
     this.#items = packed;
+    this.#changed();
+  }
+
+  /** A change cannot make a field expire, but it moves those that have. */
+  #changed(): void {
+    this.#due &&= DueFields.of(this.#items, this.#times!, this.nowMs);
   }
 
   #check(rank: number, count: number): void {

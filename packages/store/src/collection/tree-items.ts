@@ -78,7 +78,7 @@ export class TreeItems implements Items {
 
   rankOf(member: Uint8Array): number | undefined {
     if (!this.#seek(member)) return undefined;
-    if (this.type === CollectionType.stream) return this.#tree.rank();
+    if (this.type !== CollectionType.sortedSet) return this.#tree.rank();
     this.#seekOrder(scoreIn(this.#tree), memberKey(member));
     return this.#tree.rank();
   }

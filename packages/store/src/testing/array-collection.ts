@@ -71,6 +71,22 @@ export class ArrayCollection implements CollectionDraft, KeptCollection {
     return { items: this.range(0, this.size), next: 0 };
   }
 
+  /** `fields.test.ts` of `@dcache/state` has a model of expiry times. */
+  readonly expiring = 0;
+  readonly firstExpiryMs = 0;
+
+  expiryOf(): number {
+    return 0;
+  }
+
+  asOf(): this {
+    return this;
+  }
+
+  expire(): void {
+    throw new Error('this model has no expiry times');
+  }
+
   keep(): KeptCollection {
     return this.draft();
   }

@@ -1,0 +1,54 @@
+/** When a key or field expires. */
+import type { ByteReader, ByteWriter } from '@dcache/base';
+import { upTo } from './codec-checks.js';
+
+// Append only: these numbers are in the log.
+export const ExpiryType = {
+  /** Keeps the current time. A new entry has no limit. */
+  keep: 0,
+  never: 1,
+  /** `ms` milliseconds after the stamp of the entry. */
+  after: 2,
+  /** At `ms` of log time, which is the time of day. */
+  at: 3,
+} as const;
+export type ExpiryType = (typeof ExpiryType)[keyof typeof ExpiryType];
+
+export interface Expiry {
+  readonly type: ExpiryType;
+  /** 0 for `keep` and `never`. */
+  readonly ms: number;
+}
+
+export const keepExpiry: Expiry = { type: ExpiryType.keep, ms: 0 };
+
+/** The expiry at a log time. 0 means never. */
+export function atTime(ms: number): Expiry {
+  return { type: ms === 0 ? ExpiryType.never : ExpiryType.at, ms };
+}
+
+// Append only: these numbers are in the log.
+export const ExpireOnly = {
+  always: 0,
+  /** Only if the entry has no time to live. */
+  ifNone: 1,
+  /** Only if the entry has a time to live. */
+  ifSome: 2,
+  /** Only if the entry then lives longer. No limit counts as the longest time. */
+  ifLater: 3,
+  ifEarlier: 4,
+} as const;
+export type ExpireOnly = (typeof ExpireOnly)[keyof typeof ExpireOnly];
+
+export function writeExpiry(writer: ByteWriter, { type, ms }: Expiry): void {
+  writer.u8(upTo(type, 3, 'expiry')).varint(ms);
+}
+
+export function readExpiry(reader: ByteReader): Expiry {
+  return { type: upTo(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
+}
+
+/** Throws a `BytesError` for an unknown number. */
+export function checkedOnly(only: number): ExpireOnly {
+  return upTo(only, 4, 'condition of an expiry') as ExpireOnly;
+}

@@ -1,0 +1,137 @@
+/** The arguments of the commands that name fields of a hash after the word FIELDS. All functions throw a `RespError`. */
+import {
+  ExpireOnly,
+  type Expiry,
+  ExpiryType,
+  keepExpiry,
+  PutRule,
+  parseInteger,
+  RespError,
+} from '@dcache/protocol/commands';
+import { integer, textOf, word } from './arguments.js';
+import type { Arguments } from './command-spec.js';
+import { isExpiryWord, never, timeOf } from './expiry-arguments.js';
+
+/** The latest expiry time of a field in Redis, in the year 4199. */
+const maxTimeMs = 2n ** 46n - 1n;
+
+const noFields = (): RespError =>
+  new RespError('ERR Mandatory argument FIELDS is missing or not at the right position');
+const notPositive = 'ERR Number of fields must be a positive integer';
+const mismatch = 'ERR The `numfields` parameter must match the number of arguments';
+
+/** How a command reports mistakes in its list of fields. */
+interface ListForm {
+  /** The number of arguments for each field. */
+  readonly width: number;
+  readonly badCount: string;
+  readonly tooFew: string;
+  /** For a word that is no option. `isAfter`: it follows the fields. */
+  readonly unknown: (text: string, isAfter: boolean) => RespError;
+}
+
+const names: ListForm = {
+  width: 1,
+  badCount: notPositive,
+  tooFew: mismatch,
+  unknown: (_, isAfter) => (isAfter ? new RespError(mismatch) : noFields()),
+};
+
+const pairs: ListForm = {
+  width: 2,
+  badCount: 'ERR invalid number of fields',
+  tooFew: 'ERR wrong number of arguments',
+  unknown: (text, isAfter) =>
+    new RespError(`ERR ${isAfter ? 'wrong number of arguments; ' : ''}unknown argument: ${text}`),
+};
+
+/**
+ * Returns the arguments of the fields. Options can be before and after them. `take` reads the option at a position, and returns the
+ * number of its arguments, or 0 if it is unknown.
+ */
+function listOf(args: Arguments, from: number, form: ListForm, take: (at: number) => number = () => 0): Arguments {
+  let list: Arguments | undefined;
+  for (let at = from; at < args.length; ) {
+    if (!list && word(args[at]) === 'FIELDS') {
+      const count = args[at + 1] && parseInteger(args[at + 1]!);
+      if (count === undefined || count < 1n) throw new RespError(form.badCount);
+      const end = at + 2 + form.width * Number(count);
+      if (end > args.length) throw new RespError(form.tooFew);
+      list = args.slice(at + 2, end);
+      at = end;
+      continue;
+    }
+    const taken = take(at);
+    if (taken === 0) throw form.unknown(textOf(args[at]!.subarray(0, 128)), list !== undefined);
+    at += taken;
+  }
+  if (!list) throw noFields();
+  return list;
+}
+
+/** The fields of a command without options, such as HTTL. */
+export function fieldsOf(args: Arguments): Arguments {
+  return listOf(args, 2, names);
+}
+
+/** The expiry that a time after EX or a similar word means. It may be in the past. */
+export function fieldExpiry(command: string, unit: string, time: Uint8Array | undefined, nowMs: number): Expiry {
+  if (!time) throw new RespError('ERR missing expire time');
+  const amount = integer(time);
+  if (amount < 0n) throw new RespError('ERR invalid expire time, must be >= 0');
+  const expiry = timeOf(command, unit, amount, nowMs);
+  if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs)
+    throw new RespError(`ERR invalid expire time in '${command}' command`);
+  return expiry;
+}
+
+const conditions: ReadonlyMap<string, ExpireOnly> = new Map([
+  ['NX', ExpireOnly.ifNone],
+  ['XX', ExpireOnly.ifSome],
+  ['GT', ExpireOnly.ifLater],
+  ['LT', ExpireOnly.ifEarlier],
+]);
+
+/** What follows the time of HEXPIRE and its relatives. */
+export function expireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
+  let only: ExpireOnly = ExpireOnly.always;
+  const form = { ...names, badCount: 'ERR Parameter `numFields` should be greater than 0' };
+  const fields = listOf(args, 3, form, (at) => {
+    const given = conditions.get(word(args[at]));
+    if (given === undefined) return 0;
+    if (only !== ExpireOnly.always && only !== given) throw new RespError('ERR Multiple condition flags specified');
+    only = given;
+    return 1;
+  });
+  return { fields, only };
+}
+
+export interface FieldOptions {
+  /** Names, or names and values. */
+  readonly fields: Arguments;
+  /** Undefined without such an option. */
+  readonly expiry: Expiry | undefined;
+  /** Bits of `PutRule`. */
+  readonly rules: number;
+}
+
+/** The options of HGETEX or HSETEX. */
+export function fieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowMs: number): FieldOptions {
+  const isSet = command === 'hsetex';
+  const timeless = isSet ? 'KEEPTTL' : 'PERSIST';
+  let expiry: Expiry | undefined;
+  let rules = 0;
+  const fields = listOf(args, 2, isSet ? pairs : names, (at) => {
+    const option = word(args[at]);
+    if (isSet && (option === 'FNX' || option === 'FXX')) {
+      if (rules !== 0) throw new RespError('ERR Only one of FXX or FNX arguments can be specified');
+      rules = option === 'FNX' ? PutRule.absent : PutRule.present;
+      return 1;
+    }
+    if (option !== timeless && !isExpiryWord(option)) return 0;
+    if (expiry) throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${timeless} arguments can be specified`);
+    expiry = option !== timeless ? fieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
+    return option === timeless ? 1 : 2;
+  });
+  return { fields, expiry, rules };
+}

@@ -1,0 +1,56 @@
+/** The options of the commands that set strings. */
+import { equalBytes } from '@dcache/base';
+import { type Condition, ConditionType, type Expiry, keepExpiry } from '@dcache/protocol/commands';
+import { syntaxError, word } from './arguments.js';
+import type { Arguments } from './command-spec.js';
+import { expiryOf, isExpiryWord, never } from './expiry-arguments.js';
+
+export const absent: Condition = { type: ConditionType.absent, revision: 0 };
+const present: Condition = { type: ConditionType.present, revision: 0 };
+
+/** The option IFEQ or IFNE. */
+export interface Comparison {
+  readonly value: Uint8Array;
+  readonly isEqual: boolean;
+}
+
+export interface SetOptions {
+  readonly expiry: Expiry;
+  readonly condition: Condition | undefined;
+  readonly compared: Comparison | undefined;
+  readonly wantsOld: boolean;
+}
+
+/** A missing value is equal to none. */
+export function holdsFor({ value, isEqual }: Comparison, old: Uint8Array | undefined): boolean {
+  return (old !== undefined && equalBytes(old, value)) === isEqual;
+}
+
+/** The options from the argument `from` on. An option can be repeated; the last time counts. Throws a `RespError`. */
+export function setOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
+  let [lifetime, condition] = ['', ''];
+  let time: Uint8Array | undefined;
+  let compared: Comparison | undefined;
+  let wantsOld = false;
+  const isSet = command === 'set';
+  for (let at = from; at < args.length; at++) {
+    const option = word(args[at]);
+    const hasValue = at + 1 < args.length;
+    const isComparison = isSet && hasValue && (option === 'IFEQ' || option === 'IFNE');
+    if (isSet && option === 'GET') wantsOld = true;
+    else if ((option === 'NX' || option === 'XX' || isComparison) && (condition === '' || condition === option)) {
+      condition = option;
+      if (isComparison) compared = { value: args[++at]!, isEqual: option === 'IFEQ' };
+    } else if (option === 'KEEPTTL' && (lifetime === '' || lifetime === option)) lifetime = option;
+    else if (isExpiryWord(option) && (lifetime === '' || lifetime === option) && hasValue) {
+      lifetime = option;
+      time = args[++at];
+    } else throw syntaxError();
+  }
+  return {
+    expiry: time ? expiryOf(command, lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never,
+    condition: condition === 'NX' ? absent : condition === 'XX' ? present : undefined,
+    compared,
+    wantsOld,
+  };
+}

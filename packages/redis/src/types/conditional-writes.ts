@@ -1,0 +1,82 @@
+/** Commands of Redis 8 and Valkey that delete or set strings under a condition. */
+import { CommandType, ExpiryType, ok, parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { word, wrongType } from '../syntax/arguments.js';
+import { absent, holdsFor, type SetOptions, setOptions } from '../syntax/set-arguments.js';
+import { replaceAny, setMany, withWrite } from './strings.js';
+
+function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespReply {
+  if (isWanted) entries.apply({ type: CommandType.delete, key });
+  return Number(isWanted);
+}
+
+function deleteCompared(args: Arguments, entries: Entries): RespReply {
+  const [, key, option, value] = args;
+  if (args.length !== 2 && args.length !== 4) throw new RespError("ERR wrong number of arguments for 'delex' command");
+  const found = entries.find(key!);
+  if (!found || !value) return deleteIf(entries, key!, found !== undefined);
+  if (found.collection) throw new RespError('ERR Key should be of string type if conditions are specified');
+  if (word(option) !== 'IFEQ' && word(option) !== 'IFNE')
+    throw new RespError('ERR Invalid condition. Use IFEQ or IFNE');
+  return deleteIf(entries, key!, holdsFor({ value, isEqual: word(option) === 'IFEQ' }, found.value));
+}
+
+/** The arguments of MSETEX. `pairs` are the keys and values after one other argument, as MSET has them. */
+function manyOptions(args: Arguments, nowMs: number): SetOptions & { readonly pairs: Arguments } {
+  const count = parseInteger(args[1]!) ?? 0n;
+  if (count < 1n || count >= 2n ** 31n) throw new RespError('ERR invalid numkeys value');
+  const end = 2 + 2 * Number(count);
+  if (end > args.length) throw new RespError('ERR wrong number of key-value pairs');
+  return { ...setOptions('msetex', args, end, nowMs), pairs: args.slice(1, end) };
+}
+
+/** Whether one command of the log can express MSETEX, because its keys get a TTL or none. A TTL near the limit becomes a time of day. */
+function isOneCommand(args: Arguments): boolean {
+  try {
+    const { type } = manyOptions(args, Number.MAX_SAFE_INTEGER / 2).expiry;
+    return type === ExpiryType.after || type === ExpiryType.never;
+  } catch {
+    return false;
+  }
+}
+
+/** MSETEX in all other cases. */
+function setEach(args: Arguments, entries: Entries): RespReply {
+  const { pairs, expiry, condition } = manyOptions(args, entries.nowMs);
+  for (let at = 1; condition && at < pairs.length; at += 2)
+    if ((entries.find(pairs[at]!) === undefined) !== (condition === absent)) return 0;
+  for (let at = 1; at < pairs.length; at += 2) replaceAny(entries, pairs[at]!, pairs[at + 1]!, expiry);
+  return 1;
+}
+
+export const conditionalCommands: readonly RespCommand[] = define('string', [
+  {
+    syntax: 'delex key [IFEQ ifeq-value | IFNE ifne-value]',
+    flags: 'write fast',
+    summary: 'Deletes a key if its value is equal or not equal to another one.',
+    change: deleteCompared,
+  },
+  {
+    syntax: 'delifeq key value',
+    flags: 'write fast',
+    summary: 'Deletes a key if it has this value.',
+    change: ([, key, value], entries) => {
+      const found = entries.find(key!);
+      if (found?.collection) throw wrongType();
+      return deleteIf(entries, key!, holdsFor({ value: value!, isEqual: true }, found?.value));
+    },
+  },
+  {
+    syntax:
+      'msetex numkeys (key value) ... [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+    flags: 'write denyoom movablekeys',
+    summary: 'Sets several keys atomically, with one expiry.',
+    toCommand: (args, { nowMs }) => {
+      const { pairs, expiry, condition } = manyOptions(args, nowMs);
+      return setMany(pairs, condition, expiry.ms);
+    },
+    toReply: (reply) => Number(withWrite(reply) === ok),
+    insteadFor: (args) => (isOneCommand(args) ? undefined : setEach),
+  },
+]);

@@ -1,0 +1,161 @@
+/** The commands for expiry times of the fields of a hash. */
+import { CollectionType, equalBytes, item, times } from '@dcache/base';
+import {
+  atTime,
+  type Command,
+  ExpireOnly,
+  type Expiry,
+  ExpiryType,
+  FieldOutcome,
+  ItemsOperationType,
+  type Reply,
+  type RespReply,
+  readItems,
+} from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import { changeOf, collectionsOf } from '../command/collections.js';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { type Definition, define } from '../command/define.js';
+import { checkRefused } from '../syntax/arguments.js';
+import { never } from '../syntax/expiry-arguments.js';
+import { expireOptions, type FieldOptions, fieldExpiry, fieldOptions, fieldsOf } from '../syntax/field-arguments.js';
+
+const { hash } = CollectionType;
+const hashOf = collectionsOf(hash);
+
+const fieldList = 'FIELDS (numfields field ...)';
+const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
+
+/** The replies of Redis for a field that is missing, and for one without an expiry time. */
+const [missing, lasting] = [-2, -1];
+
+function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: ExpireOnly, isReturned = false): Command {
+  return changeOf(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
+}
+
+/** A number for each field. `unchanged` is the one for a field whose condition is false. */
+function outcomesOf(reply: Reply | undefined, unchanged: number): RespReply {
+  checkRefused(reply!);
+  return Array.from(reply!.value!, (outcome) =>
+    outcome === FieldOutcome.missing ? missing : outcome === FieldOutcome.unchanged ? unchanged : outcome,
+  );
+}
+
+function expiring(name: string, unit: string, time: string, summary: string): Definition {
+  return {
+    syntax: `${name} key ${time} [NX | XX | GT | LT] ${fieldList}`,
+    flags: 'write fast',
+    summary,
+    toCommand: (args, { nowMs }) => {
+      const expiry = fieldExpiry(name, unit, args[2], nowMs);
+      const { fields, only } = expireOptions(args);
+      return expire(args[1]!, fields, expiry, only);
+    },
+    toReply: (reply) => outcomesOf(reply, 0),
+  };
+}
+
+/** As in Redis, seconds are rounded up. */
+function telling(name: string, unitMs: number, isTimeOfDay: boolean, summary: string): Definition {
+  return {
+    syntax: `${name} key ${fieldList}`,
+    flags: 'readonly fast',
+    summary,
+    read: (args, entries) => {
+      const found = hashOf(entries, args[1]);
+      const fromMs = isTimeOfDay ? 0 : Math.floor(entries.nowMs);
+      return fieldsOf(args).map((field) => {
+        const atMs = found?.expiryOf(field) ?? 0;
+        if (atMs === 0) return found?.has(field) ? lasting : missing;
+        return Math.ceil(Math.max(0, atMs - fromMs) / unitMs);
+      });
+    },
+  };
+}
+
+/** The values of fields in the reply of the log. Only the first of equal names gets one. */
+function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
+  checkRefused(reply!);
+  const found = readItems(reply!.value!, hash);
+  let next = 0;
+  // The items have the order of the fields.
+  return fields.map((field) =>
+    found[next] && equalBytes(found[next]!.member, field) ? found[next++]!.value : undefined,
+  );
+}
+
+/** HGETEX for a request that counts each copy of a value. */
+function getEach(args: Arguments, entries: Entries): RespReply {
+  const key = args[1]!;
+  const found = hashOf(entries, key);
+  const { fields, expiry } = fieldOptions('hgetex', args, entries.nowMs);
+  const values = fields.map((field) => found?.find(field)?.value);
+  if (!expiry) return values;
+  const reply = entries.apply(expire(key, fields, expiry, onlyFor(expiry)));
+  checkRefused(reply);
+  // A field that is named twice can be deleted the first time.
+  return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
+}
+
+const onlyFor = ({ type }: Expiry): ExpireOnly => (type === ExpiryType.never ? ExpireOnly.ifSome : ExpireOnly.always);
+
+/** The options of HGETEX, as far as they do not depend on the time. Undefined for invalid ones. */
+function validOptions(args: Arguments): FieldOptions | undefined {
+  try {
+    return fieldOptions('hgetex', args, 0);
+  } catch {
+    return undefined;
+  }
+}
+
+export const hashFieldCommands: readonly RespCommand[] = define('hash', [
+  expiring('hexpire', 'EX', 'seconds', 'Sets the TTL of fields in seconds.'),
+  expiring('hpexpire', 'PX', 'milliseconds', 'Sets the TTL of fields in milliseconds.'),
+  expiring('hexpireat', 'EXAT', 'unix-time-seconds', 'Sets the expiry time of fields in seconds.'),
+  expiring('hpexpireat', 'PXAT', 'unix-time-milliseconds', 'Sets the expiry time of fields in milliseconds.'),
+  telling('httl', 1_000, false, 'Returns the TTL of fields in seconds.'),
+  telling('hpttl', 1, false, 'Returns the TTL of fields in milliseconds.'),
+  telling('hexpiretime', 1_000, true, 'Returns the expiry time of fields in seconds.'),
+  telling('hpexpiretime', 1, true, 'Returns the expiry time of fields in milliseconds.'),
+  {
+    syntax: `hpersist key ${fieldList}`,
+    flags: 'write fast',
+    summary: 'Removes the TTL of fields.',
+    toCommand: (args) => expire(args[1]!, fieldsOf(args), never, ExpireOnly.ifSome),
+    toReply: (reply) => outcomesOf(reply, lasting),
+  },
+  {
+    syntax: `hgetdel key ${fieldList}`,
+    flags: 'write fast',
+    summary: 'Returns the values of fields and deletes them.',
+    toCommand: (args) => expire(args[1]!, fieldsOf(args), atTime(1), ExpireOnly.always, true),
+    toReply: (reply, args) => valuesOf(reply, fieldsOf(args)),
+  },
+  {
+    syntax: `hgetex key [${timeOptions} | PERSIST] ${fieldList}`,
+    flags: 'write fast',
+    summary: 'Returns the values of fields and changes their expiry.',
+    toCommand: (args, { nowMs }) => {
+      const { fields, expiry } = fieldOptions('hgetex', args, nowMs);
+      return expire(args[1]!, fields, expiry!, onlyFor(expiry!), true);
+    },
+    toReply: (reply, args) => valuesOf(reply, validOptions(args)!.fields),
+    // The reply of the log has each value once, so that it is never larger than the hash.
+    insteadFor: (args) => {
+      const options = validOptions(args);
+      return options?.expiry && new Set(options.fields.map(nameOf)).size === options.fields.length
+        ? undefined
+        : getEach;
+    },
+  },
+  {
+    syntax: `hsetex key [FNX | FXX] [${timeOptions} | KEEPTTL] FIELDS (numfields (field value) ...)`,
+    flags: 'write denyoom fast',
+    summary: 'Sets fields with their expiry.',
+    toCommand: (args, { nowMs }) => {
+      const { fields, expiry = never, rules } = fieldOptions('hsetex', args, nowMs);
+      const items = times(fields.length / 2, (at) => item(fields[2 * at]!, fields[2 * at + 1]!));
+      return changeOf(args[1]!, hash, 'hset', { type: ItemsOperationType.putTimed, items, rules, expiry });
+    },
+  },
+]);

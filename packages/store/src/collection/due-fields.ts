@@ -1,0 +1,64 @@
+import type { Collection, Item } from '@dcache/base';
+import type { Items } from './items.js';
+
+/** Number of times that are read at once. */
+const STEP_ITEMS = 1_024;
+
+/**
+ * The fields of a hash that have expired, until the log removes them. Usually there are none, or a few for some milliseconds. Valid until
+ * the hash changes.
+ */
+export class DueFields {
+  readonly count: number;
+  readonly #fields: Items;
+  readonly #times: Collection;
+  readonly #nowMs: number;
+  /** Their ranks among all fields, ascending. Only reads by rank need them. */
+  #ranks: Uint32Array | undefined;
+
+  private constructor(fields: Items, times: Collection, nowMs: number, count: number) {
+    this.count = count;
+    this.#fields = fields;
+    this.#times = times;
+    this.#nowMs = nowMs;
+  }
+
+  /** Undefined if there are none. */
+  static of(fields: Items, times: Collection, nowMs: number): DueFields | undefined {
+    const count = times.countBelow(nowMs, true);
+    return count === 0 ? undefined : new DueFields(fields, times, nowMs, count);
+  }
+
+  has(member: Uint8Array): boolean {
+    return (this.#times.find(member)?.score ?? Number.POSITIVE_INFINITY) <= this.#nowMs;
+  }
+
+  /** As `Items.range`, among the other fields. */
+  othersFrom(rank: number, count: number, step: 1 | -1): Item[] {
+    const items: Item[] = [];
+    const size = this.#fields.size - this.count;
+    for (let at = rank; items.length < count && at >= 0 && at < size; at += step)
+      items.push(this.#fields.range(at + this.#countBefore(at), 1)[0]!);
+    return items;
+  }
+
+  /** The number of expired fields before the other field with this rank, by binary search. */
+  #countBefore(rank: number): number {
+    this.#ranks ??= this.#findRanks();
+    let [low, high] = [0, this.count];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#ranks[middle]! - middle <= rank) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #findRanks(): Uint32Array {
+    const ranks = new Uint32Array(this.count);
+    for (let at = 0; at < this.count; )
+      for (const { member } of this.#times.range(at, Math.min(STEP_ITEMS, this.count - at)))
+        ranks[at++] = this.#fields.rankOf(member)!;
+    return ranks.sort();
+  }
+}

@@ -1,0 +1,96 @@
+import { CollectionType, collectionFlags, collectionTypeOf } from '@dcache/base';
+import { treeBytesAt } from './collection-header.js';
+import { floatAt } from './score-key.js';
+import { wordAt } from './words.js';
+
+/*
+ * The value of an entry with a collection. A hash with expiring fields has a second part: a sorted set of these fields, whose scores are
+ * their expiry times.
+ *
+ *   value  part | [part | bytes of the second part:u32 | earliest time:f64]
+ *   part   the packed items, or a `CollectionHeader` if they are in trees
+ */
+
+// Bits of the flags. Part of the format.
+const IN_TREES = 0x1000;
+const HAS_TIMES = 0x2000;
+const TIMES_IN_TREES = 0x4000;
+
+export const TAIL_BYTES = 12;
+
+/** The items or the times in the value of an entry. */
+export interface Part {
+  readonly type: CollectionType;
+  readonly isInTrees: boolean;
+  readonly at: number;
+  readonly end: number;
+}
+
+/** A part before it is written. */
+export interface EncodedPart {
+  readonly bytes: Uint8Array;
+  readonly isInTrees: boolean;
+}
+
+export interface EncodedValue {
+  readonly value: Uint8Array;
+  readonly flags: number;
+}
+
+/** Whether an entry with these flags has any trees. */
+export function hasTrees(flags: number): boolean {
+  return (flags & (IN_TREES | TIMES_IN_TREES)) !== 0 && collectionTypeOf(flags) !== undefined;
+}
+
+/** Whether it is a hash with expiring fields. */
+export function hasTimes(flags: number): boolean {
+  return (flags & HAS_TIMES) !== 0 && collectionTypeOf(flags) === CollectionType.hash;
+}
+
+/** The earliest expiry time of a field in the value that ends at `end`, or Infinity. */
+export function firstTimeMs(flags: number, bytes: Uint8Array, end: number): number {
+  return hasTimes(flags) ? floatAt(bytes, end - 8) : Number.POSITIVE_INFINITY;
+}
+
+/** The parts of the value of a collection, from `at` to `end`. */
+export function partsOf(
+  flags: number,
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+): readonly [items: Part, times?: Part] {
+  const type = collectionTypeOf(flags)!;
+  const isInTrees = (flags & IN_TREES) !== 0;
+  if (!hasTimes(flags)) return [{ type, isInTrees, at, end }];
+  const tailAt = end - TAIL_BYTES;
+  const timesAt = tailAt - wordAt(bytes, tailAt);
+  return [
+    { type, isInTrees, at, end: timesAt },
+    { type: CollectionType.sortedSet, isInTrees: (flags & TIMES_IN_TREES) !== 0, at: timesAt, end: tailAt },
+  ];
+}
+
+/** Logical size of the value of an entry, with its items in trees. */
+export function logicalBytes(flags: number, bytes: Uint8Array, valueAt: number, valueBytes: number): number {
+  if (!hasTrees(flags)) return valueBytes;
+  let sum = valueBytes;
+  for (const part of partsOf(flags, bytes, valueAt, valueAt + valueBytes))
+    if (part?.isInTrees) sum += treeBytesAt(bytes, part.at);
+  return sum;
+}
+
+export function valueOfItems(type: CollectionType, { bytes, isInTrees }: EncodedPart): EncodedValue {
+  return { value: bytes, flags: collectionFlags(type) | (isInTrees ? IN_TREES : 0) };
+}
+
+/** Adds the second part to the value of a hash. */
+export function withTimes(items: EncodedValue, { bytes, isInTrees }: EncodedPart, firstMs: number): EncodedValue {
+  const tailAt = items.value.length + bytes.length;
+  const value = new Uint8Array(tailAt + TAIL_BYTES);
+  value.set(items.value);
+  value.set(bytes, items.value.length);
+  const view = new DataView(value.buffer);
+  view.setUint32(tailAt, bytes.length);
+  view.setFloat64(tailAt + 4, firstMs);
+  return { value, flags: items.flags | HAS_TIMES | (isInTrees ? TIMES_IN_TREES : 0) };
+}

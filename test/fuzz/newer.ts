@@ -1,0 +1,23 @@
+// What Debian's Redis 7.0 lacks. It is compared with a newer Redis, if there is one.
+
+import { spawnSync } from 'node:child_process';
+
+const names =
+  /^(hp?expire(at|time)?|hp?ttl|hpersist|hgetdel|hgetex|hsetex|delex|delifeq|msetex|xackdel|xdelex|waitaof)$/;
+const options = / \| IFEQ ifeq-value \| IFNE ifne-value| \[WITHSCORE\]| \[NOVALUES\]/;
+
+export function isNewer({ name }: { readonly name: string }): boolean {
+  return names.test(name);
+}
+
+export function withoutNewerOptions(syntax: string): string {
+  return syntax.replace(options, '');
+}
+
+/** The program of Redis 8.4 or later: that of `DCACHE_NEW_REDIS`, or the one in the `PATH`. */
+export function newRedis(): string | undefined {
+  const program = process.env['DCACHE_NEW_REDIS'] || 'redis-server';
+  const [, major, minor] =
+    /v=(\d+)\.(\d+)/.exec(spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout ?? '') ?? [];
+  return Number(major) * 100 + Number(minor) >= 804 ? program : undefined;
+}
