@@ -46,6 +46,8 @@ export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolea
   const [name, key = ''] = words;
   // The limit of a bit offset follows from that of a value.
   if (isRefusal(reply) || (reply.text?.startsWith('ERR bit offset') && words.some(isBeyondValues))) return nothing;
+  // Redis 7.0 lacks WITHSCORE, so one more argument aborts its transaction.
+  if (/^Z(REV)?RANK$/.test(name!) && words.length > 3) return nothing;
   // Redis trusts a payload with a correct checksum, and can crash later.
   if (name === 'RESTORE' && !payloads.includes(words[3]!)) return reply.type === '-' ? nothing : 'unknown';
   if (reply.type === '-') return undefined;
