@@ -29,6 +29,8 @@ const openResults: readonly RegExp[] = [
   /^Z(UNION|INTER)(STORE \S*)? 3 (?!.* AGGREGATE M)|^Z(UNION|INTER).* WEIGHTS(?: \S*)* [+-]?(0|INF)/,
   // `~` trims by the blocks of the server. The counters of a stream stop at 2^53.
   /^X(ADD|TRIM) .* ~ |^X.* (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/,
+  // Redis 7.4 has added the id `+`.
+  /^XREAD .* \+( |$)/,
   // In Redis, only a single star matches the empty text.
   /^(KEYS|.?SCAN .* MATCH) \*\*+( |$)/,
   // The sum of this TTL and the time overflows in Redis.
@@ -60,7 +62,7 @@ export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolea
     ? !hasEqualScores || words[name === 'ZRANGESTORE' ? 2 : 1] !== equalScoresKey
     : /^SORT.* BY /.test(line) && !key.startsWith('list');
   if (isOpen || openResults.some((pattern) => pattern.test(line)))
-    return /^(X|ZREM|GEOADD)|STORE/.test(line) ? 'unknown' : nothing;
+    return /^(X(?!READ )|ZREM|GEOADD)|STORE/.test(line) ? 'unknown' : nothing;
   const before = /^XADD \S* (?:(?:NOMKSTREAM|(?:MAXLEN|MINID)(?: =)? \S+) )*(?=\* )/.exec(line)?.[0];
   return before && texts[0] ? words.with(before.split(' ').length - 1, texts[0]) : undefined;
 }

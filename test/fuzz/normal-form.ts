@@ -40,6 +40,13 @@ function isStreamDetail(items: readonly Reply[], at: number): boolean {
   return isTime || /^(radix-tree-(keys|nodes)|idle|seen-time)$/.test(items[at - 1]?.text ?? '');
 }
 
+/** Removes the fields about consumers that Redis 7.0 lacks. */
+function withoutActivity(reply: Reply): Reply {
+  const isField = (one: Reply | undefined): boolean => /^(inactive|active-time)$/.test(one?.text ?? '');
+  const items = reply.items?.filter((one, at, all) => !isField(one) && !isField(all[at - 1])).map(withoutActivity);
+  return items ? { ...reply, items } : reply;
+}
+
 const forms: readonly (readonly [RegExp, Form])[] = [
   [/^(KEYS|HKEYS|HVALS|SMEMBERS|SINTER|SUNION|SDIFF)$/, unordered(1)],
   [/^HGETALL$/, unordered(2)],
@@ -48,7 +55,7 @@ const forms: readonly (readonly [RegExp, Form])[] = [
   [/^([HSZ]?SCAN|DUMP|MEMORY|OBJECT|FUNCTION)$/, typeOnly],
   [/^P?(TTL|EXPIRETIME)$/, signOnly],
   [/^HP?(TTL|EXPIRETIME)$/, ({ items }, words) => `${items!.map((one) => signOnly(one, words))}`],
-  [/^(XINFO|XPENDING)$/, (reply) => plain(without(reply, isStreamDetail))],
+  [/^(XINFO|XPENDING)$/, (reply) => plain(without(withoutActivity(reply), isStreamDetail))],
   // dcache stores the score -0 as 0. Redis does so only in small sorted sets.
   [/^B?Z/, (reply) => plain(reply).replaceAll('"-0"', '"0"')],
   [/^GEO(RADIUS|SEARCH)/, unordered(1)],

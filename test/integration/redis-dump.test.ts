@@ -74,6 +74,12 @@ const samples: Readonly<
   },
 };
 
+/** Removes the field `active-time`, which Redis 7.0 lacks. */
+function withoutActivity(reply: unknown): unknown {
+  if (!Array.isArray(reply)) return reply;
+  return reply.filter((one, at) => one !== 'active-time' && reply[at - 1] !== 'active-time').map(withoutActivity);
+}
+
 describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' }, () => {
   let server: TestRedis;
   let process: ChildProcess;
@@ -99,7 +105,7 @@ describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' 
   const readOf = async (client: Redis, [name, ...args]: readonly string[]): Promise<unknown> => {
     const reply = await client.call(name!, ...args);
     // The nodes of the tree are those of another one.
-    if (name === 'XINFO') return [...(reply as unknown[]).slice(0, 2), ...(reply as unknown[]).slice(6)];
+    if (name === 'XINFO') return withoutActivity((reply as unknown[]).toSpliced(2, 4));
     // The order of sets and hashes is not defined.
     if (name === 'SMEMBERS') return (reply as string[]).sort();
     if (name !== 'HGETALL') return reply;

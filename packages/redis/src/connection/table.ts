@@ -23,6 +23,8 @@ import { keyCommands } from '../types/keys.js';
 import { listCommands } from '../types/lists.js';
 import { setCommands } from '../types/sets.js';
 import { sortedSetCommands } from '../types/sorted-sets.js';
+import { streamClaimCommands } from '../types/stream-claims.js';
+import { streamDeleteCommands } from '../types/stream-deletes.js';
 import { streamGroupCommands } from '../types/stream-groups.js';
 import { streamInfoCommands } from '../types/stream-info.js';
 import { streamReadCommands } from '../types/stream-reads.js';
@@ -45,7 +47,9 @@ export const definitions: readonly RespCommand[] = [
   ...listCommands,
   ...waitingCommands,
   ...streamCommands,
+  ...streamDeleteCommands,
   ...streamGroupCommands,
+  ...streamClaimCommands,
   ...streamReadCommands,
   ...streamInfoCommands,
   ...keyCommands,

@@ -7,6 +7,8 @@ import type { JobLink, KeyLocks } from './peers.js';
 export interface RespData {
   readonly usage: Pick<Store, 'stats' | 'countOf' | 'peakBytes'>;
   readonly eviction: EvictionPolicy;
+  /** The feature level that all members have reached. Default: the latest. */
+  readonly level?: number;
   /** Log time. */
   nowMs(): number;
   write(command: Command): Promise<Reply>;

@@ -1,8 +1,9 @@
 import { spend } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 import { briefly } from '../node/allowance.js';
-import type { About, Consumer, Group, Pending, Stream, StreamEntry } from '../types/stream-data.js';
+import type { Stream } from '../types/stream-data.js';
 import { idOf, lastId, lastSequence, msOf, readId, type StreamId, sequenceOf, writeId } from '../types/stream-ids.js';
+import type { About, Consumer, Group, Pending, StreamEntry } from '../types/stream-items.js';
 import { listpack, packed } from './packed-lists.js';
 import { PayloadError, type PayloadReader } from './payload-reader.js';
 import { lengthBytes, stringParts } from './payload-writer.js';
@@ -222,8 +223,14 @@ function readGroup(
   );
   const pending: Pending[] = [];
   const consumers = reader.many((): Consumer => {
-    const consumer = { name: reader.string(), seenMs: reader.time() };
-    if (hasActivity) reader.take(8);
+    const [consumerName, seenMs] = [reader.string(), reader.time()];
+    // -1 means never.
+    const active = hasActivity ? Number(reader.integer(8)) : seenMs;
+    const consumer = {
+      name: consumerName,
+      seenMs,
+      activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined,
+    };
     reader.many(() => {
       const own = readId(reader.take(idBytes), 0);
       const time = times.get(own);

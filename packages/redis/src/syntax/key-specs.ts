@@ -53,6 +53,8 @@ const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[]
   ['setrange hset hmset zadd geoadd lset xsetid xack xclaim expire pexpire expireat pexpireat', one('RW update')],
   ['persist xadd hexpire hpexpire hexpireat hpexpireat hpersist hsetex', one('RW update')],
   ['hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim', one(removes)],
+  ['xdelex', one(removes)],
+  ['xackdel', one('RW update delete')],
   ['mget sinter sunion sdiff', many(reads)],
   ['mset', many(writes, 1, { step: 2 })],
   ['msetex', { flags: writes, first: 1, find: 'pairs' }],

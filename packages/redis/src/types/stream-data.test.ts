@@ -24,7 +24,7 @@ test('all parts of a stream are decoded as they were encoded', () => {
     about: fc.record({ lastId: id, highestDeletedId: id, added: counter, nextGroup: word }, plain),
     entry: fc.record({ id, fields: fc.array(bytes, { minLength: 1, maxLength: 4 }) }, plain),
     group: fc.record({ name: bytes, number: word, lastId: id, read: fc.option(counter, { nil: undefined }) }, plain),
-    consumer: fc.record({ name: bytes, seenMs: integer }, plain),
+    consumer: fc.record({ name: bytes, seenMs: integer, activeMs: fc.option(integer, { nil: undefined }) }, plain),
     pending: fc.record({ id, consumer: bytes, deliveredMs: integer, deliveries: counter }, plain),
   });
   const store = new Store();

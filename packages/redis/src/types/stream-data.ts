@@ -1,82 +1,60 @@
-import {
-  ByteReader,
-  ByteWriter,
-  type Collection,
-  CollectionType,
-  Copies,
-  concatBytes,
-  type Item,
-  item,
-  objectBytes,
-  spend,
-} from '@dcache/base';
-import type { ItemsEvent, ItemsOperation, RespReply } from '@dcache/protocol/commands';
+import { type Collection, CollectionType, concatBytes, type Item, item, objectBytes, spend } from '@dcache/base';
+import { atomicLevel, type ItemsEvent, type ItemsOperation, type RespReply } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
 import { changeOf, collectionOf, cut, put, remove } from '../command/collections.js';
 import type { Entries, Listing } from '../command/command.js';
 import { listed } from '../execution/listing.js';
+import { briefly } from '../node/allowance.js';
 import { checkRefused } from '../syntax/arguments.js';
-import { readId, type StreamId, writeId, writeWord } from './stream-ids.js';
-
-/*
- * A stream is an ordered map (`CollectionType.stream`) with these keys. All numbers are big-endian.
- *
- *   0                                      about the stream: last id | highest deleted id | entries added:u64 | next group:u32
- *   1 | id:16 bytes                        an entry: its fields and values
- *   2 | name                               a group: number:u32 | last id | entries read:varint, plus one, or 0 if unknown
- *   3 | group:u32 | name                   a consumer: last seen:u64
- *   4 | group:u32 | id:16 bytes            a pending entry: consumer:bytes | delivered:u64 | deliveries:varint
- *
- * So ranges of entries and of pending entries are ranges of keys, and the number of entries is a difference of two ranks.
- */
-const Key = { about: 0, entry: 1, group: 2, consumer: 3, pending: 4 } as const;
-
-export interface StreamEntry {
-  readonly id: StreamId;
-  /** Fields and values in turns. */
-  readonly fields: readonly Uint8Array[];
-}
-
-export interface About {
-  readonly lastId: StreamId;
-  readonly highestDeletedId: StreamId;
-  readonly added: number;
-  readonly nextGroup: number;
-}
-
-export interface Group {
-  readonly name: Uint8Array;
-  readonly number: number;
-  readonly lastId: StreamId;
-  /** The number of entries that were read, including deleted ones. Undefined if it is unknown. */
-  readonly read: number | undefined;
-}
-
-export interface Consumer {
-  readonly name: Uint8Array;
-  readonly seenMs: number;
-}
-
-export interface Pending {
-  readonly id: StreamId;
-  readonly consumer: Uint8Array;
-  readonly deliveredMs: number;
-  readonly deliveries: number;
-}
+import { lastId, readId, type StreamId } from './stream-ids.js';
+import {
+  type About,
+  aboutItem,
+  aboutKey,
+  type Consumer,
+  consumerItem,
+  consumerKey,
+  deliveredMsOf,
+  entryItem,
+  entryKey,
+  firstEntryKey,
+  firstGroupKey,
+  type Group,
+  groupItem,
+  groupKey,
+  Key,
+  ownerKey,
+  type Pending,
+  pendingItem,
+  pendingKey,
+  readAbout,
+  readConsumer,
+  readEntry,
+  readFields,
+  readGroup,
+  readPending,
+  type StreamEntry,
+  withId,
+} from './stream-items.js';
 
 const { stream } = CollectionType;
-const idBytes = 16;
-const aboutKey = Uint8Array.of(Key.about);
-const firstEntryKey = Uint8Array.of(Key.entry);
-const firstGroupKey = Uint8Array.of(Key.group);
-/** The approximate memory of a field without its content. */
-const fieldBytes = 64;
-const scratchBytes = 4_096;
-/** Encodes small values, because a new writer costs more than its work. */
-const scratch = new ByteWriter(scratchBytes);
-const copies = new Copies();
 const empty: About = { lastId: 0n, highestDeletedId: 0n, added: 0, nextGroup: 1 };
+const firstConsumerKey = Uint8Array.of(Key.consumer);
+/** A search reads at most this many pending entries at once. */
+const searchedItems = 1_024;
+/** A delivery adds this many older pending entries to an incomplete index. */
+const indexedItems = 2_000;
 
-/** A stream, and its changes that are not applied yet. */
+/** Which pending entries of a group are wanted. */
+export interface PendingFilter {
+  readonly from: StreamId;
+  readonly to: StreamId;
+  readonly consumer?: Uint8Array | undefined;
+  /** The latest time of delivery. */
+  readonly untilMs?: number | undefined;
+}
+
+/** A stream (`stream-items.ts`), and its changes that are not applied yet. */
 export class Stream {
   readonly #collection: Collection | undefined;
   readonly #puts: Item[] = [];
@@ -84,9 +62,14 @@ export class Stream {
   readonly #cuts: ItemsOperation[] = [];
   /** Undefined for a new stream. */
   readonly #oldAbout: About | undefined;
+  readonly #mayIndex: boolean;
+  /** For each group, the id up to which the index has its pending entries after the changes. */
+  #indexed: Map<number, StreamId> | undefined;
   about: About;
 
-  constructor(collection: Collection | undefined) {
+  /** `mayIndex` says that an index of the pending entries may be begun or extended. */
+  constructor(collection: Collection | undefined, mayIndex = false) {
+    this.#mayIndex = mayIndex;
     this.#collection = collection;
     const about = collection?.find(aboutKey);
     this.#oldAbout = about && readAbout(about.value);
@@ -94,9 +77,10 @@ export class Stream {
   }
 
   /** Undefined if the key is missing. Throws a `RespError` for another type. */
-  static find(entries: Pick<Entries, 'find'>, key: Uint8Array): Stream | undefined {
+  static find(entries: Pick<Entries, 'find'> & Partial<Pick<Entries, 'server'>>, key: Uint8Array): Stream | undefined {
     const collection = collectionOf(entries, key, stream);
-    return collection && new Stream(collection);
+    // A node of version 0.2.0 would change pending entries without their index.
+    return collection && new Stream(collection, (entries.server?.data?.level ?? atomicLevel) >= atomicLevel);
   }
 
   /** The number of entries, without pending changes. */
@@ -139,7 +123,11 @@ export class Stream {
   }
 
   get groups(): readonly Group[] {
-    return this.#between(firstGroupKey, Uint8Array.of(Key.consumer)).map(readGroup);
+    return this.#between(firstGroupKey, firstConsumerKey).map(readGroup);
+  }
+
+  get groupCount(): number {
+    return this.#count(firstGroupKey, firstConsumerKey);
   }
 
   group(name: Uint8Array): Group | undefined {
@@ -148,15 +136,16 @@ export class Stream {
   }
 
   consumers({ number }: Group): readonly Consumer[] {
-    const [from, to] = [groupKey(Key.consumer, number), groupKey(Key.consumer, number + 1)];
-    return this.#between(from, to).map(({ member, value }) => ({
-      name: member.subarray(from.length),
-      seenMs: new ByteReader(value).u64(),
-    }));
+    return this.#between(groupKey(Key.consumer, number), groupKey(Key.consumer, number + 1)).map(readConsumer);
   }
 
-  hasConsumer({ number }: Group, name: Uint8Array): boolean {
-    return this.#collection?.has(concatBytes([groupKey(Key.consumer, number), name])) ?? false;
+  consumerCount({ number }: Group): number {
+    return this.#count(groupKey(Key.consumer, number), groupKey(Key.consumer, number + 1));
+  }
+
+  consumer({ number }: Group, name: Uint8Array): Consumer | undefined {
+    const found = this.#collection?.find(consumerKey(number, name));
+    return found && readConsumer(found);
   }
 
   /** Up to `most` pending entries of a group from `from` to `to`. */
@@ -169,6 +158,48 @@ export class Stream {
     return this.#between(pendingKey(number, from), pendingKey(number, to), { isClosed: true, most }).map(readPending);
   }
 
+  /** The pending entries that pass a filter, in the order of their ids. They are read as the caller takes them. */
+  *searchPending(group: Group, { from, to, consumer, untilMs }: PendingFilter): Generator<Pending> {
+    const { number } = group;
+    const indexed = consumer ? this.#indexEnd(number) : -1n;
+    const isOld = (one: Item): boolean => untilMs === undefined || deliveredMsOf(one) <= untilMs;
+    if (consumer && from <= indexed) {
+      const owner = ownerKey(number, consumer);
+      const toPending = ({ member }: Item): Item | undefined => {
+        const found = this.#collection!.find(pendingKey(number, readId(member, owner.length)));
+        return found && isOld(found) ? found : undefined;
+      };
+      for (const one of this.#search(withId(owner, from), withId(owner, to), toPending)) yield readPending(one);
+    }
+    const start = from > indexed ? from : indexed + 1n;
+    if (start > to) return;
+    const wanted = (one: Item): Item | undefined =>
+      isOld(one) && (!consumer || Buffer.compare(readPending(one).consumer, consumer) === 0) ? one : undefined;
+    for (const one of this.#search(pendingKey(number, start), pendingKey(number, to), wanted)) yield readPending(one);
+  }
+
+  /** Returns a function for the number of pending entries that a consumer has. */
+  pendingCounts({ number }: Group): (consumer: Uint8Array) => number {
+    const indexed = this.#indexEnd(number);
+    const rest = new Map<string, number>();
+    const count = (one: Item): undefined => {
+      const name = nameOf(readPending(one).consumer);
+      rest.set(name, (rest.get(name) ?? 0) + 1);
+    };
+    if (indexed < lastId) this.#search(pendingKey(number, indexed + 1n), pendingKey(number, lastId), count).next();
+    return (consumer) => {
+      const owner = ownerKey(number, consumer);
+      return this.#count(owner, withId(owner, lastId), true) + (rest.get(nameOf(consumer)) ?? 0);
+    };
+  }
+
+  /** The id of the last pending entry of a group. */
+  lastPendingId({ number }: Group): StreamId | undefined {
+    const options = { isClosed: true, most: 1, isReverse: true };
+    const [last] = this.#between(pendingKey(number, 0n), pendingKey(number, lastId), options);
+    return last && readId(last.member, 5);
+  }
+
   pendingEntry({ number }: Group, id: StreamId): Pending | undefined {
     const found = this.#collection?.find(pendingKey(number, id));
     return found && readPending(found);
@@ -179,43 +210,38 @@ export class Stream {
   }
 
   putEntry(id: StreamId, fields: readonly Uint8Array[]): void {
-    let bytes = 0;
-    for (const field of fields) bytes += field.length + 5;
-    spend(bytes);
-    const writer = bytes <= scratchBytes ? emptyScratch() : new ByteWriter(bytes);
-    for (const field of fields) writer.bytes(field);
-    this.#puts.push(item(entryKey(id), writer === scratch ? takeScratch() : writer.finish()));
+    this.#puts.push(entryItem(id, fields));
   }
 
-  putGroup({ name, number, lastId, read }: Group): void {
-    const value = new Uint8Array(4 + idBytes);
-    writeWord(value, 0, number);
-    writeId(value, 4, lastId);
-    const rest = new ByteWriter(16).varint(read === undefined ? 0 : counter(read) + 1).copy();
-    this.#puts.push(item(concatBytes([firstGroupKey, name]), concatBytes([value, rest])));
+  putGroup(group: Group): void {
+    this.#puts.push(groupItem(group));
   }
 
-  putConsumer({ number }: Group, { name, seenMs }: Consumer): void {
-    this.#puts.push(item(concatBytes([groupKey(Key.consumer, number), name]), new ByteWriter(8).u64(seenMs).copy()));
+  putConsumer({ number }: Group, consumer: Consumer): void {
+    this.#puts.push(consumerItem(number, consumer));
   }
 
-  putPending({ number }: Group, { id, consumer, deliveredMs, deliveries }: Pending): void {
-    // Each pending entry contains the name of its consumer.
-    spend(consumer.length + objectBytes);
-    const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(counter(deliveries)).copy();
-    this.#puts.push(item(pendingKey(number, id), value));
+  /** `old` is the pending entry with this id that is replaced. */
+  putPending(group: Group, pending: Pending, old?: Pending): void {
+    const { number } = group;
+    const { id, consumer } = pending;
+    const isIndexed = id <= this.#extendIndex(group);
+    this.#puts.push(pendingItem(number, pending));
+    if (!isIndexed || (old && Buffer.compare(old.consumer, consumer) === 0)) return;
+    this.#puts.push(item(withId(ownerKey(number, consumer), id)));
+    if (old) this.#removed.push(withId(ownerKey(number, old.consumer), id));
   }
 
   removeEntry(id: StreamId): void {
     this.#removed.push(entryKey(id));
   }
 
-  removePending({ number }: Group, id: StreamId): void {
-    this.#removed.push(pendingKey(number, id));
+  removePending({ number }: Group, { id, consumer }: Pending): void {
+    this.#removed.push(withId(ownerKey(number, consumer), id), pendingKey(number, id));
   }
 
   removeConsumer({ number }: Group, name: Uint8Array): void {
-    this.#removed.push(concatBytes([groupKey(Key.consumer, number), name]));
+    this.#removed.push(consumerKey(number, name));
   }
 
   /** Removes the first `count` entries. The log contains a range, not all ids. */
@@ -226,7 +252,7 @@ export class Stream {
   /** Removes a group with its consumers and pending entries. */
   removeGroup({ name, number }: Group): void {
     this.#removed.push(concatBytes([firstGroupKey, name]));
-    for (const kind of [Key.consumer, Key.pending])
+    for (const kind of [Key.owned, Key.consumer, Key.pending])
       this.#cuts.push(keysFrom(groupKey(kind, number), groupKey(kind, number + 1)));
   }
 
@@ -250,6 +276,47 @@ export class Stream {
       checkRefused(entries.apply(changeOf(key, stream, operation === last ? event : 'quiet', operation)));
   }
 
+  /** The id up to which the saved index is complete; -1 without an index. */
+  #indexEnd(group: number): StreamId {
+    const found = this.#collection?.find(groupKey(Key.owned, group));
+    return found ? readId(found.value, 0) : -1n;
+  }
+
+  /** Adds some more entries to an incomplete index, once. Returns the id up to which it is then complete. */
+  #extendIndex(group: Group): StreamId {
+    const { number } = group;
+    let end = this.#indexed?.get(number);
+    if (end !== undefined) return end;
+    end = this.#indexEnd(number);
+    if (end < lastId && this.#mayIndex) {
+      const some = this.pending(group, end + 1n, lastId, indexedItems);
+      for (const { id, consumer } of some) this.#puts.push(item(withId(ownerKey(number, consumer), id)));
+      end = some.length < indexedItems ? lastId : some.at(-1)!.id;
+      this.#puts.push(item(groupKey(Key.owned, number), withId(new Uint8Array(), end)));
+    }
+    this.#indexed ??= new Map();
+    this.#indexed.set(number, end);
+    return end;
+  }
+
+  /** What `select` returns for the items from `from` to `to`. Only this counts as memory of the command. */
+  *#search(from: Uint8Array, to: Uint8Array, select: (one: Item) => Item | undefined): Generator<Item> {
+    const collection = this.#collection;
+    if (!collection) return;
+    const end = collection.countBefore(to, true);
+    let at = collection.countBefore(from, false);
+    for (let most = 16; at < end; most = Math.min(2 * most, searchedItems)) {
+      const count = Math.min(most, end - at);
+      const found = briefly(() => collection.range(at, count).map(select));
+      at += count;
+      for (const one of found) {
+        if (!one) continue;
+        spend(one.value.length + objectBytes);
+        yield one;
+      }
+    }
+  }
+
   #count(from: Uint8Array, to: Uint8Array, orEqual = false): number {
     return this.#collection ? this.#collection.countBefore(to, orEqual) - this.#collection.countBefore(from, false) : 0;
   }
@@ -264,7 +331,7 @@ export class Stream {
     const collection = this.#collection;
     if (!collection) return [];
     const [first, end] = [collection.countBefore(from, false), collection.countBefore(to, isClosed)];
-    const count = Math.min(most, end - first);
+    const count = Math.max(0, Math.min(most, end - first));
     return isReverse ? collection.range(end - 1, count, -1) : collection.range(first, count);
   }
 }
@@ -273,82 +340,4 @@ export class Stream {
 function keysFrom(from: Uint8Array, end: Uint8Array, most?: number): ItemsOperation {
   const range = { by: 'member', min: { value: from, isOpen: false }, max: { value: end, isOpen: true } } as const;
   return cut(range, most === undefined ? {} : { most });
-}
-
-/** Clients can set counters to any integer of 63 bits. They stop at the highest number that can be stored. */
-function counter(value: number): number {
-  return Math.min(value, Number.MAX_SAFE_INTEGER - 1);
-}
-
-function entryKey(id: StreamId): Uint8Array {
-  const key = new Uint8Array(1 + idBytes);
-  key[0] = Key.entry;
-  writeId(key, 1, id);
-  return key;
-}
-
-function groupKey(kind: number, group: number): Uint8Array {
-  const key = new Uint8Array(5);
-  key[0] = kind;
-  writeWord(key, 1, group);
-  return key;
-}
-
-function pendingKey(group: number, id: StreamId): Uint8Array {
-  const key = new Uint8Array(5 + idBytes);
-  key.set(groupKey(Key.pending, group));
-  writeId(key, 5, id);
-  return key;
-}
-
-function readEntry({ member, value }: Item): StreamEntry {
-  return { id: readId(member, 1), fields: readFields(value) };
-}
-
-function readFields(value: Uint8Array): readonly Uint8Array[] {
-  const reader = new ByteReader(value);
-  const fields: Uint8Array[] = [];
-  while (reader.remaining > 0) fields.push(reader.bytes());
-  spend(fields.length * fieldBytes);
-  return fields;
-}
-
-function readGroup({ member, value }: Item): Group {
-  const read = new ByteReader(value, 4 + idBytes).varint();
-  const number = new ByteReader(value).u32();
-  return { name: member.subarray(1), number, lastId: readId(value, 4), read: read === 0 ? undefined : read - 1 };
-}
-
-function readPending({ member, value }: Item): Pending {
-  const reader = new ByteReader(value);
-  return { id: readId(member, 5), consumer: reader.bytes(), deliveredMs: reader.u64(), deliveries: reader.varint() };
-}
-
-function readAbout(value: Uint8Array): About {
-  const reader = new ByteReader(value, 2 * idBytes);
-  return {
-    lastId: readId(value, 0),
-    highestDeletedId: readId(value, idBytes),
-    added: reader.u64(),
-    nextGroup: reader.u32(),
-  };
-}
-
-function aboutItem({ lastId, highestDeletedId, added, nextGroup }: About): Item {
-  const ids = new Uint8Array(2 * idBytes);
-  writeId(ids, 0, lastId);
-  writeId(ids, idBytes, highestDeletedId);
-  emptyScratch().raw(ids).u64(counter(added)).u32(nextGroup);
-  return item(aboutKey, takeScratch());
-}
-
-function emptyScratch(): ByteWriter {
-  scratch.reset();
-  return scratch;
-}
-
-function takeScratch(): Uint8Array {
-  const copy = copies.allocate(scratch.length);
-  scratch.copyTo(copy, 0);
-  return copy;
 }

@@ -1,13 +1,13 @@
 import { utf8 } from '@dcache/base';
 import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
-import { nameOf } from '@dcache/state';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { integer, textOf, word } from '../syntax/arguments.js';
+import { integer, word } from '../syntax/arguments.js';
 import { misused } from '../syntax/subcommands.js';
-import { type Group, type Pending, Stream } from './stream-data.js';
-import { hasGapAfter, nameOfKey, readUpTo } from './stream-groups.js';
+import { Stream } from './stream-data.js';
+import { hasGapAfter, noGroupIn, pendingOf, readUpTo } from './stream-groups.js';
 import { idText, lastId, type StreamId } from './stream-ids.js';
+import type { Group, Pending } from './stream-items.js';
 import { entryReply } from './streams.js';
 
 /** Redis keeps about this many entries in a node of its tree. */
@@ -40,21 +40,11 @@ function aboutStream(stream: Stream): [RespReply, RespReply][] {
   ];
 }
 
-/** Reads the pending entries of a group once, for all of its consumers. */
-function pendingByConsumer(stream: Stream, group: Group): (consumer: Uint8Array) => readonly Pending[] {
-  const owned = new Map<string, Pending[]>();
-  for (const one of stream.pending(group, 0n, lastId)) {
-    const name = nameOf(one.consumer);
-    if (!owned.get(name)?.push(one)) owned.set(name, [one]);
-  }
-  return (consumer) => owned.get(nameOf(consumer)) ?? [];
-}
-
 function aboutGroup(stream: Stream, group: Group, most: number): RespReply {
   const listed = most === 0 ? Number.POSITIVE_INFINITY : most;
   const times = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [idReply(id), deliveredMs, deliveries];
   const pending = stream.pending(group, 0n, lastId, listed);
-  const pendingOf = pendingByConsumer(stream, group);
+  const countOf = stream.pendingCounts(group);
   return new RespMap([
     ['name', group.name],
     ['last-delivered-id', idReply(group.lastId)],
@@ -64,13 +54,15 @@ function aboutGroup(stream: Stream, group: Group, most: number): RespReply {
     ['pending', pending.map((one) => [idReply(one.id), one.consumer, one.deliveredMs, one.deliveries])],
     [
       'consumers',
-      stream.consumers(group).map(({ name, seenMs }) => {
-        const own = pendingOf(name);
+      stream.consumers(group).map(({ name, seenMs, activeMs }) => {
+        const count = countOf(name);
+        const own = pendingOf(stream, group, { from: 0n, to: lastId, consumer: name }, Math.min(count, listed));
         return new RespMap([
           ['name', name],
           ['seen-time', seenMs],
-          ['pel-count', own.length],
-          ['pending', own.slice(0, listed).map(times)],
+          ['active-time', activeMs ?? -1],
+          ['pel-count', count],
+          ['pending', own.map(times)],
         ]);
       }),
     ],
@@ -91,7 +83,7 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
       (group) =>
         new RespMap([
           ['name', group.name],
-          ['consumers', stream.consumers(group).length],
+          ['consumers', stream.consumerCount(group)],
           ['pending', stream.pendingCount(group)],
           ['last-delivered-id', idReply(group.lastId)],
           ['entries-read', group.read],
@@ -100,15 +92,15 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
     );
   if (subcommand === 'CONSUMERS') {
     const group = stream.group(argument!);
-    if (!group)
-      throw new RespError(`NOGROUP No such consumer group '${textOf(argument!)}' for key name '${nameOfKey(key!)}'`);
-    const pendingOf = pendingByConsumer(stream, group);
+    if (!group) throw noGroupIn(key!, argument!);
+    const countOf = stream.pendingCounts(group);
     return stream.consumers(group).map(
-      ({ name, seenMs }) =>
+      ({ name, seenMs, activeMs }) =>
         new RespMap([
           ['name', name],
-          ['pending', pendingOf(name).length],
+          ['pending', countOf(name)],
           ['idle', Math.max(0, entries.nowMs - seenMs)],
+          ['inactive', activeMs === undefined ? -1 : Math.max(0, entries.nowMs - activeMs)],
         ]),
     );
   }
@@ -122,7 +114,7 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   const [last] = stream.entries(0n, lastId, { most: 1, isReverse: true });
   return new RespMap([
     ...about,
-    ['groups', stream.groups.length],
+    ['groups', stream.groupCount],
     ['first-entry', first && entryReply(first)],
     ['last-entry', last && entryReply(last)],
   ]);

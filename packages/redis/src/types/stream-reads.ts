@@ -24,9 +24,11 @@ import { define } from '../command/define.js';
 import { encodeStep, itemsOf, replyOf } from '../execution/listing.js';
 import { change } from '../execution/transact.js';
 import { integer, syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
-import { type Group, Stream } from './stream-data.js';
-import { groupIn, hasGapAfter, pendingOf, readUpTo, saveConsumer } from './stream-groups.js';
+import { maxDelivered, saveConsumer } from './stream-claims.js';
+import { Stream } from './stream-data.js';
+import { groupIn, hasGapAfter, pendingOf, readUpTo } from './stream-groups.js';
 import { idText, lastId, parseId, type StreamId } from './stream-ids.js';
+import type { Group } from './stream-items.js';
 import { entryReply } from './streams.js';
 
 /** The number of arguments after each option. */
@@ -34,8 +36,8 @@ const options: Readonly<Record<string, number>> = { COUNT: 1, BLOCK: 1, GROUP: 2
 
 interface Asked {
   readonly keys: readonly Uint8Array[];
-  /** Entries after these ids are wanted. `last` stands for `$`, and `new` for `>`. */
-  readonly after: (StreamId | 'last' | 'new')[];
+  /** Entries after these ids are wanted. `last` stands for `$`, `newest` for `+`, and `new` for `>`. */
+  readonly after: (StreamId | 'last' | 'newest' | 'new')[];
   readonly most: number;
   /** Undefined without BLOCK. */
   readonly timeoutMs: number | undefined;
@@ -79,10 +81,11 @@ function parse(args: Arguments, checkKey: (key: Uint8Array, group?: Uint8Array) 
     checkKey(keys[index]!, values['GROUP']?.[0]);
     const text = textOf(id);
     if (text === '$' && !isGroup) return 'last';
+    if (text === '+' && !isGroup) return 'newest';
     if (text === '>' && isGroup) return 'new';
-    if (text === '$')
+    if (text === '$' || text === '+')
       throw new RespError(
-        'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
+        `ERR The ${text} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The ${text} ID would just return an empty result set.`,
       );
     if (text === '>')
       throw new RespError(
@@ -189,20 +192,16 @@ function readGroup(asked: Asked, entries: Entries): RespReply {
       from === 'new'
         ? deliver(stream, group, asked, entries)
         : history(stream, group, asked, from as StreamId, entries);
-    if (!reply) continue;
-    saveConsumer(stream, group, consumer!, entries, key);
-    found.push([keyWithoutDatabase(key), reply]);
+    saveConsumer(stream, group, consumer!, entries, key, from !== 'new' ? 'history' : reply ? 'served' : 'empty');
+    if (reply) found.push([keyWithoutDatabase(key), reply]);
   }
   return found.length === 0 ? nullArray : new RespMap(found, true);
 }
 
-/** The log contains each entry that a consumer gets, so one command takes at most this many. The next one takes the others. */
-const maxDelivered = 10_000;
-
 /** Gives new entries to a consumer. Undefined if there are none. */
 function deliver(stream: Stream, group: Group, asked: Asked, { nowMs }: Entries): readonly RespReply[] | undefined {
   if (group.lastId === lastId) return undefined;
-  const some = stream.entries(group.lastId + 1n, lastId, { most: Math.min(asked.most, maxDelivered) });
+  const some = stream.entries(group.lastId + 1n, lastId, { most: Math.min(asked.most, maxDelivered(asked.consumer!)) });
   const last = some.at(-1);
   if (!last) return undefined;
   let count = group.read;
@@ -210,9 +209,13 @@ function deliver(stream: Stream, group: Group, asked: Asked, { nowMs }: Entries)
   for (const { id } of some)
     count = count !== undefined && !(hasGaps && hasGapAfter(stream, id)) ? count + 1 : readUpTo(stream, id);
   stream.putGroup({ ...group, lastId: last.id, read: count });
-  if (!asked.needsNoAck)
-    for (const { id } of some)
-      stream.putPending(group, { id, consumer: asked.consumer!, deliveredMs: nowMs, deliveries: 1 });
+  if (asked.needsNoAck) return some.map(entryReply);
+  // After XGROUP SETID, an entry can be pending already.
+  const lastPending = stream.lastPendingId(group) ?? -1n;
+  for (const { id } of some) {
+    const old = id > lastPending ? undefined : stream.pendingEntry(group, id);
+    stream.putPending(group, { id, consumer: asked.consumer!, deliveredMs: nowMs, deliveries: 1 }, old);
+  }
   return some.map(entryReply);
 }
 
@@ -225,20 +228,28 @@ function history(
   { nowMs }: Entries,
 ): readonly RespReply[] {
   if (after === lastId) return [];
-  return pendingOf(stream, group, consumer!, after + 1n)
-    .slice(0, most)
-    .map((one) => {
-      const entry = stream.entry(one.id);
-      if (!entry) return [utf8(idText(one.id)), nullArray];
-      stream.putPending(group, { ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
-      return entryReply(entry);
-    });
+  return pendingOf(
+    stream,
+    group,
+    { from: after + 1n, to: lastId, consumer },
+    Math.min(most, maxDelivered(consumer!)),
+  ).map((one) => {
+    const entry = stream.entry(one.id);
+    if (!entry) return [utf8(idText(one.id)), nullArray];
+    stream.putPending(group, { ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 }, one);
+    return entryReply(entry);
+  });
 }
 
-/** The last ids at the time of the command take the place of `$`. */
+/** The ids at the time of the command take the place of `$` and `+`. */
 function withLastIds(asked: Asked, entries: Pick<Entries, 'find'>): void {
-  for (const [at, key] of asked.keys.entries())
-    if (asked.after[at] === 'last') asked.after[at] = Stream.find(entries, key)?.about.lastId ?? 0n;
+  for (const [at, key] of asked.keys.entries()) {
+    const after = asked.after[at];
+    if (after !== 'last' && after !== 'newest') continue;
+    const stream = Stream.find(entries, key);
+    const [newest] = (after === 'newest' && stream?.entries(0n, lastId, { most: 1, isReverse: true })) || [];
+    asked.after[at] = newest ? newest.id - 1n : (stream?.about.lastId ?? 0n);
+  }
 }
 
 function planOf(

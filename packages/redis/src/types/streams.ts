@@ -4,8 +4,9 @@ import type { Arguments, Entries, Listing, Reading, RespCommand } from '../comma
 import { define } from '../command/define.js';
 import { listed, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
-import { Stream, type StreamEntry } from './stream-data.js';
+import { Stream } from './stream-data.js';
 import { idOf, idText, lastId, msOf, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import type { StreamEntry } from './stream-items.js';
 
 /** With `~`, entries are removed in blocks of this size, as in Redis. By default, one command removes 100 blocks. */
 export const blockEntries = 100;
@@ -158,12 +159,17 @@ function remove([, key, ...ids]: Arguments, entries: Entries): RespReply {
   if (!stream) return 0;
   const wanted = new Set(ids.map((id) => parseId(id)));
   const found = [...wanted].filter((id) => stream.entry(id));
-  if (found.length === 0) return 0;
-  for (const id of found) stream.removeEntry(id);
-  const highest = found.reduce((one, other) => (one > other ? one : other), stream.about.highestDeletedId);
-  stream.about = { ...stream.about, highestDeletedId: highest };
+  removeEntries(stream, found);
   stream.save(entries, key!, 'xdel');
   return found.length;
+}
+
+/** Removes entries that exist. */
+export function removeEntries(stream: Stream, ids: readonly StreamId[]): void {
+  if (ids.length === 0) return;
+  for (const id of ids) stream.removeEntry(id);
+  const highest = ids.reduce((one, other) => (one > other ? one : other), stream.about.highestDeletedId);
+  stream.about = { ...stream.about, highestDeletedId: highest };
 }
 
 function setId([, key, id, ...options]: Arguments, entries: Entries): RespReply {

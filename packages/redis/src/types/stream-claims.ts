@@ -1,0 +1,177 @@
+/** XCLAIM and XAUTOCLAIM, and the rules for all commands that give entries to a consumer. */
+import { utf8 } from '@dcache/base';
+import { RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import type { Stream } from './stream-data.js';
+import { groupIn } from './stream-groups.js';
+import { idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import type { Group, Pending } from './stream-items.js';
+import { entryReply } from './streams.js';
+
+interface Claim {
+  readonly deliveredMs: number;
+  readonly deliveries: number | undefined;
+  readonly isForced: boolean;
+  readonly isBrief: boolean;
+}
+
+function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
+  const deliveries = claim.deliveries ?? old.deliveries + (claim.isBrief ? 0 : 1);
+  return { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries };
+}
+
+/** Whether its consumer keeps an entry, because it was delivered after `sinceMs`. No one keeps a deleted entry. */
+function isKept(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
+  return deliveredMs > sinceMs && stream.countOf(id, id) > 0;
+}
+
+/** Gives a pending entry to a consumer. Returns the reply for it, or undefined if the entry was deleted. */
+function claimOne(
+  stream: Stream,
+  group: Group,
+  old: Pending,
+  consumer: Uint8Array,
+  claim: Claim,
+  isNew = false,
+): RespReply | undefined {
+  const entry = stream.entry(old.id);
+  if (!entry) {
+    stream.removePending(group, old);
+    return undefined;
+  }
+  stream.putPending(group, afterClaim(old, consumer, claim), isNew ? undefined : old);
+  return claim.isBrief ? utf8(idText(old.id)) : entryReply(entry);
+}
+
+function claim(args: Arguments, entries: Entries): RespReply {
+  const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
+  const [stream, group] = groupIn(entries, key!, name!);
+  const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XCLAIM'));
+  const isOption = (one: Uint8Array): boolean => !/^[\t-\r ]*\+?\d/.test(textOf(one));
+  const first = rest.findIndex(isOption);
+  const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
+  const { nowMs } = entries;
+  let how: Claim = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isBrief: false };
+  let last: StreamId | undefined;
+  for (let at = first < 0 ? rest.length : first; at < rest.length; at++) {
+    const option = word(rest[at]);
+    const value = rest[at + 1];
+    if (option === 'FORCE') how = { ...how, isForced: true };
+    else if (option === 'JUSTID') how = { ...how, isBrief: true };
+    else if (!value) throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
+    else {
+      const number = (): number => numberOf(value, `${option} option argument for XCLAIM`);
+      if (option === 'IDLE') how = { ...how, deliveredMs: nowMs - number() };
+      else if (option === 'TIME') how = { ...how, deliveredMs: number() };
+      else if (option === 'RETRYCOUNT') how = { ...how, deliveries: number() < 0 ? undefined : number() };
+      else if (option === 'LASTID') last = parseId(value);
+      else throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
+      at++;
+    }
+  }
+  how = { ...how, deliveredMs: how.deliveredMs < 0 ? nowMs : Math.min(nowMs, how.deliveredMs) };
+  if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
+  const replies: RespReply[] = [];
+  // The stream does not show changes before it is saved, and an id can occur twice.
+  const claimed = new Map<StreamId, Pending>();
+  for (const id of ids) {
+    const old = claimed.get(id) ?? stream.pendingEntry(group, id);
+    if (!old && !how.isForced) continue;
+    if (old && isKept(stream, old, nowMs - minIdleMs)) continue;
+    if (!old && !stream.entry(id)) continue;
+    const pending = old ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
+    const reply = claimOne(stream, group, pending, consumer!, how, !old);
+    if (reply === undefined) continue;
+    replies.push(reply);
+    claimed.set(id, afterClaim(pending, consumer!, how));
+  }
+  saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0 ? 'served' : 'empty');
+  return replies;
+}
+
+/** A consumer that gets nothing is noted as seen once in this time, because that is a write. In milliseconds. */
+const seenMs = 1_000;
+
+/**
+ * Writes the changes of a stream, and notes that the consumer has asked. It was `served` new or claimed entries, has read its
+ * `history`, or the result was `empty`. In the first two cases, a missing consumer is created.
+ */
+export function saveConsumer(
+  stream: Stream,
+  group: Group,
+  name: Uint8Array,
+  entries: Entries,
+  key: Uint8Array,
+  outcome: 'served' | 'history' | 'empty',
+): void {
+  const { nowMs } = entries;
+  const old = stream.consumer(group, name);
+  const isSeen = outcome !== 'empty' || (old !== undefined && nowMs - old.seenMs >= seenMs);
+  if (isSeen)
+    stream.putConsumer(group, { name, seenMs: nowMs, activeMs: outcome === 'served' ? nowMs : old?.activeMs });
+  stream.save(entries, key, isSeen && !old ? 'xgroup-createconsumer' : 'quiet');
+}
+
+/** The log contains each entry that a consumer gets, with its name. So one command takes at most this many, in about 2 MB. */
+export function maxDelivered(consumer: Uint8Array): number {
+  return Math.min(10_000, Math.ceil(1_900_000 / (consumer.length + 140)));
+}
+
+function numberOf(argument: Uint8Array | undefined, what: string): number {
+  return Number(integer(argument, `ERR Invalid ${what}`));
+}
+
+function autoClaim(args: Arguments, entries: Entries): RespReply {
+  const [, key, name, consumer, idle, start, ...options] = args as [Uint8Array, ...Uint8Array[]];
+  const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XAUTOCLAIM'));
+  const [from] = rangeOf(start!, utf8('+'));
+  let most = 100;
+  let isBrief = false;
+  for (let at = 0; at < options.length; at++) {
+    const option = word(options[at]);
+    if (option === 'JUSTID') isBrief = true;
+    else if (option === 'COUNT' && at + 1 < options.length) {
+      most = Number(integer(options[++at], 'ERR COUNT must be > 0'));
+      if (most < 1 || most >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
+    } else throw syntaxError();
+  }
+  const [stream, group] = groupIn(entries, key!, name!);
+  const { nowMs } = entries;
+  const how = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isBrief };
+  const found: RespReply[] = [];
+  const deleted: RespReply[] = [];
+  most = Math.min(most, maxDelivered(consumer!));
+  // As in Redis, at most ten entries are visited for each one that is wanted.
+  let visited = 0;
+  let next = 0n;
+  for (const old of stream.searchPending(group, { from, to: lastId })) {
+    if (found.length + deleted.length === most || visited++ === 10 * most) {
+      next = old.id;
+      break;
+    }
+    if (isKept(stream, old, nowMs - minIdleMs)) continue;
+    const reply = claimOne(stream, group, old, consumer!, how);
+    if (reply === undefined) deleted.push(utf8(idText(old.id)));
+    else found.push(reply);
+  }
+  saveConsumer(stream, group, consumer!, entries, key!, found.length > 0 ? 'served' : 'empty');
+  return [utf8(idText(next)), found, deleted];
+}
+
+export const streamClaimCommands: readonly RespCommand[] = define('stream', [
+  {
+    syntax:
+      'xclaim key group consumer min-idle-time id ... [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]',
+    flags: 'write fast',
+    summary: 'Gives pending entries to another consumer.',
+    change: claim,
+  },
+  {
+    syntax: 'xautoclaim key group consumer min-idle-time start [COUNT count] [JUSTID]',
+    flags: 'write fast',
+    summary: 'Claims entries that a consumer has not confirmed in time.',
+    change: autoClaim,
+  },
+]);

@@ -1,0 +1,91 @@
+/** XDELEX and XACKDEL: they delete entries, and say what happens with the groups that still need them. */
+import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { define } from '../command/define.js';
+import { syntaxError, word } from '../syntax/arguments.js';
+import { Stream } from './stream-data.js';
+import { parseId, type StreamId } from './stream-ids.js';
+import type { Group, Pending } from './stream-items.js';
+import { removeEntries } from './streams.js';
+
+/** The reply for an id. */
+const Outcome = { missing: -1, deleted: 1, needed: 2 } as const;
+
+/** KEEPREF keeps the pending entries of the groups, and DELREF removes them. ACKED deletes only what no group needs. */
+const modes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
+
+/** Throws a `RespError`. */
+function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments } {
+  let mode: string | undefined;
+  let ids: Arguments | undefined;
+  for (let at = 0; at < options.length; at++) {
+    const option = word(options[at]);
+    if (modes.has(option) && mode === undefined) mode = option;
+    else if (option === 'IDS' && at + 1 < options.length) {
+      const count = Number(parseInteger(options[++at]!) ?? 0);
+      if (count < 1) throw new RespError('ERR Number of IDs must be a positive integer');
+      if (count >= options.length - at)
+        throw new RespError('ERR The `numids` parameter must match the number of arguments');
+      ids = options.slice(at + 1, at + 1 + count);
+      at += count;
+    } else throw syntaxError();
+  }
+  if (!ids) throw new RespError('ERR IDS option is required');
+  return { mode: mode ?? 'KEEPREF', ids };
+}
+
+/** With the name of a group, only its pending entries are deleted, and they are acknowledged first. */
+function remove(key: Uint8Array, name: Uint8Array | undefined, options: Arguments, entries: Entries): RespReply {
+  const stream = Stream.find(entries, key);
+  const { mode, ids } = parse(options);
+  const own = name && stream?.group(name);
+  if (!stream || (name && !own)) return ids.map(() => Outcome.missing);
+  const groups = mode === 'KEEPREF' ? [] : stream.groups;
+  const others = groups.filter(({ number }) => number !== own?.number);
+  const pendingIn = (id: StreamId): readonly (readonly [Group, Pending])[] =>
+    others.flatMap((group) => {
+      const pending = stream.pendingEntry(group, id);
+      return pending ? [[group, pending] as const] : [];
+    });
+  const deleted: StreamId[] = [];
+  const removeOne = (id: StreamId): number => {
+    const pending = own && stream.pendingEntry(own, id);
+    if (own && !pending) return Outcome.missing;
+    if (own && pending) stream.removePending(own, pending);
+    if (mode === 'ACKED' && (groups.some(({ lastId }) => lastId < id) || pendingIn(id).length > 0))
+      return Outcome.needed;
+    if (mode === 'DELREF') for (const [group, one] of pendingIn(id)) stream.removePending(group, one);
+    const exists = stream.countOf(id, id) > 0;
+    if (exists) deleted.push(id);
+    return exists || own ? Outcome.deleted : Outcome.missing;
+  };
+  // The stream does not show changes before it is saved, and an id can occur twice.
+  const first = new Map<StreamId, number>();
+  const outcomes = ids
+    .map((one) => parseId(one))
+    .map((id) => {
+      if (first.has(id)) return !own && first.get(id) === Outcome.needed ? Outcome.needed : Outcome.missing;
+      first.set(id, removeOne(id));
+      return first.get(id)!;
+    });
+  removeEntries(stream, deleted);
+  stream.save(entries, key, deleted.length > 0 ? 'xdel' : 'quiet');
+  return outcomes;
+}
+
+const idsSyntax = '[KEEPREF | DELREF | ACKED] IDS (numids id ...)';
+
+export const streamDeleteCommands: readonly RespCommand[] = define('stream', [
+  {
+    syntax: `xdelex key ${idsSyntax}`,
+    flags: 'write fast',
+    summary: 'Deletes entries, depending on the groups that need them.',
+    change: ([, key, ...options], entries) => remove(key!, undefined, options, entries),
+  },
+  {
+    syntax: `xackdel key group ${idsSyntax}`,
+    flags: 'write fast',
+    summary: 'Confirms entries of a consumer group, and deletes them.',
+    change: ([, key, group, ...options], entries) => remove(key!, group, options, entries),
+  },
+]);

@@ -1,0 +1,209 @@
+import { createHash } from 'node:crypto';
+import { ByteReader, ByteWriter, Copies, concatBytes, type Item, item, objectBytes, spend } from '@dcache/base';
+import { readId, type StreamId, writeId, writeWord } from './stream-ids.js';
+
+/*
+ * A stream is an ordered map (`CollectionType.stream`) with these keys. All numbers are big-endian.
+ *
+ *   0                                      about the stream: last id | highest deleted id | entries added:u64 | next group:u32
+ *   1 | id:16 bytes                        an entry: its fields and values
+ *   2 | name                               a group: number:u32 | last id | entries read:varint, plus one, or 0 if unknown
+ *   3 | group:u32 | name                   a consumer: last seen:u64 | last success: nothing if it is the same, 0:u8 for never, or u64
+ *   4 | group:u32 | id:16 bytes            a pending entry: consumer:bytes | delivered:u64 | deliveries:varint
+ *   5 | group:u32                          the id up to which the pending entries of the group are in the following index
+ *   5 | group:u32 | owner | id:16 bytes    a pending entry of a consumer: nothing. The owner is length:u8 | name, or 255 | SHA-256
+ *
+ * So ranges of entries and of pending entries are ranges of keys, and the number of entries is a difference of two ranks. Streams
+ * of version 0.2.0 have no index. It grows with each delivery, and until it is complete, the rest is searched. (ADR 118)
+ */
+export const Key = { about: 0, entry: 1, group: 2, consumer: 3, pending: 4, owned: 5 } as const;
+
+export interface StreamEntry {
+  readonly id: StreamId;
+  /** Fields and values in turns. */
+  readonly fields: readonly Uint8Array[];
+}
+
+export interface About {
+  readonly lastId: StreamId;
+  readonly highestDeletedId: StreamId;
+  readonly added: number;
+  readonly nextGroup: number;
+}
+
+export interface Group {
+  readonly name: Uint8Array;
+  readonly number: number;
+  readonly lastId: StreamId;
+  /** The number of entries that were read, including deleted ones. Undefined if it is unknown. */
+  readonly read: number | undefined;
+}
+
+export interface Consumer {
+  readonly name: Uint8Array;
+  /** When it has last asked for entries. */
+  readonly seenMs: number;
+  /** When it has last got new or claimed ones. Undefined if it never has. */
+  readonly activeMs: number | undefined;
+}
+
+export interface Pending {
+  readonly id: StreamId;
+  readonly consumer: Uint8Array;
+  readonly deliveredMs: number;
+  readonly deliveries: number;
+}
+
+const idBytes = 16;
+export const aboutKey: Uint8Array = Uint8Array.of(Key.about);
+export const firstEntryKey: Uint8Array = Uint8Array.of(Key.entry);
+export const firstGroupKey: Uint8Array = Uint8Array.of(Key.group);
+/** The index has the hash of a longer name. */
+const maxOwnerBytes = 32;
+/** The approximate memory of a field without its content. */
+const fieldBytes = 64;
+const scratchBytes = 4_096;
+/** Encodes small values, because a new writer costs more than its work. */
+const scratch = new ByteWriter(scratchBytes);
+const copies = new Copies();
+
+/** Clients can set counters to any integer of 63 bits. They stop at the highest number that can be stored. */
+function counter(value: number): number {
+  return Math.min(value, Number.MAX_SAFE_INTEGER - 1);
+}
+
+export function entryKey(id: StreamId): Uint8Array {
+  const key = new Uint8Array(1 + idBytes);
+  key[0] = Key.entry;
+  writeId(key, 1, id);
+  return key;
+}
+
+export function groupKey(kind: number, group: number): Uint8Array {
+  const key = new Uint8Array(5);
+  key[0] = kind;
+  writeWord(key, 1, group);
+  return key;
+}
+
+export function pendingKey(group: number, id: StreamId): Uint8Array {
+  const key = new Uint8Array(5 + idBytes);
+  key.set(groupKey(Key.pending, group));
+  writeId(key, 5, id);
+  return key;
+}
+
+/** The beginning of the keys that the index has for a consumer. */
+export function ownerKey(group: number, name: Uint8Array): Uint8Array {
+  const isLong = name.length > maxOwnerBytes;
+  const owner = isLong ? createHash('sha256').update(name).digest() : name;
+  return concatBytes([groupKey(Key.owned, group), Uint8Array.of(isLong ? 255 : name.length), owner]);
+}
+
+export function withId(prefix: Uint8Array, id: StreamId): Uint8Array {
+  const key = new Uint8Array(prefix.length + idBytes);
+  key.set(prefix);
+  writeId(key, prefix.length, id);
+  return key;
+}
+
+export function entryItem(id: StreamId, fields: readonly Uint8Array[]): Item {
+  let bytes = 0;
+  for (const field of fields) bytes += field.length + 5;
+  spend(bytes);
+  const writer = bytes <= scratchBytes ? emptyScratch() : new ByteWriter(bytes);
+  for (const field of fields) writer.bytes(field);
+  return item(entryKey(id), writer === scratch ? takeScratch() : writer.finish());
+}
+
+export function groupItem({ name, number, lastId, read }: Group): Item {
+  const value = new Uint8Array(4 + idBytes);
+  writeWord(value, 0, number);
+  writeId(value, 4, lastId);
+  const rest = new ByteWriter(16).varint(read === undefined ? 0 : counter(read) + 1).copy();
+  return item(concatBytes([firstGroupKey, name]), concatBytes([value, rest]));
+}
+
+export function consumerKey(group: number, name: Uint8Array): Uint8Array {
+  return concatBytes([groupKey(Key.consumer, group), name]);
+}
+
+export function consumerItem(group: number, { name, seenMs, activeMs }: Consumer): Item {
+  emptyScratch().u64(seenMs);
+  if (activeMs === undefined) scratch.u8(0);
+  else if (activeMs !== seenMs) scratch.u64(activeMs);
+  return item(consumerKey(group, name), takeScratch());
+}
+
+export function pendingItem(group: number, { id, consumer, deliveredMs, deliveries }: Pending): Item {
+  // Each pending entry contains the name of its consumer.
+  spend(consumer.length + objectBytes);
+  const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(counter(deliveries)).copy();
+  return item(pendingKey(group, id), value);
+}
+
+export function readConsumer({ member, value }: Item): Consumer {
+  const reader = new ByteReader(value);
+  const seenMs = reader.u64();
+  const activeMs = reader.remaining === 0 ? seenMs : reader.remaining === 1 ? undefined : reader.u64();
+  return { name: member.subarray(5), seenMs, activeMs };
+}
+
+/** The time of `readPending`, without the work for the other fields. */
+export function deliveredMsOf({ value }: Item): number {
+  const reader = new ByteReader(value);
+  const nameBytes = reader.varint();
+  return new ByteReader(value, value.length - reader.remaining + nameBytes).u64();
+}
+
+export function readEntry({ member, value }: Item): StreamEntry {
+  return { id: readId(member, 1), fields: readFields(value) };
+}
+
+export function readFields(value: Uint8Array): readonly Uint8Array[] {
+  const reader = new ByteReader(value);
+  const fields: Uint8Array[] = [];
+  while (reader.remaining > 0) fields.push(reader.bytes());
+  spend(fields.length * fieldBytes);
+  return fields;
+}
+
+export function readGroup({ member, value }: Item): Group {
+  const read = new ByteReader(value, 4 + idBytes).varint();
+  const number = new ByteReader(value).u32();
+  return { name: member.subarray(1), number, lastId: readId(value, 4), read: read === 0 ? undefined : read - 1 };
+}
+
+export function readPending({ member, value }: Item): Pending {
+  const reader = new ByteReader(value);
+  return { id: readId(member, 5), consumer: reader.bytes(), deliveredMs: reader.u64(), deliveries: reader.varint() };
+}
+
+export function readAbout(value: Uint8Array): About {
+  const reader = new ByteReader(value, 2 * idBytes);
+  return {
+    lastId: readId(value, 0),
+    highestDeletedId: readId(value, idBytes),
+    added: reader.u64(),
+    nextGroup: reader.u32(),
+  };
+}
+
+export function aboutItem({ lastId, highestDeletedId, added, nextGroup }: About): Item {
+  const ids = new Uint8Array(2 * idBytes);
+  writeId(ids, 0, lastId);
+  writeId(ids, idBytes, highestDeletedId);
+  emptyScratch().raw(ids).u64(counter(added)).u32(nextGroup);
+  return item(aboutKey, takeScratch());
+}
+
+function emptyScratch(): ByteWriter {
+  scratch.reset();
+  return scratch;
+}
+
+function takeScratch(): Uint8Array {
+  const copy = copies.allocate(scratch.length);
+  scratch.copyTo(copy, 0);
+  return copy;
+}
