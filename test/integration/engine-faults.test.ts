@@ -51,7 +51,9 @@ describe('with --engine,', { skip: noRedis }, () => {
       try {
         await replica.nodes[0]!.wire.send('REPLICAOF', '127.0.0.1', `${engine.nodes[0]!.port}`);
         await eventually('the replica has the writes', async () => (await wire.send('SET', 'd', '1')) === '+OK\r\n');
-        assert.equal(await replica.nodes[0]!.wire.send('GET', 'd'), '$1\r\n1\r\n');
+        // For a write from before its first replica, Valkey 9 counts the replica while it still loads.
+        await eventually('it has a later one', async () => (await wire.send('SET', 'd', '2')) === '+OK\r\n');
+        assert.equal(await replica.nodes[0]!.wire.send('GET', 'd'), '$1\r\n2\r\n');
         assert.equal(await wire.send('WAIT', '1', '100'), ':1\r\n');
       } finally {
         replica.stop();

@@ -135,6 +135,16 @@ test(
   },
 );
 
+test('MEMORY STATS counts the keys of all databases', async () => {
+  const client = new Redis(portOf(cluster.nodes[0]!, 'plain'), host, { db: 3 });
+  cleanups.push(() => client.disconnect());
+  await client.multi().flushall().mset('a', 'x'.repeat(5_000), 'b', '1').exec();
+  const stats = (await client.memory('STATS')) as unknown[];
+  const field = (name: string): unknown => stats[stats.indexOf(name) + 1];
+  assert.deepEqual([field('keys.count'), stats.includes('db.3'), stats.includes('db.0')], [2, true, false]);
+  assert.ok(Number(field('dataset.bytes')) > 5_000);
+});
+
 test('a port names only ports of its own kind, and a Sentinel names the plain port of the leader', async () => {
   const leader = await cluster.leader();
   const numbersIn = (reply: string): number[] => reply.match(/\b\d{4,5}\b/g)!.map(Number);

@@ -20,6 +20,6 @@ export function maxEntryBytes(maxValueBytes: number, commands?: readonly Command
 export function entryTooLarge(bytes: number, maxBytes: number): DcacheError {
   return new DcacheError(
     'too-large',
-    `the write takes ${bytes} bytes in the log; at most ${maxBytes} are allowed. Nothing was done; divide the write`,
+    `the write takes ${bytes} bytes in the log; at most ${maxBytes} are allowed. Nothing was done; divide the write into smaller commands, or raise --max-value-bytes: a write may take 2 MiB more than that`,
   );
 }

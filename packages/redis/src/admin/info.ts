@@ -179,6 +179,10 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
   };
 }
 
+export function infoSection(server: RespServer, name: 'Memory' | 'Keyspace'): Fields {
+  return sectionsOf({ server })[name]!();
+}
+
 /** Returns the named sections, or those of `default`. */
 export function info(args: Arguments, asker: Asker): RespVerbatim {
   const named = args.slice(1).map((one) => textOf(one).toLowerCase());

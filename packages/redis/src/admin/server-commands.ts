@@ -8,6 +8,7 @@ import { config } from './config.js';
 import { frequencyOf } from './hot-keys.js';
 import { info } from './info.js';
 import { latencyCommand } from './latency.js';
+import { memoryStats } from './memory-stats.js';
 
 /** Returns the slowest requests of the last ten minutes, of all protocols. */
 function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
@@ -138,11 +139,12 @@ export const serverCommands: readonly RespCommand[] = define('server', [
   },
   {
     syntax: 'memory',
-    subcommands: { usage: 'key [SAMPLES count]' },
-    summary: 'Returns the memory of a key.',
-    right: readsOnly('USAGE', 'HELP'),
+    subcommands: { stats: '', usage: 'key [SAMPLES count]' },
+    summary: 'Returns the memory of a key, or of this node.',
+    right: readsOnly('STATS', 'USAGE', 'HELP'),
     keys: [2, 2, 1],
-    read: (args, { find }) => {
+    read: (args, { find, server }) => {
+      if (word(args[1]) === 'STATS') return memoryStats(server);
       for (let at = 3; at < args.length; at += 2)
         if (word(args[at]) !== 'SAMPLES' || !args[at + 1] || integer(args[at + 1]) < 0n) throw syntaxError();
       const found = find(args[2]!);

@@ -157,6 +157,8 @@ function readValue(reader: PayloadReader): Dumped {
     case streamTypes.old:
     case streamTypes.current:
     case streamTypes.withActivity:
+    case streamTypes.withProducers:
+    case streamTypes.withReleased:
       return { stream: readStream(reader, type) };
     default:
       throw new PayloadError(`values of the type ${type} are not supported`);

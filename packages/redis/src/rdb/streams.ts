@@ -26,8 +26,11 @@ import { lengthBytes, stringParts } from './payload-writer.js';
  *   flags | difference of the id:2 x integer | count x value | number of elements                    with `sameFields`
  */
 
-/** The types in Redis 5 to 6.2, in 7.0, and since 7.2, where a consumer also has the time of its last success. */
-export const streamTypes = { old: 15, current: 19, withActivity: 21 } as const;
+/**
+ * The types in Redis 5 to 6.2, in 7.0, and in 7.2, where a consumer also has the time of its last success. Redis 8.6 appends the ids
+ * that producers have used, and 8.8 appends to each group its pending entries without a consumer: `count | count x id:16 bytes`.
+ */
+export const streamTypes = { old: 15, current: 19, withActivity: 21, withProducers: 26, withReleased: 27 } as const;
 const deleted = 1;
 const sameFields = 2;
 /** Limits for the entries of a node, as in Redis: their number and their bytes. */
@@ -157,9 +160,18 @@ export function readStream(reader: PayloadReader, type: number): DumpedStream {
   const highestDeletedId = isOld ? 0n : id();
   const about = { lastId: last, highestDeletedId, added: isOld ? entries.length : reader.length() };
   const ofOld = (start: StreamId): number | undefined => estimated(entries, last, start);
-  const groups = reader.many(() => readGroup(reader, id, isOld ? ofOld : undefined, type === streamTypes.withActivity));
+  const groups = reader.many(() => readGroup(reader, id, isOld ? ofOld : undefined, type));
+  if (type >= streamTypes.withProducers) skipProducers(reader, id);
   if (new Set(groups.map(({ name }) => nameOf(name))).size < groups.length) throw new PayloadError('a group twice');
   return { about, entries, groups };
+}
+
+/** `duration | size | count | count x (producer:string | count | count x (its id:string | id)) | added | duplicates` */
+function skipProducers(reader: PayloadReader, id: () => StreamId): void {
+  // These have the form of an id: two lengths.
+  id();
+  reader.many(() => [reader.string(), reader.many(() => [reader.string(), id()])]);
+  id();
 }
 
 function readNode(reader: PayloadReader): readonly StreamEntry[] {
@@ -212,7 +224,7 @@ function readGroup(
   reader: PayloadReader,
   id: () => StreamId,
   readOf: ((start: StreamId) => number | undefined) | undefined,
-  hasActivity: boolean,
+  type: number,
 ): DumpedGroup {
   const [name, last] = [reader.string(), id()];
   const read = readOf ? readOf(last) : knownOf(reader.wideLength());
@@ -222,24 +234,26 @@ function readGroup(
     ),
   );
   const pending: Pending[] = [];
-  const consumers = reader.many((): Consumer => {
-    const [consumerName, seenMs] = [reader.string(), reader.time()];
-    // -1 means never.
-    const active = hasActivity ? Number(reader.integer(8)) : seenMs;
-    const consumer = {
-      name: consumerName,
-      seenMs,
-      activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined,
-    };
+  const readOwned = (consumer: Uint8Array): number =>
     reader.many(() => {
       const own = readId(reader.take(idBytes), 0);
       const time = times.get(own);
       if (!time) throw new PayloadError('a consumer with an entry that is not pending');
       times.delete(own);
-      pending.push({ id: own, consumer: consumer.name, ...time });
-    });
-    return consumer;
+      pending.push({ id: own, consumer, ...time });
+    }).length;
+  const consumers = reader.many((): Consumer => {
+    const [consumer, seenMs] = [reader.string(), reader.time()];
+    // -1 means never.
+    const active = type >= streamTypes.withActivity ? Number(reader.integer(8)) : seenMs;
+    readOwned(consumer);
+    return { name: consumer, seenMs, activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined };
   });
+  // A consumer without a name gets these. Others can claim them at once, because their time is 0.
+  const nobody = new Uint8Array();
+  const hasReleased = type >= streamTypes.withReleased && readOwned(nobody) > 0;
+  if (hasReleased && consumers.every((one) => one.name.length > 0))
+    consumers.push({ name: nobody, seenMs: 0, activeMs: undefined });
   if (times.size > 0) throw new PayloadError('a pending entry without a consumer');
   return { name, lastId: last, read, pending, consumers };
 }

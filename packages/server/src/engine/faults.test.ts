@@ -29,9 +29,10 @@ test('an error of the engine keeps its meaning, and only a request that was cert
 });
 
 test('an error does not contain the place in a script', () => {
-  const message = `WRONGTYPE Operation against a key script: ${'0a'.repeat(20)}, on @user_script:2.`;
-  assert.equal(
-    faultOf(new EngineError(message), true).error.message,
-    'the engine refuses: WRONGTYPE Operation against a key',
-  );
+  // Valkey 9 does not name the script.
+  for (const place of [`${'0a'.repeat(20)}, on @user_script:2.`, 'on @user_script:2.'])
+    assert.equal(
+      faultOf(new EngineError(`WRONGTYPE Operation against a key script: ${place}`), true).error.message,
+      'the engine refuses: WRONGTYPE Operation against a key',
+    );
 });

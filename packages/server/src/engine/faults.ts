@@ -54,5 +54,5 @@ export function faultOf(thrown: unknown, isRead: boolean): Fault {
 function errorOfScript(message: string): string {
   // Before version 7, the error of the command stands at the end.
   const [, inner] = /^ERR Error running script .*?: -?([A-Z]{2,} .*)$/s.exec(message) ?? [];
-  return (inner ?? message).replace(/ script: [0-9a-f]{40}\b.*$/s, '');
+  return (inner ?? message).replace(/ script: (?:[0-9a-f]{40}\b|on @).*$/s, '');
 }

@@ -26,13 +26,34 @@ if type(value) ~= 'string' then return false end
 return {redis.sha1hex(value), redis.call('PTTL', KEYS[1])}
 `);
 
-/** KEYS: a key. Returns a digest of its value and its expiry; empty if it is missing or is no string. */
+/**
+ * KEYS: a key. Returns a digest of its value and its expiry; empty if it is missing. The order in the DUMP of a hash or set can change
+ * when it is read, so their digest is a sum over their items.
+ */
 export const watchScript: EngineScript = script(`
 local key = KEYS[1]
-local value = redis.pcall('GET', key)
--- The key has another type.
-if type(value) == 'table' and value.err then value = redis.call('DUMP', key) end
-if type(value) ~= 'string' then return '' end
+local kind = redis.call('TYPE', key).ok
+if kind == 'none' then return '' end
+local value
+if kind == 'hash' or kind == 'set' then
+  local step = kind == 'hash' and 2 or 1
+  local items = redis.call(kind == 'hash' and 'HGETALL' or 'SMEMBERS', key)
+  local sum = 0
+  for first = 1, #items, 1000 * step do
+    local members = {}
+    for at = first, math.min(#items, first + 1000 * step - 1), step do members[#members + 1] = items[at] end
+    -- A server without the command has no fields that expire.
+    local times = kind == 'hash' and redis.pcall('HPEXPIRETIME', key, 'FIELDS', #members, unpack(members)) or {}
+    for at, member in ipairs(members) do
+      local content = step == 2 and items[first + 2 * at - 1] or ''
+      local item = string.format('%d %.0f ', #member, times[at] or -1) .. member .. content
+      sum = (sum + tonumber(string.sub(redis.sha1hex(item), 1, 13), 16)) % 2 ^ 52
+    end
+  end
+  value = string.format('%s %.0f', kind, sum)
+else
+  value = redis.call(kind == 'string' and 'GET' or 'DUMP', key)
+end
 -- Servers before version 7 do not have the command. There, only a changed value counts.
 local expires = redis.pcall('PEXPIRETIME', key)
 return redis.sha1hex(redis.sha1hex(value) .. (type(expires) == 'number' and string.format('%.0f', expires) or ''))

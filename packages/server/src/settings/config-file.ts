@@ -1,9 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import { open } from 'node:fs/promises';
-import { extname } from 'node:path';
+import { basename, extname } from 'node:path';
 import type { SourceValues, Written } from './effective.js';
+import { readEnvironment } from './environment.js';
 import { findJsonFault } from './json-fault.js';
-import { settingNamed, settings } from './settings.js';
+import { type Setting, settingNamed, settings } from './settings.js';
 
 /** Maximum size of a configuration file, in bytes. All settings together need less. */
 const maxFileBytes = 1_048_576;
@@ -54,14 +55,28 @@ async function parseYaml(text: string): Promise<unknown> {
 const formats =
   'JSON (.json), TOML (.toml), YAML (.yaml, .yml), HCL (.hcl), INI (.ini), dotenv (.env), Java properties (.properties)';
 
+export interface FileValues extends SourceValues {
+  readonly warnings: readonly string[];
+  /** All variables of a dotenv file, also those of other programs. */
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+/** The extension that names the format. `.env.production` is a dotenv file. */
+function formatOf(path: string): string {
+  const extension = extname(path).toLowerCase();
+  return !Object.hasOwn(parsers, extension) && /\.env($|\.)/.test(basename(path)) ? '.env' : extension;
+}
+
 /**
  * Reads a configuration file. Its extension determines the format. The keys are flags without their dashes, written
- * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`.
+ * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file that other programs read, too, has
+ * them in a section `dcache`, or with this prefix.
  *
  * Throws a `TypeError` that contains the file, the line if it is known, and what is allowed.
  */
-export async function readConfigFile(path: string): Promise<SourceValues> {
-  const parser = parsers[path.endsWith('.env') ? '.env' : extname(path).toLowerCase()];
+export async function readConfigFile(path: string): Promise<FileValues> {
+  const format = formatOf(path);
+  const parser = parsers[format];
   if (!parser) throw new TypeError(`--conf ${path} has an unknown format; it takes ${formats}`);
   let bytes: Buffer;
   try {
@@ -78,17 +93,48 @@ export async function readConfigFile(path: string): Promise<SourceValues> {
   } catch (error) {
     throw new TypeError(`--conf ${path} is broken: ${explain(error as ParseError)}`);
   }
-  if (parsed === null && text.trim() === '') parsed = {};
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
+  // YAML without anything but comments.
+  if (parsed === null && format !== '.json') parsed = {};
+  if (!isSection(parsed))
     throw new TypeError(`--conf ${path} contains no settings; it takes keys with values at its top level`);
+  const variables = format === '.env' ? (parsed as Record<string, string>) : {};
+  const keys = Object.keys(parsed);
+  const unused = (where: string): string[] =>
+    keys
+      .filter((key) => !hasPrefix(key) && settingOf(key))
+      .map((key) => `--conf ${path} also has settings of other programs, so ${key} has no effect; ${where}`);
+  const file = { source: 'file', placeOf: () => path, variables } as const;
+  if (format === '.env' && isShared(keys)) {
+    const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
+    return { ...file, values, warnings: [...warnings, ...unused('begin it with DCACHE_ if it is meant for dcache')] };
+  }
+  // HCL has a list of blocks, and YAML has null for an empty section.
+  const sections = Object.hasOwn(parsed, 'dcache') ? [parsed['dcache'] ?? {}].flat() : [];
+  const section = sections.length === 1 && isSection(sections[0]) ? sections[0] : undefined;
+  const ownText = section ? text.slice(Math.max(0, text.search(/^[ \t[]{0,9}"?dcache\b/m))) : text;
   const values = new Map<string, Written>();
-  for (const [key, value] of Object.entries(parsed)) {
-    const name = settingName(key, path);
+  for (const [key, value] of Object.entries(section ?? parsed)) {
+    const { name, kind } = settingOf(key) ?? refuse(key, path);
+    // A list whose items are commented out.
+    if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
     values.set(name, written(value, key, path));
-    checkAsTyped(text, key, value, path);
+    checkAsTyped(ownText, key, value, path);
   }
-  return { source: 'file', values, placeOf: () => path };
+  return { ...file, values, warnings: section ? unused('move it into the section dcache') : [] };
+}
+
+function isSection(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function hasPrefix(key: string): boolean {
+  return /^DCACHE_/i.test(key);
+}
+
+/** Whether a dotenv file has variables of other programs. Among settings without a prefix, an unknown name is a mistake instead. */
+function isShared(keys: readonly string[]): boolean {
+  return keys.some((key) => !settingOf(key)) && (keys.some(hasPrefix) || !keys.some(settingOf));
 }
 
 /** Reads at most one byte more than is allowed, because a device or a pipe reports no size. */
@@ -116,15 +162,20 @@ function decodeText(bytes: Buffer): string | undefined {
   return isUtf8(bytes) ? bytes.toString('utf8').replace(/^\ufeff/, '') : undefined;
 }
 
-function settingName(key: string, path: string): string {
-  const name = key
-    .replace(/^DCACHE_/i, '')
-    .replaceAll('_', '-')
-    .toLowerCase();
-  const setting = settingNamed(name);
-  if (setting) return setting.name;
+function settingOf(key: string): Setting | undefined {
+  return settingNamed(
+    key
+      .replace(/^DCACHE_/i, '')
+      .replaceAll('_', '-')
+      .toLowerCase(),
+  );
+}
+
+function refuse(key: string, path: string): never {
   const names = settings.map((setting) => setting.name).join(', ');
-  throw new TypeError(`--conf ${path} has the unknown key ${JSON.stringify(key)}; it takes ${names}`);
+  throw new TypeError(
+    `--conf ${path} has the unknown key ${JSON.stringify(key)}; it takes ${names}. Beside the settings of other programs, put them into a section dcache, or begin them with DCACHE_ in a dotenv file`,
+  );
 }
 
 function written(value: unknown, key: string, path: string): Written {
@@ -145,26 +196,43 @@ function checkAsTyped(text: string, key: string, value: unknown, path: string): 
     throw new TypeError(`--conf ${path} has ${key} = ${typed}, which is read as ${value}; put it in quotes`);
 }
 
-/** The INI parser accepts any line as a key. A line without `=` is a mistake, and a section would hide its keys. */
+/** The INI parser accepts any line as a key. A line without `=` is a mistake, except in the sections of other programs. */
 function checkedIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
-  checkLines(text, /^\s*(?:[;#].*|([^\s=[\]][^=[\]]*)=.*)?$/);
+  const hasOwn = Object.hasOwn(parsed, 'dcache');
+  let isOwn = !hasOwn;
+  const lines = text.split(/\r?\n/).map((line) => {
+    const name = hasOwn ? /^\[([^\]]*)\]\s*$/.exec(line)?.[1] : undefined;
+    if (name !== undefined) isOwn = name === 'dcache';
+    return isOwn && name === undefined ? line : '';
+  });
+  checkLines(lines, /^\s*(?:[;#].*|([^\s=[\]][^=[\]]*)=.*)?$/, 'key=value or [dcache]');
   return parsed;
 }
 
-/** The dotenv parser ignores invalid lines. Here they are errors. */
+/** The dotenv parser ignores invalid lines. Here they are errors. A value in quotes can have several lines. */
 function checkedDotenv(text: string, parsed: Record<string, string>): Record<string, string> {
-  checkLines(text, /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/);
+  let quote: string | undefined;
+  const lines = text.split(/\r?\n/).map((line) => {
+    if (quote !== undefined) {
+      if (line.includes(quote)) quote = undefined;
+      return '';
+    }
+    const [, key = '', opened] = /^\s*(?:export\s+)?([\w.-]+)\s*=\s*(["'`])(?!.*\2)/.exec(line) ?? [];
+    if (Object.hasOwn(parsed, key) && parsed[key]!.includes('\n')) quote = opened;
+    return line;
+  });
+  checkLines(lines, /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/, 'key=value');
   return parsed;
 }
 
-/** Throws for a line that does not match `allowed` and for a key that occurs twice. `allowed` captures the key. */
-function checkLines(text: string, allowed: RegExp): void {
+/** Throws for a line that does not match `allowed` and for a setting that occurs twice. `allowed` captures the key. */
+function checkLines(lines: readonly string[], allowed: RegExp, form: string): void {
   const keys = new Set<string>();
-  text.split(/\r?\n/).forEach((line, i) => {
+  lines.forEach((line, i) => {
     const found = allowed.exec(line);
-    if (!found) throw new TypeError(`line ${i + 1} is ${JSON.stringify(line)}, not key=value`);
+    if (!found) throw new TypeError(`line ${i + 1} is ${JSON.stringify(line)}, not ${form}`);
     const key = found[1]?.trim();
-    if (key === undefined) return;
+    if (key === undefined || !settingOf(key)) return;
     if (keys.has(key)) throw new TypeError(`line ${i + 1}: the key ${JSON.stringify(key)} occurs twice`);
     keys.add(key);
   });

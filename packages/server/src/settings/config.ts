@@ -2,6 +2,7 @@ import { type CommandLine, parseCommandLine } from './command-line.js';
 import { readConfigFile } from './config-file.js';
 import { dataDirFault, type Effective, resolveSettings, type SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
+import { withoutPlaceholders } from './placeholders.js';
 
 export interface Configuration {
   readonly action: CommandLine['action'];
@@ -25,10 +26,14 @@ export async function loadConfiguration(
   if (action === 'completion') return { action, completion, effective: [], warnings: [] };
   const { warnings, ...variables } = readEnvironment(environment);
   const sources: SourceValues[] = [flags, variables];
-  if (conf !== undefined) sources.push(await readConfigFile(conf));
-  const effective = resolveSettings(sources);
-  const fault = dataDirFault(effective);
-  return { action, completion, effective, warnings: fault === undefined ? warnings : [...warnings, fault] };
+  const file = conf === undefined ? undefined : await readConfigFile(conf);
+  if (file) sources.push(file);
+  const { effective, warnings: literal } = withoutPlaceholders(resolveSettings(sources), {
+    ...file?.variables,
+    ...environment,
+  });
+  const all = [...warnings, ...(file?.warnings ?? []), ...literal, dataDirFault(effective) ?? []].flat();
+  return { action, completion, effective, warnings: all };
 }
 
 /**

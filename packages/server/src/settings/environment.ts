@@ -31,6 +31,7 @@ const bare = (name: string): string => name.replaceAll('_', '').toUpperCase();
  */
 export function readEnvironment(
   environment: NodeJS.ProcessEnv,
+  where = 'the environment',
 ): SourceValues & { readonly warnings: readonly string[] } {
   const values = new Map<string, Written>();
   const places = new Map<string, string>();
@@ -44,15 +45,14 @@ export function readEnvironment(
     );
     if (setting) {
       const other = places.get(setting.name);
-      if (other)
-        throw new TypeError(`the environment has ${other} and ${variable}, which mean the same setting; unset one`);
+      if (other) throw new TypeError(`${where} has ${other} and ${variable}, which mean the same setting; unset one`);
       values.set(setting.name, value);
       places.set(setting.name, variable);
       continue;
     }
     const meant = settings.find((one) => bare(variableName(one.name)) === bare(variable));
     if (meant)
-      throw new TypeError(`the environment has the unknown variable ${variable}; there is ${variableName(meant.name)}`);
+      throw new TypeError(`${where} has the unknown variable ${variable}; there is ${variableName(meant.name)}`);
     warnings.push(
       `the variable ${variable} is not a setting of dcache and has no effect; dcache --help lists the flags`,
     );

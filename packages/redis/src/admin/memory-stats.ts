@@ -1,0 +1,49 @@
+import { RespDouble, RespMap, type RespReply } from '@dcache/protocol/commands';
+import type { RespServer } from '../command/command.js';
+import { infoSection } from './info.js';
+
+/** The reply to MEMORY STATS: the numbers of INFO under other names. The memory of an entry includes its place in the index. */
+export function memoryStats(server: RespServer): RespReply {
+  const memory = infoSection(server, 'Memory');
+  const of = (field: string): number => Number(memory[field]);
+  const ratio = (field: string): RespReply => new RespDouble(of(field));
+  const used = of('used_memory');
+  const percentOf = (whole: number): RespReply => new RespDouble(whole === 0 ? 100 : (100 * used) / whole);
+  const { entries } = server.data.usage.stats();
+  const noOverhead = new RespMap([
+    ['overhead.hashtable.main', 0],
+    ['overhead.hashtable.expires', 0],
+  ]);
+  const databases = Object.keys(infoSection(server, 'Keyspace'));
+  const fields: Readonly<Record<string, RespReply>> = {
+    'peak.allocated': of('used_memory_peak'),
+    'total.allocated': used,
+    'startup.allocated': 0,
+    'replication.backlog': 0,
+    'clients.slaves': 0,
+    'clients.normal': of('mem_clients_normal'),
+    'cluster.links': 0,
+    'aof.buffer': 0,
+    'lua.caches': of('used_memory_scripts'),
+    'functions.caches': 0,
+    ...Object.fromEntries(databases.map((name) => [name.replace('db', 'db.'), noOverhead])),
+    'overhead.total': of('mem_clients_normal') + of('used_memory_scripts'),
+    'keys.count': entries,
+    'keys.bytes-per-key': entries === 0 ? 0 : Math.floor(used / entries),
+    'dataset.bytes': of('used_memory_dataset'),
+    'dataset.percentage': percentOf(used),
+    'peak.percentage': percentOf(of('used_memory_peak')),
+    'allocator.allocated': of('allocator_allocated'),
+    'allocator.active': of('allocator_active'),
+    'allocator.resident': of('allocator_resident'),
+    'allocator-fragmentation.ratio': ratio('allocator_frag_ratio'),
+    'allocator-fragmentation.bytes': of('allocator_frag_bytes'),
+    'allocator-rss.ratio': ratio('allocator_rss_ratio'),
+    'allocator-rss.bytes': of('allocator_rss_bytes'),
+    'rss-overhead.ratio': new RespDouble(of('used_memory_rss') / of('allocator_resident')),
+    'rss-overhead.bytes': of('used_memory_rss') - of('allocator_resident'),
+    fragmentation: ratio('mem_fragmentation_ratio'),
+    'fragmentation.bytes': of('mem_fragmentation_bytes'),
+  };
+  return new RespMap(Object.entries(fields));
+}

@@ -1,0 +1,49 @@
+import { existsSync } from 'node:fs';
+import { homedir, hostname } from 'node:os';
+import type { Effective } from './effective.js';
+
+const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
+
+/**
+ * Replaces `${NAME}` and `${NAME:-default}` in the values of a file, and `~/` at the beginning of any path. No shell does this there.
+ * Returns a warning for each placeholder that stays. A path that exists as it is written stays, too, because it may have the data of
+ * this node.
+ */
+export function withoutPlaceholders(
+  effective: readonly Effective[],
+  variables: NodeJS.ProcessEnv,
+): { readonly effective: readonly Effective[]; readonly warnings: readonly string[] } {
+  const warnings: string[] = [];
+  // Shells set HOSTNAME without exporting it.
+  const known = new Map(Object.entries({ HOSTNAME: hostname(), ...variables }));
+  const expand = (text: string, { setting, source, place }: Effective): string => {
+    const warn = (why: string): string => {
+      warnings.push(`--${setting.name} (${place}) is taken as it is written: ${why}`);
+      return text;
+    };
+    const isPath = setting.placeholder === 'file' || setting.placeholder === 'folder';
+    const names = [...text.matchAll(placeholder)].flatMap(([, name, byDefault]) =>
+      byDefault === undefined ? name! : [],
+    );
+    const missing = names.find((name) => known.get(name) === undefined);
+    if (source !== 'file' && text.search(placeholder) >= 0) return warn('only configuration files can name variables');
+    if (missing !== undefined)
+      return warn(`${setting.isSecret ? 'a variable in it' : `the variable ${missing}`} is not set`);
+    if (!setting.isSecret && /\$[A-Z_]{2}/.test(text))
+      return warn('write a variable with braces, in a configuration file');
+    let expanded = text.replace(placeholder, (_, name: string, byDefault = '') => known.get(name) || byDefault);
+    if (isPath) expanded = expanded.replace(/^~(?=$|[/\\])/, () => homedir());
+    return isPath && expanded !== text && existsSync(text)
+      ? warn(`this path exists; move it to ${expanded}`)
+      : expanded;
+  };
+  const expanded = effective.map((one) => {
+    const { written } = one;
+    if (written === undefined || one.source === 'default') return one;
+    return {
+      ...one,
+      written: typeof written === 'string' ? expand(written, one) : written.map((part) => expand(part, one)),
+    };
+  });
+  return { effective: expanded, warnings };
+}
