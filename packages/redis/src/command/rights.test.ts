@@ -11,8 +11,14 @@ import { rightOf } from './rights.js';
 function refusal(line: string, access: 'read' | 'write' | undefined): string | undefined {
   const args = line.split(' ').map((one) => Buffer.from(one));
   // An engine can have subcommands that are unknown here.
-  const server = { engine: { takes: () => true }, monitors: new Monitors() };
-  const client = { access, writer: { version: 2 }, isSubscribed: false, server } as unknown as RespClient;
+  const server = { engine: { takes: () => true }, monitors: new Monitors(), cutOff: { isOn: false } };
+  const client = {
+    access,
+    role: 'mixed',
+    writer: { version: 2 },
+    isSubscribed: false,
+    server,
+  } as unknown as RespClient;
   try {
     checked(commands.get(line.split(' ')[0]!.toLowerCase()), args, client);
     return undefined;

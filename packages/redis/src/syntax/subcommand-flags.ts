@@ -19,6 +19,7 @@ const flags: Readonly<Record<string, string>> = {
   acl: 'admin noscript loading stale',
   ...Object.fromEntries(['cat', 'genpass', 'whoami'].map((name) => [`acl|${name}`, 'noscript loading stale'])),
   memory: 'readonly',
+  'memory|stats': '',
   object: 'readonly',
   cluster: 'stale',
   'cluster|count-failure-reports': 'admin stale',
