@@ -1,7 +1,7 @@
 // Runs Redis's own tests for all types that dcache has, keys, expiry, transactions, scripts and similar commands against a node.
 // Downloads them in Debian's source package of redis to a temporary folder. `interop-redis.txt` lists the excluded
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
-// Arguments choose some units, such as `scripting`.
+// The commands that Redis 7.0 lacks get the tests of Redis 8.0. Arguments choose some units, such as `scripting`, or `newer`.
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -43,6 +43,9 @@ const units = [
     'protocol',
   ],
 ];
+/** The units of Redis 8.0 for later commands. Of all but the first one, only these tests run. */
+const newerUnits = ['type/hash-field-expire', 'type/hash', 'type/zset', 'type/stream', 'scan'];
+const newerTests = /^ *test .*(HGETDEL|ZRANK\/ZREVRANK basics|XREAD last element|XREAD: read last|NOVALUES)/;
 /** Excludes tests that need another setup or test-only commands. */
 const withoutTags = '-needs:debug -needs:repl -needs:reset -needs:config-maxmemory -external:skip';
 /** On two cores, the units of each node take up to five minutes. */
@@ -51,17 +54,24 @@ const limitMs = 1_200_000;
 const folder = mkdtempSync(join(tmpdir(), 'dcache-redis-suite-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 
-/** Downloads the sources, and returns their folder. */
-function download() {
-  const archive = downloadSource('redis', folder);
-  if (!basename(archive).startsWith('redis_7.0.'))
-    throw new Error('the source package of this Debian release is not Redis 7.0');
-  run('tar', ['-xzf', archive], folder);
-  run('tclsh', ['/dev/null'], folder);
+/** Downloads the sources of a release of Debian, and returns their folder. */
+function download(version, release) {
+  const place = mkdtempSync(join(folder, 'source-'));
+  const archive = downloadSource('redis', place, release);
+  if (!basename(archive).startsWith(`redis_${version}.`))
+    throw new Error(`the source package of this Debian release is not Redis ${version}`);
+  run('tar', ['-xzf', archive], place);
+  run('tclsh', ['/dev/null'], place);
   return join(
-    folder,
-    readdirSync(folder).find((name) => /^redis-7\.0\.\d+$/.test(name)),
+    place,
+    readdirSync(place).find((name) => name.startsWith(`redis-${version}.`)),
   );
+}
+
+/** Changes a unit in the temporary folder. */
+function edit(sources, unit, change) {
+  const file = join(sources, `tests/unit/${unit}.tcl`);
+  writeFileSync(file, change(readFileSync(file, 'latin1')), 'latin1');
 }
 
 async function startNode() {
@@ -85,8 +95,10 @@ async function startNode() {
 }
 
 let source;
+let newerSource;
 try {
-  source = download();
+  source = download('7.0');
+  newerSource = download('8.0', 'trixie');
 } catch (error) {
   console.log(`Redis's tests did not run, because their source package could not be downloaded.\n${error.message}`);
   process.exit(process.env.DCACHE_CI ? 1 : 0);
@@ -98,15 +110,32 @@ const excluded = readFileSync(new URL('interop-redis.txt', import.meta.url), 'ut
 writeFileSync(join(folder, 'excluded'), excluded.join('\n'));
 
 // The tests of the debugger are marked as needing DEBUG and their own server, but they use neither.
-const scripting = join(source, 'tests/unit/scripting.tcl');
-const marked = / needs:debug external:skip(?="\}\} \{\s+test \{Test scripting debug)/;
-writeFileSync(scripting, readFileSync(scripting, 'latin1').replace(marked, ''), 'latin1');
+edit(source, 'scripting', (text) =>
+  text.replace(/ needs:debug external:skip(?="\}\} \{\s+test \{Test scripting debug)/, ''),
+);
+// The tests of expiring fields use DEBUG only to delay their removal, and count removed fields in INFO. Their last part needs AOF and replicas.
+edit(newerSource, newerUnits[0], (text) =>
+  text
+    .slice(0, text.lastIndexOf('\nstart_server {'))
+    .replaceAll('external:skip needs:debug', 'hash')
+    .replace(
+      /^ *(r debug set-active-expire|r config set sanitize-dump-payload|assert_equal \[s expired_subkeys\]).*$/gm,
+      '',
+    ),
+);
+// A test that is named `other` is excluded.
+for (const unit of newerUnits.slice(1))
+  edit(newerSource, unit, (text) =>
+    text.replace(/^( *test ["{]).*$/gm, (line, head) =>
+      newerTests.test(line) ? line : line.replace(head, `${head}other `),
+    ),
+  );
 
 /** Runs units on a node of their own, and prints the result. Returns whether all tests have passed. */
-async function passes(names, title) {
+async function passes(names, title, sources = source) {
   // The suite empties its temporary folder, and uses the 32 ports below `--baseport`.
   const cwd = mkdtempSync(join(folder, 'suite-'));
-  cpSync(source, cwd, { recursive: true });
+  cpSync(sources, cwd, { recursive: true });
   const basePort = (await freePort({ count: 32 })) + 32;
   const args = [
     ...['tests/test_helper.tcl', '--host', '127.0.0.1', '--port', `${await startNode()}`, '--baseport', `${basePort}`],
@@ -138,8 +167,12 @@ async function passes(names, title) {
 }
 
 const chosen = process.argv.slice(2);
-const groups = chosen.length > 0 ? [chosen] : [units, longUnits];
+const groups =
+  chosen.length > 0
+    ? [chosen.filter((name) => name !== 'newer')].filter(({ length }) => length > 0)
+    : [units, longUnits];
 const results = await Promise.all(
   groups.map((names) => passes(names, names === units ? 'most units' : names.join(', '))),
 );
+if (chosen.length === 0 || chosen.includes('newer')) results.push(await passes(newerUnits, 'Redis 8.0', newerSource));
 process.exit(results.every(Boolean) ? 0 : 1);
