@@ -111,6 +111,14 @@ test('a cluster of the released version can be upgraded node by node under load,
         await cli(clientBin, node, 'transfer-leadership', node.name);
         return (await node.status()).role === 'leader';
       });
+      // What the released version cannot read is refused until the last node is upgraded. Values above its limit reach its nodes.
+      const wire = new RespWire(first.rpcPort);
+      const isDone = node === nodes.at(-1);
+      assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), isDone ? /:-1/ : /finish the upgrade/);
+      assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), isDone ? /OK/ : /finish the upgrade/);
+      assert.equal(await wire.send('CONFIG', 'SET', 'maxmemory', `${count}00mb`), '+OK\r\n');
+      assert.equal(await wire.send('SET', 'large', 'x'.repeat(5_000_000)), '+OK\r\n');
+      wire.close();
     }
     await countOnAll();
     await load.stop();

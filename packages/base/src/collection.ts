@@ -50,6 +50,8 @@ export interface Collection {
 
   /** The number of fields of a hash that have an expiry time, including expired ones that the log has not removed yet. */
   readonly expiring: number;
+  /** How many of them have expired. They are not among the items, but the first read by rank must find them all. */
+  readonly hidden: number;
   /** The earliest of their times, or 0. */
   readonly firstExpiryMs: number;
   /** The expiry time of a field, in log time. 0 if it has none. */
@@ -97,6 +99,8 @@ export interface Collection {
 }
 
 export interface KeptCollection extends Collection {
+  /** Finds the `hidden` fields in steps. */
+  findingHidden(): Steps<void>;
   /** Returns the memory. Can be called twice. */
   release(): void;
 }

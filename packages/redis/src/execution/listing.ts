@@ -51,8 +51,8 @@ export function listing(
 }
 
 /** Whether creating the reply at once would delay other clients. */
-export function isLarge({ count }: Listing): boolean {
-  return count > stepItems;
+export function isLarge({ count, collection }: Listing): boolean {
+  return count > stepItems || (count > 0 && collection!.hidden > stepItems);
 }
 
 /** The approximate size of the reply in bytes. */
@@ -145,6 +145,8 @@ export async function encodeInSteps(
   const kept = { ...listing, collection };
   const next: NextItems = (done, most) => itemsOf(kept, done, most).map(toElements);
   try {
+    const finding = listing.collection?.hidden ? collection.findingHidden() : undefined;
+    while (finding && !briefly(() => finding.next().done)) await nextTurn();
     return await encode(shape, count, next, version, nextTurn, allowance);
   } finally {
     collection.release();

@@ -134,6 +134,22 @@ test('an expired field gives its hash a new revision, and the last one deletes i
   assert.deepEqual(changes, ['hexpired 3', 'hexpired 4', 'delete 4']);
 });
 
+test('a kept hash finds many expired fields in steps, while the log removes them', () => {
+  const machine = new Machine(2 ** 30);
+  machine.apply(putFor('h', ['kept'], 0), putFor('h', times(5_000, String), 10));
+  machine.nowMs += 10;
+  machine.apply();
+  const kept = machine.inner.read(utf8('h'))!.collection!.keep();
+  assert.equal(kept.hidden, 4_000);
+  for (const _ of kept.findingHidden()) machine.apply();
+  assert.equal(machine.inner.read(utf8('h'))!.collection!.hidden, 1_000);
+  assert.deepEqual(
+    kept.range(0, 9).map(({ member }) => fromUtf8(member)),
+    ['kept'],
+  );
+  kept.release();
+});
+
 test('a full cache refuses new times, and takes changed ones', () => {
   const machine = new Machine(40_000, 'none');
   const names = times(100, (at) => `field ${at}`.padEnd(100));

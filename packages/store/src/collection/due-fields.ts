@@ -1,4 +1,4 @@
-import type { Collection, Item } from '@dcache/base';
+import { type Collection, finish, type Item, type Steps } from '@dcache/base';
 import type { Items } from './items.js';
 
 /** Number of times that are read at once. */
@@ -44,21 +44,24 @@ export class DueFields {
 
   /** The number of expired fields before the other field with this rank, by binary search. */
   #countBefore(rank: number): number {
-    this.#ranks ??= this.#findRanks();
+    const ranks = this.#ranks ?? finish(this.findingRanks());
     let [low, high] = [0, this.count];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#ranks[middle]! - middle <= rank) low = middle + 1;
+      if (ranks[middle]! - middle <= rank) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  #findRanks(): Uint32Array {
+  *findingRanks(): Steps<Uint32Array> {
     const ranks = new Uint32Array(this.count);
-    for (let at = 0; at < this.count; )
+    for (let at = 0; at < this.count; ) {
+      if (at > 0) yield;
       for (const { member } of this.#times.range(at, Math.min(STEP_ITEMS, this.count - at)))
         ranks[at++] = this.#fields.rankOf(member)!;
-    return ranks.sort();
+    }
+    this.#ranks = ranks.sort();
+    return ranks;
   }
 }

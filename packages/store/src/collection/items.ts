@@ -4,7 +4,7 @@ import type { CollectionDraft, Item, Ranks } from '@dcache/base';
 export interface Items
   extends Omit<
     CollectionDraft,
-    'at' | 'keep' | 'draft' | 'become' | 'expiring' | 'firstExpiryMs' | 'expiryOf' | 'asOf' | 'expire'
+    'at' | 'keep' | 'draft' | 'become' | 'expiring' | 'hidden' | 'firstExpiryMs' | 'expiryOf' | 'asOf' | 'expire'
   > {
   /** As in `Collection`, but `count` is at least 1, and there is an item at `rank`. */
   range(rank: number, count: number, step?: 1 | -1): Item[];

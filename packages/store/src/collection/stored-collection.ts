@@ -80,6 +80,14 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
     return this.#times?.size ?? 0;
   }
 
+  get hidden(): number {
+    return this.#due?.count ?? 0;
+  }
+
+  *findingHidden(): Steps<void> {
+    if (this.#due) yield* this.#due.findingRanks();
+  }
+
   get firstExpiryMs(): number {
     return this.#times?.at(0)?.score ?? 0;
   }

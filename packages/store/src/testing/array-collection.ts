@@ -74,6 +74,9 @@ export class ArrayCollection implements CollectionDraft, KeptCollection {
   /** `fields.test.ts` of `@dcache/state` has a model of expiry times. */
   readonly expiring = 0;
   readonly firstExpiryMs = 0;
+  readonly hidden = 0;
+
+  *findingHidden(): Steps<void> {}
 
   expiryOf(): number {
     return 0;
