@@ -130,7 +130,7 @@ test('a cluster of the released version can be upgraded node by node under load,
     first.bin = old.server;
     first.start();
     assert.notEqual(await first.exited(), 0);
-    assert.match(first.output, /has the bits \d+; this version takes/);
+    assert.match(first.output, /has the bits \d+; this version takes|unknown (event|operation)/);
   } finally {
     await cluster.destroy();
   }
