@@ -60,7 +60,7 @@ export async function main(args: readonly string[]): Promise<number | undefined>
     process.on('SIGHUP', () => server.reload());
     await server.start();
     if (isForPeople && logger.isLevelEnabled('info'))
-      output.write(startMessage(options, server.rpcAddr, version, server.status().cluster));
+      output.write(startMessage(options, server.rpcAddr, version, server.status().cluster, server.redisPorts));
   } catch (error) {
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;

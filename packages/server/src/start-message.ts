@@ -1,6 +1,7 @@
 import { type Address, formatAddress, isUnspecified, parseAddress } from '@dcache/base';
 import { parseEngine } from './settings/engine-address.js';
 import { defaultAddr, type ServerOptions } from './settings/options.js';
+import { type RedisPorts, redisPorts } from './settings/redis-ports.js';
 
 const formatNode = ({ host, port }: Address): string => formatAddress(host, port);
 
@@ -13,6 +14,7 @@ export function startMessage(
   rpcAddr: string,
   version: string,
   cluster: string | undefined,
+  ports: RedisPorts = {},
 ): string {
   const {
     id,
@@ -39,6 +41,8 @@ export function startMessage(
     lines.push(['page', `${url}/-/`]);
   }
   if (grpc) lines.push(['client', `dcache-client --addr ${rpcAddr}${serverTlsCertFile ? ' --tls' : ''} servers`]);
+  const flags = redisPorts.flatMap(({ role, flag }) => (ports[role] ? `--${flag} ${ports[role]}` : []));
+  if (flags.length > 0) lines.push(['redis', flags.join(', ')]);
   if (engine) lines.push(['data', `in the engine at ${parseEngine(engine).nodes.map(formatNode).join()}`]);
   else {
     lines.push(['join', `dcache --join ${joinAt} …`]);

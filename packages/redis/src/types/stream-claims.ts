@@ -24,7 +24,7 @@ function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
 
 /** Whether its consumer keeps an entry, because it was delivered after `sinceMs`. No one keeps a deleted entry. */
 function isKept(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
-  return deliveredMs > sinceMs && stream.countOf(id, id) > 0;
+  return deliveredMs > sinceMs && stream.hasEntry(id);
 }
 
 /** Gives a pending entry to a consumer. Returns the reply for it, or undefined if the entry was deleted. */

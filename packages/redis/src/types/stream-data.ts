@@ -117,6 +117,10 @@ export class Stream {
     return found && { id, fields: readFields(found.value) };
   }
 
+  hasEntry(id: StreamId): boolean {
+    return this.#collection?.has(entryKey(id)) ?? false;
+  }
+
   /** The number of entries from `from` to `to`. */
   countOf(from: StreamId, to: StreamId): number {
     return from > to ? 0 : this.#count(entryKey(from), entryKey(to), true);

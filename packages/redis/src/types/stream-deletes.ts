@@ -55,7 +55,7 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     if (mode === 'ACKED' && (groups.some(({ lastId }) => lastId < id) || pendingIn(id).length > 0))
       return Outcome.needed;
     if (mode === 'DELREF') for (const [group, one] of pendingIn(id)) stream.removePending(group, one);
-    const exists = stream.countOf(id, id) > 0;
+    const exists = stream.hasEntry(id);
     if (exists) deleted.push(id);
     return exists || own ? Outcome.deleted : Outcome.missing;
   };

@@ -11,6 +11,7 @@ import type { ServerStatus } from '../observe/status.js';
 import type { ServerContext } from '../server-context.js';
 import { parseEngine } from '../settings/engine-address.js';
 import type { ServerOptions } from '../settings/options.js';
+import type { RedisPorts } from '../settings/redis-ports.js';
 import type { WatchSource } from '../watch/watch-service.js';
 import { EngineAdmin } from './engine-admin.js';
 import { EngineCache } from './engine-cache.js';
@@ -78,6 +79,11 @@ export class EngineServer {
   /** `host:port` for clients; empty before `start`. */
   get rpcAddr(): string {
     return this.#rpcAddr;
+  }
+
+  /** As `Server.redisPorts`. */
+  get redisPorts(): RedisPorts {
+    return this.#apiServer.redisPorts;
   }
 
   /** Whether the engine can be reached. */
