@@ -25,7 +25,8 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   watch.setTimeout(answerMs, () => watch.destroy());
   const answer = await Promise.race([closed, new Promise<Buffer>((resolve) => watch.on('data', resolve))]);
   watch.setTimeout(0);
-  if (answer?.toString().startsWith('+'))
+  // A node without a leader is still the node of this host.
+  if (/^(\+|-CLUSTERDOWN)/.test(String(answer)))
     return { closed, relay: (client) => relay(client, dial(true)), close: () => void watch.destroy() };
   watch.destroy();
   if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
