@@ -19,7 +19,7 @@ describe('pipelined scripts', ofCluster, () => {
   let wire: RespWire;
 
   before(async () => {
-    cluster = await Cluster.start(3, ['--resp', '--script-timeout', '200ms']);
+    cluster = await Cluster.start(3, ['--resp', '--max-value-bytes', '1mb', '--script-timeout', '200ms']);
     wires = cluster.nodes.map(({ rpcPort }) => new RespWire(rpcPort));
     wire = wires[1]!;
   });
@@ -150,7 +150,14 @@ describe('pipelined scripts in a small cache', ofCluster, () => {
     eviction: readonly string[],
     use: (wires: readonly RespWire[]) => Promise<void>,
   ): Promise<void> {
-    const cluster = await Cluster.start(1, ['--resp', '--max-bytes', '1048576', ...eviction]);
+    const cluster = await Cluster.start(1, [
+      '--resp',
+      '--max-value-bytes',
+      '1mb',
+      '--max-bytes',
+      '1048576',
+      ...eviction,
+    ]);
     const wires = [0, 1].map(() => new RespWire(cluster.nodes[0]!.rpcPort));
     try {
       // A connection runs few commands at once until it knows that their replies are small.
