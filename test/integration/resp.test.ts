@@ -283,7 +283,7 @@ test('tokens can be used as passwords', async () => {
     for (const field of ['qbuf', 'qbuf-free', 'argv-mem', 'multi-mem', 'obl', 'oll', 'omem', 'tot-mem', 'redir'])
       assert.match(info, new RegExp(` ${field}=-?\\d+ `));
     assert.match(info, new RegExp(` laddr=127\\.0\\.0\\.1:${node.rpcPort} `));
-    assert.equal(await wire.send('EVAL', 'return redis.REDIS_VERSION_NUM', '0'), ':458767\r\n');
+    assert.equal(await wire.send('EVAL', 'return redis.REDIS_VERSION_NUM', '0'), ':459776\r\n');
   } finally {
     wire.close();
     await node.kill();
