@@ -152,11 +152,18 @@ export const serverBugs = [
     edits: [['if (settled)\n                await settled;', 'settled?.catch(() => {});']],
   },
   {
-    name: 'appends-jobs-of-an-earlier-term',
-    story: 'a leader that is elected again appends a script that its sender has given up and runs again',
-    file: 'server/dist/log/group-commit.js',
+    name: 'ignores-receipts',
+    story: 'a node runs a script again although the log has its result',
+    file: 'redis/dist/execution/sent-jobs.js',
     simulation: 'scripts',
-    edits: [['one.term !== undefined && one.term !== term', 'false']],
+    edits: [['this.#requests.size === 0 ||', 'true ||']],
+  },
+  {
+    name: 'overtakes-a-failed-write',
+    story: 'a pipeline continues after a write that has failed without a leader',
+    file: 'redis/dist/connection/dispatch.js',
+    simulation: 'scripts',
+    edits: [['isRefused && isWriting', 'false && isWriting']],
   },
   {
     name: 'believes-gossip',

@@ -16,6 +16,7 @@ import { type Fault, faults } from './faults.js';
 import { Machine } from './machine.js';
 import { Network } from './network.js';
 import { Outages } from './outages.js';
+import { Pipelines } from './pipelines.js';
 import { Watchers } from './watchers.js';
 import { isCounter, Workload } from './workload.js';
 
@@ -66,7 +67,11 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
   }
   const arena = new Arena(network, machines.slice(0, 3), machines[3]!, random);
   const workload = new Workload(machines, new SeededRandom(seed + 1));
-  arena.onLoss = () => workload.lose();
+  const pipelines = new Pipelines(machines);
+  arena.onLoss = () => {
+    workload.lose();
+    pipelines.lose();
+  };
   const watchers = new Watchers(arena.machines);
   const outages = new Outages();
   const mode = isDurable ? 'durable' : 'memory';
@@ -75,6 +80,7 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
     await arena.begin();
     const startMs = performance.now();
     workload.start();
+    pipelines.start();
     watchers.start();
     const order = deck(possible, random);
     while (performance.now() - startMs < minutes * 60_000 && failure === undefined) {
@@ -88,7 +94,7 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
       await arena.whole();
       outages.add(name, fromMs, performance.now());
     }
-    await workload.stop();
+    await Promise.all([workload.stop(), pipelines.stop()]);
     await arena.level();
     await watchers.stop();
   } catch (error) {
@@ -102,7 +108,8 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
   console.log(
     `\n${watchers.changes} changes were told to watches, ${watchers.gaps} times with a gap that they were told of`,
   );
-  failure ??= watchers.judge();
+  console.log(`${pipelines.count} pipelines were checked for their order`);
+  failure ??= watchers.judge() ?? pipelines.judge();
   if (failure !== undefined) console.log(`failed: ${failure}`);
   return judge(workload) && failure === undefined;
 }

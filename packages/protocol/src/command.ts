@@ -408,7 +408,15 @@ export interface CommandHandler {
 export interface WriteReceiver {
   resolve(reply: Reply): void;
   reject(error: unknown): void;
+  /**
+   * For a transaction: called on this node while it applies the writes, before each of them and after the last one. `resolve` follows
+   * these calls. They are missing if the node gets the writes in a snapshot. It must neither throw nor write.
+   */
+  readonly observe?: WriteObserver | undefined;
 }
+
+/** `applied` is the number of writes that the entries contain. `stampMs` is log time. */
+export type WriteObserver = (applied: number, find: (key: Uint8Array) => Found | undefined, stampMs: number) => void;
 
 export interface RequestOptions {
   /**

@@ -51,6 +51,7 @@ export {
   type TransactionWrite,
   takesSession,
   type UpdateCommand,
+  type WriteObserver,
   type WriteReceiver,
   withSession,
 } from './command.js';
@@ -138,12 +139,16 @@ export {
   decodeJobResults,
   encodeJobRequest,
   encodeJobResults,
-  type JobKind,
-  type JobOutcome,
+  hasEarlierForm,
+  type JobForm,
   type JobRequest,
+  type JobResult,
   type JobResults,
+  type JobStep,
   type RemoteCommand,
   type RemoteJob,
+  requestOfResults,
+  type StepOutcome,
 } from './resp/job-codec.js';
 export {
   encodeRespReply,

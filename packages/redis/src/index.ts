@@ -5,7 +5,7 @@
  * Each folder imports only those before it: `node` (interfaces), `syntax` (arguments), `shared` (the state of all connections), `command`
  * (what a command is), `execution` (how it runs), `types`, `rdb`, `scripts` and `admin` (the commands), `connection` (sockets and replies).
  *
- * Read next: `command/command.ts`, `types/hashes.ts`, `connection/connection.ts` and `execution/run.ts`.
+ * Read next: `command/command.ts`, `types/hashes.ts`, `connection/connection.ts` and `execution/step-queue.ts`.
  */
 export { percentiles } from './admin/latency.js';
 export {
@@ -22,8 +22,8 @@ export {
 export { RespConnection } from './connection/connection.js';
 export { RespApi, respServerOf } from './connection/resp-api.js';
 export { commands, definitions } from './connection/table.js';
-export { runCommand } from './execution/run.js';
-export type { RespCache, RespData } from './node/cache.js';
+export { runCommand } from './execution/step-queue.js';
+export type { RespCache, RespData, Transact } from './node/cache.js';
 export type { JobLink, RespRelay, SendResults } from './node/peers.js';
 export { crc64 } from './rdb/crc64.js';
 export { type Dumped, dumpCollection, dumpString, latest, libraryType, readDump } from './rdb/payload.js';

@@ -1,15 +1,12 @@
 /** The parts that an I/O thread uses. They do not load the other commands. */
 export type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from './command/command.js';
-export { type Claim, claimOf } from './connection/key-claims.js';
-export { type EndCommand, maxAheadBytes, Pipeline } from './connection/pipeline.js';
-export type { Slot } from './connection/reply-queue.js';
-export { UnreadReplies } from './connection/unread-replies.js';
-export { maxNow } from './execution/run.js';
+export { maxAheadBytes, UnreadReplies } from './connection/unread-replies.js';
+export { maxNow } from './execution/reads.js';
 export { singleWrite } from './execution/single-write.js';
 export { Accounting } from './shared/accounting.js';
 export { beginsWithGet, GetFastPath } from './shared/get-fast-path.js';
 export { textOf } from './syntax/arguments.js';
-export { toError } from './syntax/errors.js';
+export { isUnavailable, toError } from './syntax/errors.js';
 export { keysIn } from './syntax/key-places.js';
 export { requestReader } from './syntax/sizes.js';
 export { hasArity } from './syntax/subcommands.js';

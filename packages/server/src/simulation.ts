@@ -10,6 +10,7 @@ export {
   parseSyntax,
   RespClient,
   type RespCommand,
+  RespConnection,
   type RespServer,
   respServerOf,
   runCommand,

@@ -34,6 +34,7 @@ export {
   registerEffect,
   registerModel,
 } from './checker/model.js';
+export { faultOfReplies, faultOfValues, orderedPipeline } from './checker/pipeline-order.js';
 export { HistoryFormatError, judgeHistory, parseHistory, type RecordedHistory } from './checker/recorded.js';
 export { renderExplanation } from './checker/render.js';
 export { SearchLimitError, type SearchOptions } from './checker/search.js';

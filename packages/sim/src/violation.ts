@@ -14,6 +14,7 @@ export type Check =
   | 'lease'
   | 'linearizability'
   | 'messages'
+  | 'order'
   | 'members'
   | 'watch'
   | 'near'

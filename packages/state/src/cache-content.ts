@@ -20,6 +20,7 @@ import {
   type TransactionWrite,
   type UpdateCommand,
   UpdateType,
+  type WriteObserver,
 } from '@dcache/protocol/commands';
 import {
   canBeFull,
@@ -34,6 +35,7 @@ import type { Change, ChangeKind, ChangeListener } from './changes.js';
 import { Preparations, type Prepared } from './collections/preparations.js';
 import { lostCollectionMessage, type WarningListener } from './damage.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
+import { type Find, foundOf } from './found.js';
 import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
 import type { Keyspace, Written } from './keyspace.js';
 import { isRefused } from './refused.js';
@@ -100,6 +102,8 @@ export class CacheContent implements Keyspace {
    */
   onReceipt: ((content: Uint8Array | undefined) => void) | undefined;
   onWarning: WarningListener = () => {};
+  /** Returns the function that reads between the writes of a transaction: see `WriteReceiver`. */
+  observerOf: (command: TransactionCommand) => WriteObserver | undefined = () => undefined;
   /** The log index of the entry that is being applied, and the number of changes that it has made. */
   #index = 0;
   #place = 0;
@@ -118,6 +122,12 @@ export class CacheContent implements Keyspace {
   get entries(): Store {
     return this.store;
   }
+
+  /** The entry of a key in the current state. */
+  readonly find: Find = (key) => {
+    const entry = this.store.get(key);
+    return entry && foundOf(entry);
+  };
 
   set onChange(listener: ChangeListener | undefined) {
     this.#onChange = listener;
@@ -215,14 +225,18 @@ export class CacheContent implements Keyspace {
       const failed = failedCondition(this, checks[i]!.key, checks[i]!.condition);
       if (failed) return { ...failed, count: i };
     }
+    const observe = this.observerOf(command);
+    let applied = 0;
     const apply = (write: TransactionWrite): Reply => {
       this.#keepLibraries();
+      observe?.(applied++, this.find, this.stampMs);
       return this.#apply(write);
     };
     // Earlier versions apply each write that fits, and nodes of one cluster must agree.
     const atomic = atomicOf(command);
     const isWhole = atomic && canBeFull(this.eviction) && this.level >= collectionsLevel;
     const results = isWhole ? applyWhole(this, writes, atomic, apply) : writes.map(apply);
+    observe?.(writes.length, this.find, this.stampMs);
     // Nothing was done.
     if (isWhole && results.length > 0 && results.every(isRefused))
       return { type: ReplyType.ok, revision: this.revision, results };

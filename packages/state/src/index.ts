@@ -20,7 +20,7 @@ export type { Change, ChangeKind, ChangeListener } from './changes.js';
 export { asValue, maxJsonBytes } from './collections/collection-json.js';
 export { partOf, selectedRanks } from './collections/derived-items.js';
 export { ranksOf } from './collections/items.js';
-export { movedItems } from './collections/moved-items.js';
+export { fewItems, movedItems } from './collections/moved-items.js';
 export { Preparations } from './collections/preparations.js';
 export { randomRanks } from './collections/random-ranks.js';
 export { type Sorting, type SortRules, sortableTypes, sortingElements } from './collections/sorted-elements.js';

@@ -30,7 +30,6 @@ import type { Preparations } from './collections/preparations.js';
 import { damageMessage, leftOutMessage, type WarningListener } from './damage.js';
 import { keyCountOf } from './database-content.js';
 import { Directory } from './directory.js';
-import { foundOf } from './found.js';
 import { IdempotencyTable } from './sessions/idempotency-table.js';
 import { SessionTable } from './sessions/session-table.js';
 import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
@@ -149,6 +148,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onReceipt = listener;
   }
 
+  /** See `CacheContent.observerOf`. */
+  set observerOf(find: CacheContent['observerOf']) {
+    this.#content.observerOf = find;
+  }
+
   /** Called if an entry of the log or a snapshot is damaged, but can be used, and for the first lost collection. */
   set onWarning(listener: WarningListener) {
     this.#content.onWarning = listener;
@@ -180,8 +184,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
 
   /** The entry of a key in the current state. */
   read(key: Uint8Array): Found | undefined {
-    const entry = this.store.get(key);
-    return entry && foundOf(entry);
+    return this.#content.find(key);
   }
 
   snapshot(): StateMachineSnapshot {

@@ -1,19 +1,26 @@
-import { ByteReader, ByteWriter } from '@dcache/base';
+import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
+import { readChecks, writeChecks } from '../check-codec.js';
+import type { Check } from '../command.js';
 import { DcacheError } from '../errors.js';
+import { smallBytes } from '../limits.js';
 import { readError } from '../reply-codec.js';
-import { RespEncoded, RespError } from './reply.js';
+import { encodeRespReply, nullArray, RespDouble, RespEncoded, RespError, type RespReply, RespSimple } from './reply.js';
 
 /*
- * The messages with which a node gives the scripts and transactions of its clients to the leader:
+ * The messages with which a node gives the jobs of its clients to the leader:
  *
  *   request   number:varint | term:varint | nonce:u64 | count:varint | count x job      (without jobs: ends an earlier one)
- *   job       kind:u8 | version:u8 | count:varint | count x (database:u8 | count:varint | count x argument:bytes)
- *   results   nonce:u64 | number:varint | isEnd:u8 | count:varint | count x (job:varint | outcome)
- *   outcome   0:u8 | count:varint | count x reply    or    1:u8 | error:text    or    2:u8 | code:text | message:text
- *             or    3:u8 (declined)
- *   reply     0:u8 | RESP:bytes    or    1:u8 | error:text
+ *   job       3:u8 | version:u8 | flags:u8 | maxBytes:varint | count:varint | count x (kind:u8 | commands | checks)
+ *   commands  count:varint | count x (database:u8 | count:varint | count x argument:bytes)
+ *   results   nonce:u64 | number:varint | isEnd:u8 | count:varint | count x (job:varint | result)
+ *   result    4:u8 | lacksScript:u8 | neededBytes:varint | revision:varint | count:varint | count x revision:varint
+ *             | count:varint | count x outcome    or    2:u8 | code:text | message:text (the job has failed)
+ *   outcome   tag:u8 | what `Tag` describes
  *
- * `results` is also the content of a receipt in the log.
+ * `results` is also the content of a receipt in the log. A job of version 0.2.0 has one step:
+ *
+ *   job       kind:u8 | version:u8 | commands
+ *   result    0:u8 | count:varint | count x outcome    or    1:u8 | error:text    or    2:u8 as above    or    3:u8 (not run)
  */
 
 export interface RemoteCommand {
@@ -21,16 +28,33 @@ export interface RemoteCommand {
   readonly args: readonly Uint8Array[];
 }
 
-/** A single command, those of a transaction, or pipelined ones, of which the leader may run only the first. */
-export type JobKind = 'single' | 'transaction' | 'pipeline';
+// Append only: the places are the protocol.
+const kinds = ['single', 'transaction', 'part', 'wait'] as const;
 
-const kinds: readonly JobKind[] = ['single', 'transaction', 'pipeline'];
-
-/** `version` is that of the protocol of the client. */
-export interface RemoteJob {
-  readonly kind: JobKind;
-  readonly version: 2 | 3;
+/**
+ * One command, or those between MULTI and EXEC. `part` is the next part of a command that has several. `wait` is a command that
+ * waits on the leader until there are items; it is the only step of its job.
+ */
+export interface JobStep {
+  readonly kind: (typeof kinds)[number];
   readonly commands: readonly RemoteCommand[];
+  /** The keys of WATCH. */
+  readonly watched: readonly Check[];
+}
+
+/** Consecutive commands of one connection. */
+export interface RemoteJob {
+  readonly steps: readonly JobStep[];
+  /** The version of the protocol of the client. */
+  readonly version: 2 | 3;
+  /** The memory that the sender has for the replies. */
+  readonly maxBytes: number;
+  /** The job shares no transaction with others, so that its result has the revisions of its writes. */
+  readonly isAlone: boolean;
+  /** The job has the text of each script that the sender knows, instead of its digest. */
+  readonly hasTexts: boolean;
+  /** The job and its result have the form of version 0.2.0. */
+  readonly isEarlier: boolean;
 }
 
 export interface JobRequest {
@@ -42,77 +66,222 @@ export interface JobRequest {
   readonly jobs: readonly RemoteJob[];
 }
 
-/** `declined` means that the leader did nothing. */
-export type JobOutcome = readonly (RespEncoded | RespError)[] | RespError | DcacheError | 'declined';
+/** The reply to a step, or the error that has undone it. */
+export type StepOutcome = RespReply | DcacheError;
 
-export interface JobResults {
+export interface JobResult {
+  /** One for each step that has run. The leader did nothing with the steps after them. */
+  readonly outcomes: readonly StepOutcome[];
+  /** The reply to the next step needs this much memory. */
+  readonly neededBytes?: number | undefined;
+  /** The next step has the digest of a script that the leader does not know. */
+  readonly lacksScript?: boolean | undefined;
+  /** The revision of the cache after the writes of the job. */
+  readonly revision?: number | undefined;
+  /** For `isAlone`. */
+  readonly revisions?: readonly number[] | undefined;
+}
+
+export interface JobResults<Form = unknown> {
   readonly nonce: number;
   readonly number: number;
   /** The leader will do nothing more for this request. */
   readonly isEnd: boolean;
-  readonly outcomes: readonly (readonly [job: number, outcome: JobOutcome])[];
+  readonly results: readonly (readonly [job: number, result: JobResult | DcacheError, form: Form])[];
+}
+
+/** What the encoding of a result depends on. */
+export type JobForm = Pick<RemoteJob, 'steps' | 'version' | 'isEarlier'>;
+
+// Append only: these numbers are the protocol.
+const Tag = {
+  encoded: 0,
+  error: 1,
+  fault: 2,
+  list: 3,
+  nullArray: 4,
+  integer: 5,
+  bulk: 6,
+  double: 7,
+  nil: 8,
+  simple: 9,
+} as const;
+const ResultTag = { replies: 0, error: 1, failed: 2, notRun: 3, steps: 4 } as const;
+const stepsKind = 3;
+
+/** Whether a leader of version 0.2.0 can run the first step of a job. */
+export function hasEarlierForm({ steps: [step], isAlone, hasTexts }: RemoteJob): boolean {
+  return kinds.indexOf(step!.kind) < 2 && step!.watched.length === 0 && !isAlone && !hasTexts;
 }
 
 export function encodeJobRequest({ number, term, nonce, jobs }: JobRequest): Uint8Array {
   const writer = new ByteWriter(1_024).varint(number).varint(term).u64(nonce).varint(jobs.length);
-  for (const { kind, version, commands } of jobs) {
-    writer.u8(kinds.indexOf(kind)).u8(version).varint(commands.length);
-    for (const { database, args } of commands) {
-      writer.u8(database).varint(args.length);
-      for (const one of args) writer.bytes(one);
+  for (const { steps, version, maxBytes, isAlone, hasTexts, isEarlier } of jobs) {
+    if (isEarlier) {
+      writeCommands(writer.u8(kinds.indexOf(steps[0]!.kind)).u8(version), steps[0]!.commands);
+      continue;
+    }
+    const flags = Number(isAlone) | (Number(hasTexts) << 1);
+    writer.u8(stepsKind).u8(version).u8(flags).varint(maxBytes).varint(steps.length);
+    for (const { kind, commands, watched } of steps) {
+      writeCommands(writer.u8(kinds.indexOf(kind)), commands);
+      writeChecks(writer, watched, false);
     }
   }
   return writer.finish();
+}
+
+function writeCommands(writer: ByteWriter, commands: readonly RemoteCommand[]): void {
+  writer.varint(commands.length);
+  for (const { database, args } of commands) {
+    writer.u8(database).varint(args.length);
+    for (const one of args) writer.bytes(one);
+  }
 }
 
 /** The arguments are views of `bytes`. Throws a `BytesError`. */
 export function decodeJobRequest(bytes: Uint8Array): JobRequest {
   const reader = new ByteReader(bytes);
   const [number, term, nonce] = [reader.varint(), reader.varint(), reader.u64()];
-  const jobs = reader.many(() => ({
-    kind: kinds[reader.u8()] ?? 'single',
-    version: reader.u8() === 3 ? (3 as const) : (2 as const),
-    commands: reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) })),
-  }));
-  return { number, term, nonce, jobs };
+  return { number, term, nonce, jobs: reader.many(() => readJob(reader)) };
 }
 
-export function encodeJobResults({ nonce, number, isEnd, outcomes }: JobResults): Uint8Array {
-  const writer = new ByteWriter(256).u64(nonce).varint(number).u8(Number(isEnd)).varint(outcomes.length);
-  for (const [job, outcome] of outcomes) {
+function readJob(reader: ByteReader): RemoteJob {
+  const kind = reader.u8();
+  const version = reader.u8() === 3 ? 3 : 2;
+  const readCommands = (): RemoteCommand[] =>
+    reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) }));
+  if (kind < stepsKind) {
+    const commands = readCommands();
+    // Of a pipeline, which has the kind 2, the leader may run only the first command.
+    const step: JobStep =
+      kind === 1
+        ? { kind: 'transaction', commands, watched: [] }
+        : { kind: 'single', commands: commands.slice(0, 1), watched: [] };
+    return { steps: [step], version, maxBytes: smallBytes, isAlone: false, hasTexts: false, isEarlier: true };
+  }
+  const [flags, maxBytes] = [reader.u8(), reader.varint()];
+  const steps = reader.many(() => {
+    const stepKind = kinds[reader.u8()];
+    if (!stepKind) throw new BytesError('a job has a step of an unknown kind');
+    return { kind: stepKind, commands: readCommands(), watched: readChecks(reader, false) };
+  });
+  return { steps, version, maxBytes, isAlone: (flags & 1) !== 0, hasTexts: (flags & 2) !== 0, isEarlier: false };
+}
+
+export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<JobForm>): Uint8Array {
+  const writer = new ByteWriter(256).u64(nonce).varint(number).u8(Number(isEnd)).varint(results.length);
+  for (const [job, result, form] of results) {
     writer.varint(job);
-    if (outcome === 'declined') writer.u8(3);
-    else if (outcome instanceof RespError) writer.u8(1).text(outcome.message);
-    else if (outcome instanceof DcacheError) writer.u8(2).text(outcome.code).text(outcome.message);
+    if (result instanceof DcacheError) writeOutcome(writer, result, form.version);
+    else if (form.isEarlier) writeEarlierResult(writer, result, form);
     else {
-      writer.u8(0).varint(outcome.length);
-      for (const reply of outcome) {
-        if (reply instanceof RespError) writer.u8(1).text(reply.message);
-        else writer.u8(0).bytes(Buffer.concat(reply.parts));
-      }
+      const { outcomes, lacksScript = false, neededBytes = 0, revision = 0, revisions = [] } = result;
+      writer.u8(ResultTag.steps).u8(Number(lacksScript)).varint(neededBytes).varint(revision).varint(revisions.length);
+      for (const one of revisions) writer.varint(one);
+      writer.varint(outcomes.length);
+      for (const one of outcomes) writeOutcome(writer, one, form.version);
     }
   }
-  return writer.copy();
+  return writer.finish();
 }
 
-/** Throws a `BytesError`. */
-export function decodeJobResults(bytes: Uint8Array): JobResults {
+function writeEarlierResult(writer: ByteWriter, { outcomes }: JobResult, { steps, version }: JobForm): void {
+  const [outcome] = outcomes;
+  if (outcomes.length === 0) writer.u8(ResultTag.notRun);
+  else if (outcome instanceof DcacheError) writeOutcome(writer, outcome, version);
+  else {
+    const isList = steps[0]!.kind === 'transaction' && Array.isArray(outcome);
+    if (steps[0]!.kind === 'transaction' && !isList) return writeOutcome(writer, outcome, version);
+    const replies: readonly RespReply[] = isList ? outcome : [outcome];
+    writer.u8(ResultTag.replies).varint(replies.length);
+    for (const reply of replies)
+      if (reply instanceof RespError) writeOutcome(writer, reply, version);
+      else writer.u8(Tag.encoded).bytes(encodeRespReply(reply, version));
+  }
+}
+
+/** The sender looks into lists, numbers and bytes, so these keep their structure. */
+function writeOutcome(writer: ByteWriter, outcome: StepOutcome, version: 2 | 3): void {
+  if (outcome instanceof Uint8Array) writer.u8(Tag.bulk).bytes(outcome);
+  else if (typeof outcome === 'string') writer.u8(Tag.bulk).text(outcome);
+  else if (outcome instanceof RespSimple) writer.u8(Tag.simple).text(outcome.text);
+  else if (outcome === undefined) writer.u8(Tag.nil);
+  else if (outcome === nullArray) writer.u8(Tag.nullArray);
+  else if (typeof outcome === 'number' && Number.isSafeInteger(outcome) && outcome >= 0)
+    writer.u8(Tag.integer).varint(outcome);
+  else if (Array.isArray(outcome)) {
+    writer.u8(Tag.list).varint(outcome.length);
+    for (const one of outcome) writeOutcome(writer, one, version);
+  } else if (outcome instanceof RespError) writer.u8(Tag.error).text(outcome.message);
+  else if (outcome instanceof DcacheError) writer.u8(Tag.fault).text(outcome.code).text(outcome.message);
+  else if (outcome instanceof RespDouble && outcome.text === undefined) writer.u8(Tag.double).f64(outcome.value);
+  else writer.u8(Tag.encoded).bytes(encodeRespReply(outcome, version));
+}
+
+/** The number of the request that results belong to. Throws a `BytesError`. */
+export function requestOfResults(bytes: Uint8Array): Pick<JobResults, 'nonce' | 'number'> {
+  const reader = new ByteReader(bytes);
+  return { nonce: reader.u64(), number: reader.varint() };
+}
+
+/** `formOf` returns the job at a place of the request. The replies are views of `bytes`. Throws a `BytesError`. */
+export function decodeJobResults(bytes: Uint8Array, formOf: (job: number) => JobForm | undefined): JobResults {
   const reader = new ByteReader(bytes);
   const [nonce, number, isEnd] = [reader.u64(), reader.varint(), reader.u8() === 1];
-  return { nonce, number, isEnd, outcomes: reader.many(() => [reader.varint(), readOutcome(reader)] as const) };
+  const results = reader.many(() => {
+    const job = reader.varint();
+    return [job, readResult(reader, formOf(job)), undefined] as const;
+  });
+  return { nonce, number, isEnd, results };
 }
 
-function readOutcome(reader: ByteReader): JobOutcome {
+function readResult(reader: ByteReader, form: JobForm | undefined): JobResult | DcacheError {
   switch (reader.u8()) {
-    case 0:
-      return reader.many(() =>
-        reader.u8() === 1 ? new RespError(reader.text()) : new RespEncoded([new Uint8Array(reader.bytes())]),
-      );
-    case 1:
-      return new RespError(reader.text());
-    case 2:
+    case ResultTag.steps: {
+      const [lacksScript, neededBytes, revision] = [reader.u8() === 1, reader.varint(), reader.varint()];
+      const revisions = reader.many(() => reader.varint());
+      return { lacksScript, neededBytes, revision, revisions, outcomes: reader.many(() => readOutcome(reader)) };
+    }
+    case ResultTag.replies: {
+      const replies = reader.many(() => readOutcome(reader) as RespReply);
+      return { outcomes: form?.steps[0]?.kind === 'transaction' ? [replies] : replies };
+    }
+    case ResultTag.error: {
+      const message = reader.text();
+      return { outcomes: message.startsWith('NOSCRIPT') ? [] : [new RespError(message)] };
+    }
+    case ResultTag.failed:
       return readError(reader);
     default:
-      return 'declined';
+      return { outcomes: [] };
+  }
+}
+
+function readOutcome(reader: ByteReader): StepOutcome {
+  const tag = reader.u8();
+  switch (tag) {
+    case Tag.encoded:
+      return new RespEncoded([reader.bytes()]);
+    case Tag.error:
+      return new RespError(reader.text());
+    case Tag.fault:
+      return readError(reader);
+    case Tag.list:
+      return reader.many(() => readOutcome(reader) as RespReply);
+    case Tag.nullArray:
+      return nullArray;
+    case Tag.integer:
+      return reader.varint();
+    case Tag.bulk:
+      return reader.bytes();
+    case Tag.double:
+      return new RespDouble(reader.f64());
+    case Tag.simple:
+      return new RespSimple(reader.text());
+    case Tag.nil:
+      return undefined;
+    default:
+      throw new BytesError(`the result of a job has the unknown tag ${tag}`);
   }
 }

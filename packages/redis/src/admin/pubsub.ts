@@ -74,12 +74,16 @@ function unsubscribing(name: string, kind: SubscriptionKind): Definition {
 
 function publishing(name: string, kind: 'channel' | 'shard'): Definition {
   const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
-  const publish = ([, channel, message]: Arguments, { subscriptions, relay }: RespServer): number => {
+  /** `revision` is that of the last write of the publisher. */
+  const publish = ([, channel, message]: Arguments, server: RespServer, revision: number): number => {
+    const { subscriptions, relay, messages } = server;
     checkChannel(channel!);
     // Copied, because small arguments share the memory of the received data.
     const parts = [new Uint8Array(channel!), new Uint8Array(message!)] as const;
-    relay.send({ topic, parts });
-    return subscriptions.deliver(kind, ...parts);
+    relay.send({ topic, parts: revision === 0 ? parts : [...parts, new ByteWriter(8).varint(revision).copy()] });
+    if (messages.isDue(revision)) return subscriptions.deliver(kind, ...parts);
+    messages.add(revision, message!.length, () => subscriptions.deliver(kind, ...parts));
+    return subscriptions.receivers(kind, parts[0]);
   };
   return {
     syntax: `${name} ${nameOfKind[kind]} message`,
@@ -87,11 +91,12 @@ function publishing(name: string, kind: 'channel' | 'shard'): Definition {
     summary: 'Sends a message to the subscribers on all nodes.',
     outlivesClient: true,
     right: 'write',
-    session: (args, { server }) => publish(args, server),
+    session: (args, { server, revision }) => publish(args, server, revision),
     // A script may run again, so its messages are sent only after the last run.
     runInScript: (args, { server, later }) => {
-      later(() => publish(args, server));
-      return server.subscriptions.count(kind, nameOf(args[1]!));
+      checkChannel(args[1]!);
+      later(() => publish(args, server, server.cache.revision));
+      return server.subscriptions.receivers(kind, args[1]!);
     },
   };
 }

@@ -13,7 +13,7 @@ import type {
   RespVersion,
   TransactionWrite,
 } from '@dcache/protocol';
-import type { RemoteCommand } from '@dcache/protocol/commands';
+import type { JobResult } from '@dcache/protocol/commands';
 import type { ScannedPage } from '@dcache/state';
 import type { RespCache, RespData } from '../node/cache.js';
 import type { Metrics } from '../node/metrics.js';
@@ -25,6 +25,7 @@ import type { CutOff } from '../shared/cut-off.js';
 import type { EncodingLimits } from '../shared/encodings.js';
 import type { GetFastPath } from '../shared/get-fast-path.js';
 import type { MasterWatch } from '../shared/master-watch.js';
+import type { MessageOrder } from '../shared/message-order.js';
 import type { Monitors } from '../shared/monitors.js';
 import type { Notifications } from '../shared/notifications.js';
 import type { Pause } from '../shared/pause.js';
@@ -37,7 +38,7 @@ import type { ClientTracking, TrackedClient, Tracking } from '../shared/tracking
 import type { Moved, Traffic } from '../shared/traffic.js';
 import type { UnknownCommands } from '../shared/unknown-commands.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
-import type { JobPlace } from './job-place.js';
+import type { Job } from './job.js';
 
 export type { Arguments };
 
@@ -146,7 +147,7 @@ export interface Combination {
 /** Yields when other clients may be served. */
 export type Steps = Generator<undefined, RespReply>;
 
-/** A write that is one command of the log. It needs no retry if several clients write the same key. */
+/** A write that is one command of the log, whatever its keys contain. */
 export interface WriteCommand extends CommandSpec {
   readonly kind: 'write';
   readonly right: 'write';
@@ -174,10 +175,7 @@ export interface WriteCommand extends CommandSpec {
   readonly replaceCollection?: ChangeCommand['run'];
 }
 
-/**
- * Reads entries and writes a result that depends on them, as a transaction. It is retried if another client writes the
- * same keys first.
- */
+/** Reads entries and writes a result that depends on them. The leader runs it, as a step of a job. */
 export interface ChangeCommand extends CommandSpec {
   readonly kind: 'change';
   readonly right: 'write' | RightOf;
@@ -204,23 +202,16 @@ export interface WaitPlan {
   readonly keys: readonly Uint8Array[];
   /** 0 means no limit. */
   readonly timeoutMs: number;
-  /** The number of items that one change takes at most. */
-  readonly most: number;
-  /** Called before the client begins to wait. Throws a `RespError`. */
-  readonly begin?: (entries: Pick<Entries, 'find'>) => void;
-  /**
-   * For commands that read several keys, or change nothing: runs the command again instead of `take`. Undefined if there is
-   * still nothing. Then `most` is 0.
-   */
-  readonly retry?: (client: RespClient) => Promise<RespReply>;
+  /** For a read: returns arguments that mean the same at any later time. */
+  readonly fix?: (args: Arguments, entries: Pick<Entries, 'find'>) => Arguments;
+  /** Gives the client what a key of this type has for it. Undefined if there is nothing. Throws a `RespError`. */
+  readonly serve: (entries: Entries, key: Uint8Array) => RespReply;
+  /** If a key has nothing for a client, it has nothing for others with the same group. */
+  readonly group?: string;
   /** The error if one of the keys disappears or gets another type. Without it, the client continues to wait. */
   readonly lost?: RespError;
-  /** The change that takes items from a key. */
-  readonly take: (key: Uint8Array) => Command;
-  /** Undefined if there was nothing to take. Throws a `RespError`. */
-  readonly toReply: (key: Uint8Array, reply: Reply) => RespReply;
-  /** The change that returns the items of a reply, for a client that has disconnected meanwhile. */
-  readonly giveBack?: (key: Uint8Array, reply: Reply) => TransactionWrite;
+  /** The write that returns the items of a reply, for a client that has disconnected meanwhile. */
+  readonly giveBack?: (reply: RespReply) => TransactionWrite;
 }
 
 /** Acts on the connection or the server, not on entries. */
@@ -235,6 +226,8 @@ export interface SessionCommand extends CommandSpec {
   /** Allowed for a subscriber of RESP2, which could not tell other replies from messages. */
   readonly isForSubscribers?: boolean;
   readonly run: (args: Arguments, client: RespClient) => RespReply | Promise<RespReply>;
+  /** In a transaction, it runs after the other commands. This is called before them. */
+  readonly beforeExec?: (args: Arguments, client: RespClient) => void;
   /** Needed unless the flags have `noscript`. */
   readonly runInScript?: (args: Arguments, entries: Pick<Entries, 'server' | 'later'>) => RespReply;
 }
@@ -286,7 +279,7 @@ export class RespClient implements TrackedClient {
   readonly push: (reply: RespReply) => boolean;
   /** Ends the connection after the pending replies. */
   readonly end: () => void;
-  /** Returns the memory for the reply to the command that was started last. */
+  /** Returns the memory for the reply to the session command that runs. */
   readonly openRoom: () => ReplyRoom;
   /** The address that the client has connected to. */
   readonly localAddress: string;
@@ -325,10 +318,8 @@ export class RespClient implements TrackedClient {
   isPaused = false;
   /** Set by SCRIPT DEBUG. `replace` returns the command that runs instead of the one that the client has named. */
   debugger: { replace(command: RespCommand | undefined): RespCommand | undefined; close(): void } | undefined;
-  /** Writes a command for this client. The connection may join it with others. */
-  write: (command: Command) => Promise<Reply>;
-  /** Runs a change together with others of the same pipeline. Undefined if there are none: then the caller runs it. */
-  join: (run: (entries: Entries) => unknown, command: RemoteCommand) => Promise<unknown> | undefined = () => undefined;
+  /** The revision of the cache after the last write of this client. */
+  revision = 0;
   /** `CLIENT REPLY`. */
   replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 
@@ -351,7 +342,6 @@ export class RespClient implements TrackedClient {
     this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));
     this.access = parts.access;
     this.role = parts.server.role;
-    this.write = (command) => parts.server.tracking.write(this, command);
   }
 
   get isSubscribed(): boolean {
@@ -397,6 +387,8 @@ export interface RespEngine {
   takes(command: RespCommand): boolean;
   /** The number of replicas that have every acknowledged write. */
   readonly replicas: number;
+  /** Whether the keys are spread over several servers. */
+  readonly isCluster: boolean;
   /** The number of databases. */
   readonly databases: number;
   run(command: RespCommand, args: Arguments, client: EngineUser): Promise<RespReply>;
@@ -411,6 +403,8 @@ export interface RespEngine {
 
 /** Changes the execution of commands: see `CommandFaults`. */
 export interface RespFaults {
+  /** Whether any command may get a fault. */
+  readonly isPlanned: boolean;
   run(name: string, run: () => RespReply | Promise<RespReply>, end: () => void): RespReply | Promise<RespReply>;
 }
 
@@ -446,13 +440,12 @@ export interface RespServer extends Topology {
   readonly gets: GetFastPath;
   readonly scripts: Scripts;
   readonly time: ServerTime;
-  /** Runs the changes of all clients one after the other: `job-queue.ts`. */
-  readonly jobQueue: { run<Result>(run: (entries: Entries) => Result, place?: JobPlace): Promise<Result> };
+  /** Lets the leader run a job: `jobs.ts`. */
+  readonly jobs: { run(job: Job): Promise<JobResult> };
   readonly subscriptions: Subscriptions;
+  readonly messages: MessageOrder;
   readonly tracking: Tracking;
   readonly notifications: Notifications;
-  /** Lets clients wait for items: `waits.ts`. */
-  readonly waits: { wait(plan: WaitPlan, client: RespClient): Promise<RespReply> };
   readonly masters: MasterWatch;
   readonly relay: Pick<RespRelay, 'send' | 'ask'>;
   readonly resources: Resources;

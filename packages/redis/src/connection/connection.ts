@@ -2,7 +2,6 @@ import type { Socket } from 'node:net';
 import { endWith, SocketWriter } from '@dcache/base';
 import {
   noReply,
-  queued,
   RespError,
   RespProtocolError,
   type RespReply,
@@ -11,25 +10,20 @@ import {
   RespTooLargeError,
 } from '@dcache/protocol/commands';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from '../command/command.js';
-import { runCommand } from '../execution/run.js';
+import { Step, type StepOwner } from '../execution/step.js';
+import { StepQueue } from '../execution/step-queue.js';
 import type { ReplyRoom } from '../node/resources.js';
-import { toError } from '../syntax/errors.js';
-import { withStoredKeys } from '../syntax/key-places.js';
+import { isUnavailable, toError } from '../syntax/errors.js';
 import { requestReader, tooLarge } from '../syntax/sizes.js';
 import { fullName, hasArity } from '../syntax/subcommands.js';
-import { tellMonitors } from '../types/databases.js';
-import { checked } from './admission.js';
 import { ConnectionMemory } from './connection-memory.js';
-import { fromEngine } from './engine-replies.js';
-import { type Claim, claimOf } from './key-claims.js';
-import { type EndCommand, maxAheadBytes, Pipeline } from './pipeline.js';
-import { PipelinedJobs } from './pipelined-jobs.js';
-import { PipelinedWrites } from './pipelined-writes.js';
-import { isPlain, QuickCommands, type QuickConnection } from './quick-commands.js';
-import type { ReplyQueue, Slot } from './reply-queue.js';
+import { dispatch, mayFollow } from './dispatch.js';
+import { FailedPipeline } from './failed-pipeline.js';
+import { isPlain, type QuickConnection, QuickGets } from './quick-gets.js';
+import { ReplyQueue, type Slot } from './reply-queue.js';
 import { isPaused, isTooLate, nextReplies, outlives } from './run-rules.js';
 import { commands } from './table.js';
-import { addToTransaction, refusedIn } from './transaction-queue.js';
+import { maxAheadBytes } from './unread-replies.js';
 import { runWithFaults } from './with-faults.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
@@ -43,7 +37,7 @@ const watchBytes = 256;
 /** Input of this size can contain thousands of arguments, so other clients are served after it. In bytes. */
 const largeChunkBytes = 32_768;
 
-/** One RESP connection of the main thread. */
+/** One RESP connection of the main thread. Its commands run in their order. */
 export class RespConnection implements QuickConnection {
   readonly client: RespClient;
   readonly #socket: Socket;
@@ -52,18 +46,18 @@ export class RespConnection implements QuickConnection {
   readonly #output: SocketWriter;
   readonly #memory: ConnectionMemory;
   readonly #replies: ReplyQueue;
-  readonly #pipeline: Pipeline;
-  readonly #writes: PipelinedWrites;
-  readonly #jobs: PipelinedJobs;
-  readonly #quick: QuickCommands;
+  readonly #steps: StepQueue = new StepQueue(() => this.#schedule());
+  readonly #owner: StepOwner;
+  readonly #quick: QuickGets;
+  #failed: FailedPipeline | undefined;
+  #receivedBytes = 0;
   #givesWay = false;
   #hasHeard = false;
-  /** A command that waits for those that are running. */
+  #isScheduled = false;
+  /** A command that waits for those before it. */
   #next: Arguments | undefined;
-  /** The keys of a read that starts now, but must wait for writes. */
-  #delayed: Claim | undefined;
-  /** The place of the reply to a read that has waited and runs now. */
-  #slot: Slot | undefined;
+  /** The place of the reply to a command that runs outside of the steps. Nothing else runs meanwhile. */
+  #running: Slot | undefined;
   /** The client has ended its side. It still receives its replies. */
   #isHeard = false;
   #isEnding = false;
@@ -74,8 +68,7 @@ export class RespConnection implements QuickConnection {
   constructor(socket: Socket, id: number, server: RespServer) {
     this.#socket = socket;
     this.#output = new SocketWriter(socket);
-    this.#pipeline = new Pipeline(socket, this.#writer, server, () => this.#pump());
-    this.#replies = this.#pipeline.replies;
+    this.#replies = new ReplyQueue(this.#writer, (error) => server.accounting.repliedError(error));
     this.#memory = new ConnectionMemory(
       socket,
       server.resources,
@@ -103,10 +96,8 @@ export class RespConnection implements QuickConnection {
         replies: this.#output.waitingBytes + this.#writer.length,
       }),
     });
-    this.#writes = new PipelinedWrites((command) => server.tracking.write(this.client, command));
-    this.client.write = (command) => this.#writes.write(command);
-    this.#jobs = new PipelinedJobs(this.client);
-    this.#quick = new QuickCommands(this);
+    this.#owner = { client: this.client, openRoom: () => this.#memory.openRoom(), ended: (step) => this.#ended(step) };
+    this.#quick = new QuickGets(this);
     socket.on('data', (chunk) => this.#take(chunk));
     socket.on('drain', () => {
       this.#output.flush();
@@ -130,12 +121,8 @@ export class RespConnection implements QuickConnection {
   /** Whether the state of the connection has no influence on simple commands, and nothing is pending. */
   get isPlainAndIdle(): boolean {
     const { client } = this;
-    return this.isAnswered && isPlain(client) && !client.isSubscribed && !client.server.pause.isOn;
-  }
-
-  /** Whether the socket has the replies to all commands, and the connection goes on. */
-  get isAnswered(): boolean {
-    return this.isIdle && this.#output.waitingBytes === 0 && !this.#quick.isRunning && !this.#isEnding;
+    const isAnswered = this.isIdle && this.#output.waitingBytes === 0 && !this.#quick.isReading && !this.#isEnding;
+    return isAnswered && isPlain(client) && !client.isSubscribed && !client.server.pause.isOn && !this.#failed?.isOpen;
   }
 
   /** Whether the queue of replies is empty and the client may send more. */
@@ -152,12 +139,16 @@ export class RespConnection implements QuickConnection {
 
   giveBack(bytes: Uint8Array): void {
     this.#reader.push(bytes);
-    this.#pipeline.schedule();
+    this.#schedule();
   }
 
-  /** Adds a command that runs already to the queue. Returns a function for its result. */
-  enqueue(command: RespCommand, args: Arguments, startMs: number): EndCommand {
-    return this.#pipeline.begin(this.#replies.open(), command, args, claimOf(command, args), startMs);
+  /** A write of this client has failed because the cluster is not available. The later writes of its pipeline are refused. */
+  failPipeline(): void {
+    this.#failed ??= new FailedPipeline(
+      () => ({ receivedBytes: this.#receivedBytes, isPaused: this.#socket.isPaused() }),
+      this.#schedule,
+    );
+    this.#failed.begin();
   }
 
   /** Must be called periodically. Disconnects a client that has begun a command and sent nothing since the last call. */
@@ -172,6 +163,7 @@ export class RespConnection implements QuickConnection {
   #take(chunk: Uint8Array): void {
     if (this.#isEnding) return;
     this.#hasHeard = true;
+    this.#receivedBytes += chunk.length;
     this.#memory.moved();
     const at = this.#quick.run(chunk);
     if (at === chunk.length) return;
@@ -200,34 +192,41 @@ export class RespConnection implements QuickConnection {
     this.#memory.countRequests(heldBytes, queuedBytes, missingBytes, this.#isEnding);
   }
 
-  /** Returns the memory for the reply to the command that was started last. */
+  /** Returns the memory for the reply to the command that runs outside of the steps. */
   #openRoom(): ReplyRoom {
-    const slot = this.#slot ?? this.#replies.last;
+    const slot = this.#running;
     const room = slot?.room ?? this.#memory.openRoom();
     if (slot) slot.room = room;
     return room;
   }
 
+  /** Calls `#pump` at the end of this turn. If it throws, the connection is closed. */
+  readonly #schedule = (): void => {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    process.nextTick(this.#turn);
+  };
+
+  readonly #turn = (): void => {
+    this.#isScheduled = false;
+    this.client.server.guard.run('client', this.#pump, this.destroy);
+  };
+
   /** Runs all commands that can run now. */
-  #pump(): void {
+  readonly #pump = (): void => {
+    const steps = this.#steps;
     this.#quick.release();
-    try {
-      while (!this.#isEnding && this.#makesRoom()) {
-        const args = this.#next ?? this.#read();
-        if (!args) {
-          this.#isEnding = this.#isHeard || this.#isGone;
-          break;
-        }
-        this.#next = this.#start(args) ? undefined : args;
-        if (this.#next) break;
-      }
-    } catch (error) {
-      if (!(error instanceof RespProtocolError)) throw error;
-      this.#refuse(new RespError(`ERR ${error.message}`));
-    } finally {
-      this.#writes.flush();
-      this.#jobs.flush();
+    while (!steps.isRunning && !this.#running) {
+      if (steps.hasFailed) this.failPipeline();
+      steps.hasFailed = false;
+      this.#admit();
+      const { first } = steps;
+      if (!first || this.#running) break;
+      if (this.#isGone && isTooLate(first.asked, this.#goneMs, this.client)) this.#dropSteps();
+      else if (this.#isReading()) steps.runPart();
+      else break;
     }
+    if (this.#isHeard || this.#isEnding) this.client.waiting?.leave(this.#isEnding ? 'closing' : 'end-of-input');
     if (this.#isGone) {
       this.#replies.write();
       this.#writer.take();
@@ -236,10 +235,35 @@ export class RespConnection implements QuickConnection {
     this.#hold();
     // Stop reading from a client that does not read. A little more is read, because only reading shows that a client has
     // disconnected. Otherwise it would keep its place while others wait for memory.
-    const isFull = this.#reader.heldBytes >= maxAheadBytes && (this.#next || !this.#hasRoom());
+    const isBusy = this.#next || steps.first || this.#running || !this.#hasRoom();
+    const isFull = this.#reader.heldBytes >= maxAheadBytes && isBusy;
     if (isFull || this.#givesWay || this.#memory.waitsForRequests) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#flush();
+  };
+
+  /** Admits the commands that have arrived, until one of them must wait for the others. */
+  #admit(): void {
+    try {
+      while (!this.#isEnding && !this.#running && this.#steps.hasRoom && this.#makesRoom()) {
+        const args = this.#next ?? this.#read();
+        if (!args) {
+          // A command that waits must first learn that the input has ended.
+          this.#isEnding = (this.#isHeard || this.#isGone) && !this.#steps.first;
+          return;
+        }
+        this.#next = this.#start(args) ? undefined : args;
+        if (this.#next) return;
+      }
+    } catch (error) {
+      if (!(error instanceof RespProtocolError)) throw error;
+      this.#refuse(new RespError(`ERR ${error.message}`));
+    }
+  }
+
+  #dropSteps(): void {
+    for (const step of this.#steps.clear()) step.end(noReply);
+    this.#isEnding = true;
   }
 
   /** Returns the next command. If it exceeds a limit, its reply is an error and it has no other effect. */
@@ -257,7 +281,6 @@ export class RespConnection implements QuickConnection {
   }
 
   #hasRoom(): boolean {
-    if (this.#pipeline.isFull) return false;
     if (this.#isGone) return true;
     const unreadBytes = this.#output.waitingBytes + this.#writer.length;
     return (
@@ -265,6 +288,12 @@ export class RespConnection implements QuickConnection {
       unreadBytes + this.#replies.expectedBytes <= maxUnreadBytes &&
       (!this.client.server.engine || this.#memory.fitsReply(this.#replies.lastBytes))
     );
+  }
+
+  /** Whether the client reads its replies, so that more steps may run. */
+  #isReading(): boolean {
+    this.#replies.write();
+    return this.#isGone || this.#output.waitingBytes + this.#writer.length < maxUnreadBytes;
   }
 
   /** Whether more commands may start, after the finished replies have been written. */
@@ -281,153 +310,95 @@ export class RespConnection implements QuickConnection {
     this.#end();
   }
 
-  /** Returns false if the command must wait for running ones. */
+  /** Returns false if the command must wait for earlier ones. */
   #start(args: Arguments): boolean {
     const { client } = this;
+    const { server } = client;
     const named = commands.named(args[0]!);
     const asked = client.debugger ? client.debugger.replace(named) : named;
-    // A definition may assume the number of its arguments. With another number, only `#run` sees it, and refuses it.
+    // A definition may assume the number of its arguments. With another number, only `dispatch` sees it, and refuses it.
     const command = asked && hasArity(asked.arity, args) ? asked : undefined;
-    const claim = client.transaction ? undefined : claimOf(command, args);
+    if (this.#steps.first && !mayFollow(command, client)) return false;
     if (this.#isGone && command) {
-      if (isTooLate(command, this.#goneMs, client)) this.#isEnding = true;
+      if (!client.transaction && isTooLate(command, this.#goneMs, client)) this.#isEnding = true;
       if (this.#isEnding || !outlives(command, client)) return true;
     }
     client.isPaused = command !== undefined && isPaused(command, args, client);
     if (client.isPaused) {
-      client.server.pause.afterwards(this.#pipeline.schedule);
+      server.pause.afterwards(this.#schedule);
       return false;
     }
-    const joins = (shared: Claim): boolean =>
-      this.#writes.groups.takes(command, args, shared) || this.#jobs.groups.takes(command, args, shared);
-    // Tracking and engines need the reads of a client in their place.
-    const canDelay = command?.kind === 'read' && claim && !client.tracking && !client.server.engine;
-    const isDelayed = canDelay && !this.#pipeline.isFull && this.#pipeline.delays(claim);
-    const { scripts } = this.#jobs;
-    if (scripts.holds(command, claim, this.#pipeline.runningScripts)) return false;
-    const isJoined = scripts.takes(command, claim, this.#pipeline.running);
-    if (!isDelayed && !isJoined && !this.#pipeline.admits(claim, joins)) return false;
-    const isFollowed = this.#reader.heldBytes > 0;
-    this.#writes.groups.starts(command, args, claim, isFollowed);
-    this.#jobs.groups.starts(command, args, claim, isFollowed);
-    scripts.starts(command, claim, isFollowed);
     // HELLO and RESET change the protocol only for their own replies and those after them.
     if (command?.kind === 'session') this.#replies.write();
-    client.server.commands++;
+    server.commands++;
     client.lastCommand = asked ? fullName(asked, args) : '';
-    client.lastMs = client.server.clock.monotonicMs();
-    const slot = this.#replies.open();
-    const { accounting } = client.server;
-    const startMs = performance.now();
-    let reply: RespReply | Promise<RespReply>;
-    this.#delayed = isDelayed ? claim : undefined;
-    try {
-      reply = this.#run(asked, args);
-    } catch (error) {
-      accounting.refused(error);
-      reply = toError(error);
-    }
-    this.#delayed = undefined;
-    this.#writes.groups.started();
-    this.#jobs.groups.started();
-    scripts.started();
+    client.lastMs = server.clock.monotonicMs();
+    const opened = this.#replies.open();
+    const slot = this.#run(asked, command, args, opened);
+    if (slot !== opened) this.#replies.replace(opened, slot);
     // CLIENT REPLY ON is answered.
     slot.isSilent = client.replies === 'off' || client.replies === 'skip';
     nextReplies(client);
     // CLIENT CACHING applies to the next command, or to the next transaction.
     if (client.tracking && command?.name !== 'client' && !client.transaction) client.tracking.caching = undefined;
-    if (!(reply instanceof Promise)) {
-      if (command && !(reply instanceof RespError)) accounting.done(command, args, startMs);
-      slot.reply = reply;
-      slot.isDone = true;
-      return true;
-    }
-    const end = this.#pipeline.begin(slot, command, args, claim, startMs);
-    if (command?.canWait) this.#watchWait(reply);
-    reply.then(end, (error: unknown) => end(toError(error), error));
+    this.#reader.isStranger = client.access === undefined;
     return true;
   }
 
-  /** A client that has ended its input does not wait. The commands behind a wait without a reply do not run. */
-  #watchWait(reply: Promise<RespReply>): void {
-    if (this.#isHeard) this.client.waiting?.leave('end-of-input');
-    reply.then(
-      (result) => result === noReply && this.#end(),
-      () => {},
-    );
-  }
-
-  #run(command: RespCommand | undefined, args: Arguments): RespReply | Promise<RespReply> {
-    const { client } = this;
-    if (!client.server.faults) return this.#runChecked(command, args);
-    return runWithFaults(
-      command,
-      client,
-      () => this.#runChecked(command, args),
-      () => this.destroy(),
-    );
-  }
-
-  #runChecked(command: RespCommand | undefined, args: Arguments): RespReply | Promise<RespReply> {
-    const { client } = this;
-    const { transaction } = client;
-    const database = transaction?.database ?? client.database;
-    let known: RespCommand;
-    let stored: Arguments;
+  /** Runs a command, or adds its step. Returns the place of its reply. `command` is `asked`, if its number of arguments is right. */
+  #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
+    const { accounting, faults } = this.client.server;
+    const isRefused = this.#failed?.has(this.#receivedBytes - this.#reader.heldBytes) ?? false;
+    const startMs = performance.now();
+    let reply: RespReply | Promise<RespReply> | Step;
+    this.#running = slot;
     try {
-      known = checked(command, args, client);
-      stored = withStoredKeys(known, args, database);
+      // Clients send the commands of the group `connection` by themselves when they connect.
+      reply =
+        faults?.isPlanned && asked?.group !== 'connection'
+          ? runWithFaults(faults, asked, this.#owner, (owner) => dispatch(asked, args, owner, isRefused), this.destroy)
+          : dispatch(asked, args, this.#owner, isRefused);
     } catch (error) {
-      throw refusedIn(client, command, error);
+      accounting.refused(error);
+      reply = toError(error);
     }
-    client.server.accounting.usesKeys(known, stored);
-    if (!transaction || (known.kind === 'session' && known.isImmediate)) {
-      const claim = this.#delayed;
-      this.#delayed = undefined;
-      return claim ? this.#runLater(claim, () => this.#runNow(known, args, stored)) : this.#runNow(known, args, stored);
+    if (reply instanceof Promise) {
+      const end = (result: RespReply, error?: unknown): void => {
+        if (command) accounting.done(command, args, command.canWait ? performance.now() : startMs, error);
+        if (isUnavailable(error) && command?.name === 'exec') this.failPipeline();
+        if (result === noReply && command?.canWait) this.#end();
+        [slot.reply, slot.isDone, this.#running] = [result, true, undefined];
+        this.#reader.isStranger = this.client.access === undefined;
+        this.#schedule();
+      };
+      reply.then(end, (error: unknown) => end(toError(error), error));
+      return slot;
     }
-    addToTransaction(transaction, { command: known, args: stored, given: args, database }, client.server);
-    return queued;
+    this.#running = undefined;
+    if (reply instanceof Step) {
+      if (!reply.isDone) this.#steps.add(reply);
+      return reply;
+    }
+    if (command && !(reply instanceof RespError)) accounting.done(command, args, startMs);
+    slot.reply = reply;
+    slot.isDone = true;
+    return slot;
   }
 
-  /** `stored` are the arguments with the keys as the store keeps them. */
-  #runNow(command: RespCommand, args: Arguments, stored: Arguments): RespReply | Promise<RespReply> {
-    if (command.name !== 'exec') tellMonitors(command, args, this.client);
-    const { engine } = this.client.server;
-    if (engine?.takes(command))
-      return fromEngine(this.client, command.kind === 'read' && !command.canWait, () =>
-        engine.run(command, stored, this.client),
-      );
-    if (command.kind !== 'session') return runCommand(command, stored, this.client);
-    const reply = command.run(stored, this.client);
-    this.#reader.isStranger = this.client.access === undefined;
-    return reply;
-  }
-
-  /** Runs a read after the writes of its keys. */
-  #runLater(claim: Claim, run: () => RespReply | Promise<RespReply>): Promise<RespReply> {
-    const slot = this.#replies.last;
-    return new Promise((resolve, reject) => {
-      this.#pipeline.delay(claim, () => {
-        this.#slot = slot;
-        try {
-          resolve(run());
-        } catch (error) {
-          reject(error);
-        } finally {
-          this.#slot = undefined;
-        }
-      });
-    });
+  #ended({ asked, args, startMs, reply, error }: Step): void {
+    // The time in which a client has waited for data says nothing about the server.
+    this.client.server.accounting.done(asked, args, asked.canWait ? performance.now() : startMs, error);
+    // The commands behind a wait without a reply do not run.
+    if (reply === noReply) this.#end();
   }
 
   /** Closes the connection without its pending replies. */
-  destroy(): void {
-    this.#socket.destroy();
-  }
+  readonly destroy = (): void => void this.#socket.destroy();
 
   #flush(): void {
     this.#replies.write();
+    this.#failed?.look();
+    if (this.#failed?.isWaiting) return;
     if (this.#writer.length > 0) this.#output.write(this.#writer.take());
     this.#memory.unread.count(this.#output.waitingBytes);
     if (!this.#isEnding || this.#replies.length > 0 || this.#socket.writableEnded) return;
@@ -447,7 +418,7 @@ export class RespConnection implements QuickConnection {
     }
     this.#quick.release();
     this.#replies.push(reply);
-    this.#pipeline.schedule();
+    this.#schedule();
     return true;
   }
 
@@ -457,6 +428,6 @@ export class RespConnection implements QuickConnection {
     this.#isEnding = true;
     this.#next = undefined;
     this.client.waiting?.leave('closing');
-    this.#pipeline.schedule();
+    this.#schedule();
   }
 }

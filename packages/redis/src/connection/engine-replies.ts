@@ -1,6 +1,7 @@
 import { DcacheError, type RespReply, smallBytes } from '@dcache/protocol/commands';
 import type { RespClient } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
+import type { ReplyRoom } from '../node/resources.js';
 
 /** A write always gets a reply of up to this number of values of the largest size. */
 const sureValues = 2;
@@ -9,9 +10,13 @@ const sureValues = 2;
  * Counts the reply of an engine in the memory for all clients. The engine does not tell its size before, and a connection that
  * all clients share cannot wait. So a reply without memory is dropped. A read is repeated when there is enough.
  */
-export function fromEngine(client: RespClient, isRead: boolean, ask: () => Promise<RespReply>): Promise<RespReply> {
+export function fromEngine(
+  client: RespClient,
+  room: ReplyRoom,
+  isRead: boolean,
+  ask: () => Promise<RespReply>,
+): Promise<RespReply> {
   const { limits, resources } = client.server;
-  const room = client.openRoom();
   return room.read(async (admit) => {
     const reply = await ask();
     const bytes = bytesOf(reply);

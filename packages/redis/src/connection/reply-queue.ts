@@ -18,7 +18,7 @@ export interface Slot {
   /** The size of a message that waits for the replies before it. */
   readonly pushedBytes?: number;
   /** Set if the reply is large. */
-  room?: ReplyRoom;
+  room?: ReplyRoom | undefined;
 }
 
 /** The expected size of the first reply, in bytes. */
@@ -46,10 +46,6 @@ export class ReplyQueue {
     return this.#slots.length;
   }
 
-  get first(): Slot | undefined {
-    return this.#slots[0];
-  }
-
   get last(): Slot | undefined {
     return this.#slots.at(-1);
   }
@@ -64,6 +60,11 @@ export class ReplyQueue {
     const slot: Slot = { reply: undefined, isDone: false, isSilent: false };
     this.#slots.push(slot);
     return slot;
+  }
+
+  /** Gives the place that `open` has returned to another slot. */
+  replace(opened: Slot, slot: Slot): void {
+    this.#slots[this.#slots.lastIndexOf(opened)] = slot;
   }
 
   add(reply: RespReply, isSilent = false): void {

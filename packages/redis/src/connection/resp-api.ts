@@ -1,14 +1,13 @@
 import type { Socket } from 'node:net';
-import type { Clock } from '@dcache/base';
+import { ByteReader, type Clock } from '@dcache/base';
 import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { ChangeListener } from '@dcache/state';
 import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
 import type { RespClient, RespFaults, RespServer } from '../command/command.js';
-import { JobQueue } from '../execution/job-queue.js';
+import { Jobs } from '../execution/jobs.js';
 import { receive } from '../execution/script-sharing.js';
-import { Waits } from '../execution/waits.js';
 import { withAllowances } from '../node/allowance.js';
 import type { RespCache, RespData } from '../node/cache.js';
 import type { RespRelay } from '../node/peers.js';
@@ -18,6 +17,7 @@ import { CutOff } from '../shared/cut-off.js';
 import { defaultLimits } from '../shared/encodings.js';
 import { GetFastPath } from '../shared/get-fast-path.js';
 import { MasterWatch } from '../shared/master-watch.js';
+import { MessageOrder } from '../shared/message-order.js';
 import { Monitors } from '../shared/monitors.js';
 import { Notifications } from '../shared/notifications.js';
 import { Pause } from '../shared/pause.js';
@@ -61,8 +61,6 @@ export interface RespApiOptions
   readonly canServe?: () => boolean;
   /** Default: none. */
   readonly faults?: RespFaults;
-  /** For simulations: the leader runs all scripts and transactions of this node. */
-  readonly isBusy?: boolean;
   /** See `ServerOptions`. */
   readonly scriptTimeoutMs?: number;
   /** The setting of the same name in Redis. */
@@ -89,13 +87,14 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
       wasReady ||= options.status().isReady;
       return !wasReady;
     },
-    jobQueue: new JobQueue(() => server, cache?.jobs, clock, options.isBusy),
+    jobs: new Jobs(() => server, cache?.jobs, clock),
     commandNamed: (name) => commands.named(name),
     accounting: new Accounting(options.metrics),
     unknownCommands: new UnknownCommands(options.metrics, options.logger),
     gets: new GetFastPath(options.metrics.frequencies),
-    tracking: new Tracking(clients, { write: (command) => data.write(command), listen }),
+    tracking: new Tracking(clients, { listen }),
     subscriptions,
+    messages: new MessageOrder(() => cache?.revision ?? 0, clock),
     notifications: new Notifications(subscriptions, listen),
     scripts: new Scripts({
       monotonicMs: () => clock.monotonicMs(),
@@ -106,7 +105,6 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     time: new ServerTime(clock),
     clients,
     firstClientId: options.firstClientId ?? 1,
-    waits: new Waits(() => server),
     authorize,
     startedMs: clock.monotonicMs(),
     pause: new Pause(clock),
@@ -135,16 +133,21 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
 }
 
 /** Handles a message of another node. Topics of later versions are ignored. */
-function hear({ masters, notifications, scripts, subscriptions }: RespServer, { topic, parts }: RelayMessage): void {
+function hear(
+  { masters, messages, notifications, scripts, subscriptions }: RespServer,
+  { topic, parts }: RelayMessage,
+): void {
   // Copied, because the memory of the frame is reused.
-  const [first, second] = parts.map((part) => new Uint8Array(part));
+  const [first, second, third] = parts.map((part) => new Uint8Array(part));
   if (topic === RelayTopic.forgetScripts) scripts.cache.clear();
   else if (topic === RelayTopic.notify && first) notifications.flags = textOf(first);
   else if (topic === RelayTopic.script && first) receive(first, undefined, scripts);
   else if (topic === RelayTopic.readerScript && first && second?.length) receive(first, second, scripts);
-  else if (topic === RelayTopic.publish && first && second) subscriptions.deliver('channel', first, second);
-  else if (topic === RelayTopic.publishShard && first && second) subscriptions.deliver('shard', first, second);
-  else if (topic === RelayTopic.masterName && first && second && textOf(first) === masters.role)
+  else if ((topic === RelayTopic.publish || topic === RelayTopic.publishShard) && first && second) {
+    const deliver = (): void =>
+      void subscriptions.deliver(topic === RelayTopic.publish ? 'channel' : 'shard', first, second);
+    messages.add(third ? new ByteReader(third).varint() : 0, second.length, deliver);
+  } else if (topic === RelayTopic.masterName && first && second && textOf(first) === masters.role)
     masters.hear(textOf(second));
 }
 

@@ -8,29 +8,32 @@ import { hasArity } from '../syntax/subcommands.js';
  */
 export function outlives(command: RespCommand, { transaction }: RespClient): boolean {
   if (command.kind === 'session') return command.outlivesClient ?? false;
-  // An item that is taken for a client that has gone would be lost.
-  return transaction !== undefined || (command.kind !== 'read' && !command.canWait);
+  return transaction !== undefined || command.kind !== 'read';
 }
 
 /** Time for which the scripts of a client still start after it has disconnected, in milliseconds. */
 const lateScriptsMs = 1_000;
 
 /**
- * Whether the remaining commands of a client that has disconnected at `goneMs` are dropped, from this one on. A pipeline of scripts
- * could keep the node busy for minutes, and later commands may depend on them.
+ * Whether the remaining commands of a client that has disconnected at `goneMs` are dropped, from this one on, because later commands
+ * may depend on it. A pipeline of scripts could keep the node busy for minutes. An item that is taken for the client would be lost.
  */
 export function isTooLate(command: RespCommand, goneMs: number, { server }: RespClient): boolean {
-  return command.group === 'scripting' && server.clock.monotonicMs() - goneMs > lateScriptsMs;
+  return command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - goneMs > lateScriptsMs);
 }
 
 /** Whether CLIENT PAUSE delays a command. */
-export function isPaused(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
-  const { pause } = server;
+export function isPaused(command: RespCommand, args: Arguments, client: RespClient): boolean {
+  const { pause } = client.server;
   // CLIENT must run, because it can end the pause.
   if (!pause.isOn || command.name === 'client') return false;
   // It only gets an error.
   if (!hasArity(command.arity, args)) return false;
-  if (pause.holdsAll) return true;
+  return pause.holdsAll || isWriting(command, args, client);
+}
+
+/** Whether other clients can see an effect of a command. */
+export function isWriting(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
   const isWrite = (one: RespCommand, given: Arguments): boolean =>
     one.kind === 'write' || (one.kind === 'change' && !one.declaresNoWrites?.(given, server));
   if (command.name === 'exec' && transaction?.queue.some((one) => isWrite(one.command, one.args))) return true;

@@ -9,20 +9,10 @@ import {
   toDcacheError,
 } from '@dcache/protocol/commands';
 import { maxReadBytes, nameOf } from '@dcache/state';
-import type {
-  Arguments,
-  Entries,
-  Queued,
-  RespClient,
-  RespCommand,
-  RespEngine,
-  SessionCommand,
-} from '../command/command.js';
+import type { Arguments, Queued, RespClient, RespCommand, RespEngine, SessionCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { writeBlindly } from '../execution/blind-writes.js';
-import { entriesOf } from '../execution/entries.js';
-import { forScripts, keyNamesOf, runQueued } from '../execution/run.js';
-import { change } from '../execution/transact.js';
+import { classifyTransaction, Step, type StepOwner } from '../execution/step.js';
+import { runStep } from '../execution/step-queue.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { tellMonitors } from '../types/databases.js';
@@ -60,71 +50,43 @@ function sessionsOf(client: RespClient): (command: SessionCommand, args: Argumen
   };
 }
 
-async function exec(client: RespClient): Promise<RespReply> {
-  const { transaction, watched, server } = client;
-  if (!transaction) throw new RespError('ERR EXEC without MULTI');
-  const remember = server.tracking.reader(client);
-  client.transaction = undefined;
-  const checks = [...watched.values()];
-  watched.clear();
-  if (transaction.isBroken) throw new RespError('EXECABORT Transaction discarded because of previous errors.');
-  const { queue } = transaction;
-  const { engine } = server;
-  if (engine) return execOn(engine, queue, checks, client);
-  try {
-    return await apply(queue, checks, client, remember);
-  } catch (error) {
-    if (!(error instanceof RespError) || !error.message.startsWith('OOM')) throw error;
-    throw new RespError(`EXECABORT Transaction discarded because of: ${error.message}`);
-  }
+/** Whether EXEC is one step among those of its neighbours. Otherwise it has more to do after its step. */
+export function isShared({ transaction, server }: RespClient): boolean {
+  if (!transaction || transaction.isBroken || server.engine || server.monitors.isOn) return false;
+  return transaction.queue.every(({ command }) => command.kind !== 'session');
 }
 
-/** Runs the commands, and writes their changes to the log as one transaction. */
-async function apply(
-  queue: readonly Queued[],
-  checks: readonly Check[],
-  client: RespClient,
-  remember: (names: readonly string[]) => void,
-): Promise<RespReply> {
-  const written = checks.length === 0 ? await writeBlindly(queue, client) : undefined;
-  if (written) return written;
-  const run = (entries: Entries): readonly RespReply[] =>
-    queue.map((one) => {
-      const { command, args } = one;
-      if (command.kind === 'read' && command.group !== 'scripting') remember(keyNamesOf(command, args) ?? []);
-      return runQueued(one, forScripts(entries, command, args, client, remember));
-    });
-  const changesNothing = queue.every(({ command }) => command.kind === 'read' || command.kind === 'session');
-  const results =
-    changesNothing && checks.length === 0
-      ? await readTogether(client, run)
-      : await change(client, checks, run, queue, 'transaction');
-  if (results === nullArray) return nullArray;
+/** Ends the transaction of a client, and returns its step. */
+export function transactionStep(command: RespCommand, owner: StepOwner): Step {
+  const { client } = owner;
+  const step = new Step(owner, command, [], client.database, client.server.tracking.reader(client));
+  return classifyTransaction(step, ...takeTransaction(client));
+}
+
+/** Throws a `RespError`. */
+function takeTransaction(client: RespClient): [queue: readonly Queued[], checks: readonly Check[]] {
+  const { transaction, watched } = client;
+  if (!transaction) throw new RespError('ERR EXEC without MULTI');
+  client.transaction = undefined;
+  const checks = watched.size === 0 ? [] : [...watched.values()];
+  if (checks.length > 0) watched.clear();
+  if (transaction.isBroken) throw new RespError('EXECABORT Transaction discarded because of previous errors.');
+  return [transaction.queue, checks];
+}
+
+/** Runs the commands that use entries as one step, and then the session commands. */
+async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
+  const { server } = client;
+  if (server.engine) return execOn(server.engine, ...takeTransaction(client), client);
+  const queue = client.transaction?.queue ?? [];
+  for (const { command, args } of queue) if (command.kind === 'session') command.beforeExec?.(args, client);
+  const results = await runStep(client, (owner) => transactionStep(server.commandNamed(args[0]!)!, owner));
+  if (!Array.isArray(results)) return results;
   const runSession = sessionsOf(client);
   const replies: RespReply[] = [];
   for (const [at, { command, args }] of queue.entries())
     replies.push(command.kind === 'session' ? await runSession(command, args) : results[at]);
   return replies;
-}
-
-/** Runs commands that only read on one state of the entries, without an entry of the log. */
-function readTogether(
-  client: RespClient,
-  run: (entries: Entries) => readonly RespReply[],
-): Promise<readonly RespReply[]> {
-  const { server } = client;
-  return client.openRoom().read((admit) =>
-    server.cache.look({}, (find) => {
-      const entries = entriesOf(server, find);
-      const results = run({ ...entries, apply: unreachable });
-      admit(bytesOf(results));
-      return results;
-    }),
-  );
-}
-
-function unreachable(): never {
-  throw new Error('a command that only reads has written');
 }
 
 async function execOn(
@@ -135,7 +97,9 @@ async function execOn(
 ): Promise<RespReply> {
   const taken = queue.filter(({ command }) => engine.takes(command));
   const isRead = taken.every(({ command }) => command.kind === 'read');
-  const results = await fromEngine(client, isRead, () => engine.transact(taken, checks, client.writer.version));
+  const results = await fromEngine(client, client.openRoom(), isRead, () =>
+    engine.transact(taken, checks, client.writer.version),
+  );
   if (results === nullArray) return nullArray;
   const told = (results as readonly RespReply[]).values();
   const runSession = sessionsOf(client);
@@ -152,7 +116,7 @@ async function execute(args: Arguments, client: RespClient): Promise<RespReply> 
   const { monitors } = client.server;
   const queue = monitors.isOn ? client.transaction?.queue : undefined;
   try {
-    const replies = await exec(client);
+    const replies = await exec(args, client);
     if (queue && replies !== nullArray)
       for (const { command, given, database } of queue) tellMonitors(command, given, client, database);
     return replies;

@@ -2,6 +2,9 @@ import type { Socket } from 'node:net';
 import { smallBytes } from '@dcache/protocol/commands';
 import type { Resources } from '../node/resources.js';
 
+/** Commands that are read before earlier ones can run, in bytes. */
+export const maxAheadBytes = 16_384;
+
 /** The replies that one client has not read, in the memory for those of all clients. Small ones are free. */
 export class UnreadReplies {
   readonly #socket: Socket;

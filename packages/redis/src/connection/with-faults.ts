@@ -1,24 +1,24 @@
 import type { RespReply } from '@dcache/protocol/commands';
-import type { RespClient, RespCommand } from '../command/command.js';
+import type { RespCommand, RespFaults } from '../command/command.js';
+import type { Step, StepOwner } from '../execution/step.js';
+import { runStep } from '../execution/step-queue.js';
 import { refusedIn } from './transaction-queue.js';
 
-/** Runs a command with the faults that a test has asked for. */
+/** Runs a command with the faults that a test has asked for. `dispatch` admits it. */
 export function runWithFaults(
+  faults: RespFaults,
   command: RespCommand | undefined,
-  client: RespClient,
-  run: () => RespReply | Promise<RespReply>,
+  { client }: StepOwner,
+  dispatch: (owner: StepOwner) => RespReply | Promise<RespReply> | Step,
   disconnect: () => void,
 ): RespReply | Promise<RespReply> {
-  const { faults } = client.server;
-  // Clients send the commands of this group by themselves when they connect.
-  if (!faults || command?.group === 'connection') return run();
   let hasRun = false;
-  const noted = (): RespReply | Promise<RespReply> => {
+  const run = (): Promise<RespReply> => {
     hasRun = true;
-    return run();
+    return runStep(client, dispatch);
   };
   try {
-    return faults.run(command?.name ?? '', noted, disconnect);
+    return faults.run(command?.name ?? '', run, disconnect);
   } catch (error) {
     // Otherwise, the same happens as if the server had refused the command.
     throw hasRun || !client.transaction ? error : refusedIn(client, command, error);

@@ -1,12 +1,15 @@
 import { spend } from '@dcache/base';
-import type { Find } from '@dcache/state';
+import { CommandType, commandBytes, UpdateType } from '@dcache/protocol/commands';
+import { type Find, limited, Overlay } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
 import type { Entries, RespServer } from '../command/command.js';
+import { Allowance, metered } from '../node/allowance.js';
+import { checkWrite } from '../syntax/sizes.js';
 
 const nothing = { bytes: 0 };
 
-/** The entries of the cache, for commands that only read. */
-export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'> {
+/** The entries of the cache, for commands that only read. `stampMs` is log time, if it must not pass meanwhile. */
+export function entriesOf(server: RespServer, find: Find, stampMs?: number): Omit<Entries, 'apply'> {
   const { cache, limits } = server;
   return {
     find(key) {
@@ -17,12 +20,12 @@ export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'
     },
     scan(place, limit, database) {
       const { entries, next } = cache.store.scanFrom(place, limit, database);
-      const nowMs = cache.nowMs();
+      const nowMs = stampMs ?? cache.nowMs();
       // As for reads, an entry can expire before the log removes it.
       return { entries: entries.filter(({ expiresAtMs }) => !hasExpired(expiresAtMs, nowMs)), next };
     },
     sizeOf: (database) => cache.usage.countOf(database).entries,
-    nowMs: cache.nowMs(),
+    nowMs: stampMs ?? cache.nowMs(),
     maxValueBytes: limits.maxValueBytes,
     server,
     written: nothing,
@@ -30,8 +33,40 @@ export function entriesOf(server: RespServer, find: Find): Omit<Entries, 'apply'
   };
 }
 
-/** `base` with other functions, for a part of a transaction. All results have one shape, which those of a spread have not. */
-export function forPart(base: Entries, later: Entries['later'], exceed: Entries['exceed']): Entries {
-  const { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, usedKeys, written } = base;
-  return { server, nowMs, maxValueBytes, scan, sizeOf, noteRead, find, apply, usedKeys, written, later, exceed };
+/** Calls `run` with entries whose changes stay in an overlay. Their collections are only valid during the call. */
+export function onOverlay<Result>(
+  server: RespServer,
+  find: Find,
+  nowMs: number,
+  { later, exceed }: Pick<Entries, 'later' | 'exceed'>,
+  run: (entries: Entries, overlay: Overlay) => Result,
+): Result {
+  const { cache, limits, notifications } = server;
+  const { store } = cache;
+  const meter = new Allowance();
+  const overlay = new Overlay(metered(find), nowMs, store, { tellsEach: notifications.isOn, meter });
+  const base = entriesOf(server, find, nowMs);
+  const written = { bytes: 0 };
+  const entries: Entries = {
+    server,
+    nowMs,
+    maxValueBytes: limits.maxValueBytes,
+    scan: (place, limit, database) => overlay.scan(base.scan(place, limit, database), place, database),
+    sizeOf: (database) => overlay.size(database, base.sizeOf(database)),
+    noteRead: undefined,
+    find: limited(overlay.find),
+    apply: (command) => {
+      const bytes = commandBytes(command);
+      written.bytes += bytes;
+      // The overlay counts values itself, because a later one replaces an earlier one.
+      if (command.type === CommandType.update && command.update.type === UpdateType.items) meter.keep(bytes);
+      checkWrite(command, limits);
+      return overlay.apply(cache.withDefaults(command));
+    },
+    usedKeys: overlay.entries.usedKeys,
+    written,
+    later,
+    exceed,
+  };
+  return meter.run(() => store.attempt(() => run(entries, overlay)));
 }

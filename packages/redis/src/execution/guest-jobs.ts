@@ -1,139 +1,115 @@
 import {
+  DcacheError,
   decodeJobRequest,
   encodeJobResults,
-  type JobOutcome,
-  type RemoteCommand,
-  type RemoteJob,
-  RespEncoded,
-  RespError,
-  type RespReply,
-  RespReplyWriter,
-  smallBytes,
-  toDcacheError,
+  type JobForm,
+  type JobResult,
+  type JobResults,
+  type StepOutcome,
 } from '@dcache/protocol/commands';
-import type { Entries, RespServer } from '../command/command.js';
-import type { Guest, GuestRequest, KnownOutcome } from '../command/job-place.js';
+import type { RespServer } from '../command/command.js';
+import { type Job, JobStop } from '../command/job.js';
 import type { JobLink, SendResults } from '../node/peers.js';
-import { bytesOf } from '../node/reply-bytes.js';
-import { runPipelinePart } from './pipeline-part.js';
-import { runOn, runQueued } from './run.js';
+import { freeBytes } from './job-run.js';
 
 /** Requests that their senders have ended, and that may still arrive on another connection. */
 const maxEnded = 10_000;
 
-/** Ends a job that must run on the node that has sent it. */
-export class Declined extends Error {}
+type Results = JobResults<JobForm>['results'];
 
-/** Runs the jobs of other nodes on the leader: see `SentJobs`. */
+interface Request {
+  readonly from: number;
+  readonly stops: readonly JobStop[];
+  /** Resolves with the results of all jobs. A result that is not known is missing. */
+  readonly settled: Promise<Results>;
+}
+
+/** Receives the jobs of other nodes on the leader: see `SentJobs`. */
 export class GuestJobs {
-  readonly #server: () => RespServer;
-  readonly #link: Pick<JobLink, 'term' | 'isLeader'>;
-  readonly #requests = new Map<string, GuestRequest>();
+  readonly #link: Pick<JobLink, 'term' | 'leader'>;
+  readonly #run: (job: Job) => Promise<JobResult | DcacheError>;
+  readonly #requests = new Map<string, Request>();
   readonly #ended = new Set<string>();
 
-  constructor(server: () => RespServer, link: Pick<JobLink, 'term' | 'isLeader'>) {
-    this.#server = server;
+  constructor(link: Pick<JobLink, 'term' | 'leader'>, run: (job: Job) => Promise<JobResult | DcacheError>) {
     this.#link = link;
+    this.#run = run;
   }
 
   /** Throws a `BytesError`. */
-  receive(payload: Uint8Array, answer: SendResults): void {
+  receive(payload: Uint8Array, answer: SendResults, from: number): void {
     // Copied, because the memory of the frame is reused.
     const { jobs, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
     const id = `${nonce}:${number}`;
-    const end = (outcomes: readonly KnownOutcome[], isEnd = true): void =>
-      answer(encodeJobResults({ nonce, number, isEnd, outcomes }));
-    if (jobs.length === 0) {
-      const known = this.#requests.get(id);
-      if (known) known.isEnded = true;
-      this.#ended.add(id);
-      for (const oldest of this.#ended) if (this.#ended.size > maxEnded) this.#ended.delete(oldest);
-      if (known) void known.settled.then((outcomes) => end(outcomes));
-      else end([]);
-      return;
-    }
+    const end = (results: Results, isEnd = true): void => answer(encodeJobResults({ nonce, number, isEnd, results }));
+    if (jobs.length === 0) return this.#end(id, end);
     if (this.#ended.has(id)) return;
-    if (!this.#link.isLeader || this.#link.term !== term) return end([]);
-    const request: GuestRequest = { nonce, number, term, isEnded: false, settled: Promise.resolve([]) };
-    const all = Promise.all(jobs.map((job, at) => this.#run(job, { request, at })));
-    request.settled = all.then((outcomes) => outcomes.filter((one) => one !== undefined));
-    this.#requests.set(id, request);
-    void request.settled.then((outcomes) => {
+    if (this.#link.leader !== 'self' || this.#link.term !== term) return end([]);
+    const request = { nonce, number, term };
+    const stops = jobs.map(() => new JobStop());
+    const all = jobs.map((job, at) =>
+      this.#run({ ...job, fits: (bytes) => bytes <= job.maxBytes, stop: stops[at], guest: { request, at } }),
+    );
+    // The sender learns an unknown outcome from the log, when there is another leader.
+    const settled = Promise.all(all).then((results) =>
+      results.flatMap((result, at): Results => {
+        const code = result instanceof DcacheError ? result.code : undefined;
+        return code === 'unknown-outcome' ? [] : [[at, code === 'stopping' ? { outcomes: [] } : result, jobs[at]!]];
+      }),
+    );
+    this.#requests.set(id, { from, stops, settled });
+    void settled.then((results) => {
       this.#requests.delete(id);
-      end(outcomes, outcomes.length === jobs.length);
+      end(results, results.length === jobs.length);
     });
   }
 
-  /** Never rejects. Undefined if the result is not known. Then the sender finds out when there is another leader. */
-  async #run(job: RemoteJob, guest: Guest): Promise<KnownOutcome | undefined> {
-    const { request, at } = guest;
-    try {
-      const run = (entries: Entries): JobOutcome => {
-        if (request.isEnded || !this.#link.isLeader || this.#link.term !== request.term) throw new Declined();
-        return runJob(job, entries);
-      };
-      return [at, await this.#server().jobQueue.run(run, { guest })];
-    } catch (error) {
-      if (error instanceof Declined) return [at, 'declined'];
-      if (error instanceof RespError) return [at, error];
-      const fault = toDcacheError(error);
-      return fault.code === 'unknown-outcome' ? undefined : [at, fault];
+  /** Stops the jobs of a node whose connection has ended. Otherwise items could be taken for clients that are gone. */
+  leave(id: number): void {
+    for (const { from, stops } of this.#requests.values()) if (from === id) for (const one of stops) one.stop();
+  }
+
+  #end(id: string, end: (results: Results) => void): void {
+    const known = this.#requests.get(id);
+    if (known) {
+      for (const one of known.stops) one.stop();
+      // The first answer may use a connection that has ended.
+      void known.settled.then(end);
+      return;
     }
+    this.#ended.add(id);
+    for (const oldest of this.#ended) if (this.#ended.size > maxEnded) this.#ended.delete(oldest);
+    end([]);
   }
 }
 
-function runJob({ commands, kind, version }: RemoteJob, entries: Entries): JobOutcome {
-  let bytes = 0;
-  const run = ({ args, database }: RemoteCommand, seen: Entries): RespEncoded | RespError => {
-    const command = entries.server.commandNamed(args[0]!);
-    if (!command) throw new Declined();
-    // An error of a single command undoes it. The node that sent the job may know a script that this node does not know.
-    const reply =
-      kind === 'transaction' || command.kind === 'session'
-        ? runQueued({ command, args, database }, seen)
-        : runOn(command, args, seen, database);
-    if (isUnknownScript(reply)) throw reply;
-    bytes += bytesOf(reply);
-    // Before a large reply, the node that sent the job must reserve memory. So it runs the job itself.
-    if (bytes > smallBytes) throw new Declined();
-    return reply instanceof RespError ? reply : encoded(reply, version);
-  };
-  if (kind !== 'pipeline') return commands.map((command) => run(command, entries));
-  let replies: readonly (RespEncoded | RespError)[];
-  try {
-    replies = runPipelinePart(commands, entries, run);
-  } catch {
-    // The error concerns one of the commands. Their node runs each of them alone.
-    throw new Declined();
+const lostRead = new DcacheError('busy', 'the leader that ran this read has failed; send it again');
+const lostReply = new DcacheError('unknown-outcome', 'the command has run, but its reply was lost with the leader');
+
+/** What a job has done. */
+interface Done {
+  readonly queued: { readonly job: Job };
+  readonly outcomes: readonly StepOutcome[];
+  readonly bytes: number;
+  readonly hasEffect: boolean;
+}
+
+/** The receipts for the jobs of other nodes in one transaction. All nodes store them, so they lack reads and large replies. */
+export function receiptsOf(all: readonly Done[], server: RespServer): readonly Uint8Array[] {
+  const requests = new Map<NonNullable<Job['guest']>['request'], Results[number][]>();
+  for (const { queued, outcomes, bytes, hasEffect } of all) {
+    const { guest, steps } = queued.job;
+    if (!guest || !hasEffect) continue;
+    const kept = outcomes.map((outcome, at) => {
+      const { kind, commands } = steps[at]!;
+      if (kind === 'single' && server.commandNamed(commands[0]!.args[0]!)?.kind === 'read') return lostRead;
+      return bytes > freeBytes && typeof outcome === 'object' ? lostReply : outcome;
+    });
+    const results = requests.get(guest.request) ?? [];
+    results.push([guest.at, { outcomes: kept }, queued.job]);
+    requests.set(guest.request, results);
   }
-  const unknown = replies.find(isUnknownScript);
-  if (unknown) throw unknown;
-  return replies;
-}
-
-/** Whether a script could not run because only its digest was sent. */
-export function isUnknownScript(error: unknown): boolean {
-  return error instanceof RespError && error.message.startsWith('NOSCRIPT');
-}
-
-function encoded(reply: RespReply, version: 2 | 3): RespEncoded {
-  const writer = new RespReplyWriter();
-  writer.version = version;
-  writer.write(reply);
-  return new RespEncoded([...writer.take()]);
-}
-
-/** The receipts for jobs whose results are in one transaction. */
-export function receiptsFor(
-  done: readonly { readonly guest: Guest; readonly outcome: JobOutcome }[],
-): readonly Uint8Array[] {
-  const requests = new Map<GuestRequest, [number, JobOutcome][]>();
-  for (const { guest, outcome } of done) {
-    const outcomes = requests.get(guest.request);
-    if (outcomes) outcomes.push([guest.at, outcome]);
-    else requests.set(guest.request, [[guest.at, outcome]]);
-  }
-  return [...requests].map(([{ nonce, number }, outcomes]) =>
-    encodeJobResults({ nonce, number, isEnd: false, outcomes }),
+  return [...requests].map(([{ nonce, number }, results]) =>
+    encodeJobResults({ nonce, number, isEnd: false, results }),
   );
 }

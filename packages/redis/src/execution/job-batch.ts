@@ -1,74 +1,295 @@
-import type { Clock } from '@dcache/base';
-import { toDcacheError } from '@dcache/protocol/commands';
-import type { Overlay } from '@dcache/state';
+import {
+  type Command,
+  CommandType,
+  type DcacheError,
+  databaseOf,
+  nullArray,
+  RespError,
+  type RespReply,
+  type StepOutcome,
+  toDcacheError,
+} from '@dcache/protocol/commands';
+import { type Find, holds, nameOf, type Overlay } from '@dcache/state';
 import { canBeFull } from '@dcache/store';
-import type { Entries } from '../command/command.js';
+import type { Entries, RespServer } from '../command/command.js';
+import type { TrackedStep } from '../command/job.js';
+import { replying } from '../node/allowance.js';
 import type { RespData } from '../node/cache.js';
-import { forPart } from './entries.js';
+import { bytesOf } from '../node/reply-bytes.js';
+import { onOverlay } from './entries.js';
+import { receiptsOf } from './guest-jobs.js';
+import { commandOf, lacksScript, runJobStep } from './job-step.js';
+import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
 
-/** Limits for the jobs of one log entry: the time for which they block the event loop, and the bytes that they write. */
+/** Time after which no further step begins, in milliseconds. */
 const maxMs = 20;
-const maxWrittenBytes = 1_048_576;
+/** The same for the size of the writes and replies. A larger step could exceed the smallest cache, so it comes first in a batch. */
+const maxBytes = 524_288;
+/** The same with keyspace notifications. It is below the limit of `PendingWrites`, so that each write has its notification. */
+const maxToldBytes = 32_768;
 
-/** The result of one job that is not in the log yet. */
-export interface Outcome {
-  /** The keys that it writes. Undefined if there are no other jobs. */
-  readonly names?: readonly string[];
-  readonly result?: unknown;
-  readonly error?: unknown;
+/** What a job has done in a batch. */
+export interface JobRun {
+  readonly queued: QueuedJob;
+  readonly outcomes: StepOutcome[];
+  /** For each outcome, the names of the keys that its step has written. */
+  readonly written: (readonly string[])[];
+  /** The size of the replies. */
+  bytes: number;
+  /** Whether a second run would differ from none. */
+  hasEffect: boolean;
+  neededBytes: number | undefined;
+  lacksScript: boolean;
 }
 
-/** The job at `place` has failed after a write, so the jobs must run again, and this one alone. */
-export class UndoneError extends Error {
-  readonly place: number;
-
-  constructor(place: number) {
-    super('a job failed after a write');
-    this.place = place;
-  }
+/** Why a step has no effect. Without an error and a size, it must come first in another batch. */
+interface Undone {
+  readonly queued: QueuedJob;
+  readonly at: number;
+  readonly error?: RespError | DcacheError;
+  readonly neededBytes?: number;
 }
+
+/** Ends an attempt in which a step has failed after a write. */
+const startAgain = new Error('the steps of a batch must run again');
 
 /**
- * Whether a cache without eviction exceeds its limit. It refuses a transaction only at its first write. So each job then needs a
- * transaction of its own: behind a job that deletes something, others could add data without end.
+ * Whether a cache without eviction exceeds its limit. It refuses a transaction only at its first write. So each step then needs a
+ * transaction of its own: behind a step that deletes something, others could add data without end.
  */
-export function isOverfull({ eviction, usage }: RespData): boolean {
+function isOverfull({ eviction, usage }: RespData): boolean {
   if (!canBeFull(eviction)) return false;
   const { liveBytes, maxBytes } = usage.stats();
   return liveBytes > maxBytes;
 }
 
 /**
- * Runs as many jobs as the time allows, at least one. Each sees the writes of the earlier ones, and a job that throws has
- * no effect. `entries` are those of `overlay`. After an `UndoneError`, `overlay` must be discarded.
+ * Jobs that become one transaction. Each step sees the writes of the earlier ones, and a step that throws has no effect. After each
+ * step, the jobs that wait for its keys get their items, as in Redis.
  */
-export function runBatch(
-  jobs: readonly { readonly run: (entries: Entries) => unknown }[],
-  entries: Entries,
-  overlay: Overlay,
-  clock: Clock,
-): readonly Outcome[] {
-  // Without other jobs, nothing must be undone: if it throws, nothing is written.
-  if (jobs.length === 1) return [{ result: jobs[0]!.run(entries) }];
-  const untilMs = clock.monotonicMs() + maxMs;
-  const outcomes: Outcome[] = [];
-  let later: (() => void)[] = [];
-  // If a script may exceed the limit of the cache, it does so alone, after a refusal of all.
-  const own = forPart(entries, (effect) => void later.push(effect), undefined);
-  for (let place = 0; place < jobs.length; place++) {
-    later = [];
-    const part = overlay.begin();
-    try {
-      const result = jobs[place]!.run(own);
-      for (const effect of later) entries.later(effect);
-      outcomes.push({ names: part.names, result });
-    } catch (error) {
-      if (part.names.length > 0 || part.isCleared) throw new UndoneError(place);
-      // The earlier jobs may have caused this error, so this job runs first the next time.
-      if (outcomes.length > 0 && toDcacheError(error).code === 'too-large') break;
-      outcomes.push({ names: [], error });
-    }
-    if (entries.written.bytes > maxWrittenBytes || clock.monotonicMs() > untilMs) break;
+export class JobBatch {
+  readonly #server: RespServer;
+  readonly #parked: ParkedJobs;
+  /** The jobs that may run, in their order. */
+  jobs: readonly QueuedJob[];
+  /** The keys whose waiting jobs this batch serves. After a failure, they must be served again. */
+  readonly names: Set<string>;
+  runs: JobRun[] = [];
+  /** The keys whose waiting jobs have not all been served. */
+  unserved: Set<string> = new Set();
+  /** To be called when the writes are in the log. */
+  effects: (() => void)[] = [];
+  writes: Overlay['writes'] = [];
+  stepCount = 0;
+  #maxSteps: number;
+  #undone: Undone | undefined;
+  #untilMs = 0;
+  #replyBytes = 0;
+  #isOver = false;
+  #mayExceed = false;
+  #find!: Find;
+  #entries!: Entries;
+  #overlay!: Overlay;
+
+  constructor(server: RespServer, parked: ParkedJobs, jobs: readonly QueuedJob[], isSingle: boolean) {
+    this.#server = server;
+    this.#parked = parked;
+    this.jobs = jobs;
+    this.names = parked.takeReady();
+    this.#maxSteps = isSingle || isOverfull(server.cache) ? 1 : Number.POSITIVE_INFINITY;
   }
-  return outcomes;
+
+  /** Runs as many steps as the limits allow, at least one. A later call replaces the result. See `Transact`. */
+  compute(find: Find, nowMs: number): Command | 'read' | 'nothing' {
+    const later = (effect: () => void): void => void this.effects.push(effect);
+    // If a script may exceed the limit of the cache, it does so alone: as the first step, or after a refusal of all.
+    const exceed = (): void => {
+      this.#mayExceed ||= this.stepCount === 0;
+    };
+    this.#undone = undefined;
+    this.#find = find;
+    for (;;)
+      try {
+        return onOverlay(this.#server, find, nowMs, { later, exceed }, (...parts) => this.#attempt(...parts));
+      } catch (error) {
+        if (error !== startAgain) throw error;
+      }
+  }
+
+  /** Gives the waiting jobs of this batch back. */
+  release(): void {
+    for (const { queued } of this.runs) queued.isTaken = false;
+  }
+
+  #attempt(entries: Entries, overlay: Overlay): Command | 'read' | 'nothing' {
+    this.release();
+    [this.#entries, this.#overlay] = [entries, overlay];
+    [this.runs, this.effects, this.unserved] = [[], [], new Set(this.names)];
+    this.stepCount = 0;
+    this.#replyBytes = 0;
+    this.#isOver = false;
+    this.#mayExceed = false;
+    // The steps before a failed one have kept the limit once, and the failed one may have taken long.
+    this.#untilMs = this.#undone ? Number.POSITIVE_INFINITY : this.#server.clock.monotonicMs() + maxMs;
+    this.#serveWaiting();
+    for (const queued of this.jobs) {
+      if (this.#isOver || (queued.job.isAlone && this.stepCount > 0)) break;
+      if (!queued.isParked && !queued.isTaken) this.#runJob(queued);
+    }
+    this.writes = overlay.writes;
+    if (!overlay.isChanged) return this.runs.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
+    const atomic = { mayExceed: this.#mayExceed, receipts: receiptsOf(this.runs, this.#server) };
+    return { type: CommandType.transaction, checks: overlay.checks, writes: this.writes, atomic };
+  }
+
+  #runJob(queued: QueuedJob): void {
+    const { steps, guest, stop, hasTexts, isAlone, maxBytes: maxReplyBytes } = queued.job;
+    const run = newRun(queued);
+    const isWait = steps[0]!.kind === 'wait';
+    if (this.#isGivenUp(queued) || (guest && stop!.isStopped && !isWait)) return this.#take(run);
+    if (queued.plan) {
+      run.outcomes.push(nullArray);
+      return this.#take(run);
+    }
+    for (const step of steps) {
+      run.lacksScript = guest !== undefined && !hasTexts && lacksScript(step, this.#server);
+      if (run.lacksScript || !this.#runStep(run, () => this.#runWatched(step))) break;
+      const reply = run.outcomes.at(-1);
+      if (isWait && (reply === undefined || reply === nullArray) && this.#parks(run)) return;
+      if (!isAlone) this.#serveWaiting();
+      if (this.#isOver || run.bytes > maxReplyBytes / 2 || (step.kind === 'part' && (reply as number[])[1] === 0))
+        break;
+    }
+    this.#isOver ||= isAlone;
+    if (run.outcomes.length > 0 || run.neededBytes || run.lacksScript) this.#take(run);
+  }
+
+  /** The values of watched keys are not kept, because they can be many and large. */
+  #runWatched(step: TrackedStep): RespReply {
+    const { states, cleared, checks } = this.#overlay.entries;
+    for (const check of step.watched) {
+      const state = states.get(nameOf(check.key));
+      const isKnown = state !== undefined || cleared.has(databaseOf(check.key));
+      if (!holds(check.condition, (isKnown ? state?.held : this.#find(check.key))?.revision ?? 0)) return nullArray;
+      if (!isKnown) checks.push(check);
+    }
+    return runJobStep(step, this.#entries);
+  }
+
+  /** Lets a command wait that has found nothing, unless its wait has ended. */
+  #parks({ queued, outcomes }: JobRun): boolean {
+    const { steps, stop } = queued.job;
+    const { args } = steps[0]!.commands[0]!;
+    const command = commandOf(args, this.#server);
+    const plan = stop!.isStopped || !('toPlan' in command) ? undefined : command.toPlan?.(args);
+    outcomes[0] = nullArray;
+    if (!plan) return false;
+    this.#parked.add(queued, plan);
+    // What it has seen may never reach the log.
+    for (const key of plan.keys) this.names.add(nameOf(key));
+    return true;
+  }
+
+  /** Another node runs its job again when the term is over in which it has sent it. */
+  #isGivenUp({ job: { guest } }: QueuedJob): boolean {
+    return guest !== undefined && guest.request.term !== this.#server.cache.jobs?.term;
+  }
+
+  #take(run: JobRun): void {
+    run.queued.isTaken = true;
+    this.runs.push(run);
+  }
+
+  /** Serves the jobs that wait for changed keys. They can change further keys. */
+  #serveWaiting(): void {
+    for (const name of this.unserved) {
+      const key = Buffer.from(name, 'latin1');
+      /** Groups of waiting jobs for which there is nothing. */
+      const empty = new Set<string>();
+      for (const queued of this.#parked.of(name) ?? []) {
+        const { type, group, lost, serve } = queued.plan!;
+        if (queued.isTaken || (group !== undefined && empty.has(group))) continue;
+        const isThere = this.#overlay.entries.peekMeta(key)?.collection?.type === type;
+        if (!isThere && !lost) continue;
+        if (this.#isOver) return;
+        const run = newRun(queued);
+        if (this.#isGivenUp(queued)) {
+          this.#take(run);
+          continue;
+        }
+        const hasRun = this.#runStep(run, () => (isThere ? replying(() => serve(this.#entries, key)) : lost), true);
+        if (hasRun ? run.outcomes[0] !== undefined : run.neededBytes) this.#take(run);
+        else if (!hasRun) return;
+        else if (group !== undefined) empty.add(group);
+      }
+      this.unserved.delete(name);
+    }
+  }
+
+  /** Adds the outcome of a step. Returns false if the step has none. With `mayFindNothing`, an undefined reply is no step. */
+  #runStep(run: JobRun, work: () => RespReply, mayFindNothing = false): boolean {
+    const { queued, outcomes } = run;
+    const at = outcomes.length;
+    if (this.#undone?.queued === queued && this.#undone.at === at) return this.#leaveOut(run, this.#undone);
+    const { written } = this.#entries;
+    const overlay = this.#overlay;
+    const [changes, writtenBefore, effects] = [overlay.entries.changes, written.bytes, this.effects.length];
+    const { names } = overlay.begin();
+    let undone: Undone;
+    try {
+      const reply = work();
+      const bytes = bytesOf(reply);
+      if (this.stepCount > 0 && written.bytes - writtenBefore > maxBytes) undone = { queued, at };
+      else if (!queued.job.fits(run.bytes + bytes)) undone = { queued, at, neededBytes: bytes };
+      else {
+        outcomes.push(reply);
+        if (mayFindNothing && reply === undefined) return true;
+        run.bytes += bytes;
+        run.hasEffect ||= overlay.entries.changes > changes || this.effects.length > effects;
+        this.#ended(run, names, bytes);
+        return true;
+      }
+    } catch (thrown) {
+      const error = thrown instanceof RespError ? thrown : toDcacheError(thrown);
+      // The earlier steps may have caused this error.
+      const isShared = this.stepCount > 0 && 'code' in error && error.code === 'too-large';
+      undone = isShared ? { queued, at } : { queued, at, error };
+    }
+    this.effects.length = effects;
+    if (overlay.entries.changes === changes) return this.#leaveOut(run, undone);
+    this.#undone = undone;
+    this.#maxSteps = this.stepCount + 1;
+    throw startAgain;
+  }
+
+  #leaveOut(run: JobRun, { error, neededBytes }: Undone): boolean {
+    run.neededBytes = neededBytes;
+    if (error) run.outcomes.push(error);
+    if (error) this.#ended(run, [], 0);
+    else this.#isOver ||= neededBytes === undefined || this.#undone !== undefined;
+    return error !== undefined;
+  }
+
+  #ended(run: JobRun, names: readonly string[], replyBytes: number): void {
+    const { clock, notifications } = this.#server;
+    run.written.push(names);
+    this.#replyBytes += replyBytes;
+    if (!this.#parked.isEmpty)
+      for (const name of names) {
+        if (!this.#parked.of(name)) continue;
+        this.names.add(name);
+        this.unserved.add(name);
+      }
+    const { bytes } = this.#entries.written;
+    this.#isOver =
+      ++this.stepCount >= this.#maxSteps ||
+      this.#mayExceed ||
+      bytes + this.#replyBytes > maxBytes ||
+      (bytes > maxToldBytes && notifications.isOn) ||
+      clock.monotonicMs() > this.#untilMs;
+  }
+}
+
+function newRun(queued: QueuedJob): JobRun {
+  return { queued, outcomes: [], written: [], bytes: 0, hasEffect: false, neededBytes: undefined, lacksScript: false };
 }

@@ -1,197 +1,165 @@
-import type { Clock } from '@dcache/base';
-import { Gathering } from '@dcache/base';
-import type { JobOutcome, RemoteJob } from '@dcache/protocol/commands';
-import { NotAppendedError, type Reply, toDcacheError } from '@dcache/protocol/commands';
-import type { Entries, RespServer } from '../command/command.js';
-import type { JobPlace } from '../command/job-place.js';
-import type { JobLink } from '../node/peers.js';
-import { checkRefused, textOf } from '../syntax/arguments.js';
-import { Declined, GuestJobs, isUnknownScript, receiptsFor } from './guest-jobs.js';
-import { isOverfull, type Outcome, runBatch, UndoneError } from './job-batch.js';
-import { resend } from './script-sharing.js';
-import { SentJobs } from './sent-jobs.js';
-import { transact } from './transact.js';
+import {
+  DcacheError,
+  type JobResult,
+  NotAppendedError,
+  type Reply,
+  ReplyType,
+  RespError,
+  toDcacheError,
+} from '@dcache/protocol/commands';
+import { isRefused, nameOf } from '@dcache/state';
+import type { RespServer } from '../command/command.js';
+import type { Job } from '../command/job.js';
+import { checkRefused } from '../syntax/arguments.js';
+import { isOfOneWrite } from '../syntax/errors.js';
+import { JobBatch, type JobRun } from './job-batch.js';
+import { ParkedJobs, type QueuedJob } from './parked-jobs.js';
 
-/** Maximum number of jobs in one log entry. */
+/** Maximum number of jobs in one transaction. */
 const maxTogether = 256;
+/** The checks of a transaction fail only under a leader of version 0.2.0, or if its entry first removes something. */
+const maxFailures = 100;
 
-/** Time for which jobs go to the leader after a failure here, in milliseconds. */
-const busyMs = 2_000;
+/** The result of a job that did nothing, and can run again. */
+export const notRun: JobResult = { outcomes: [] };
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-
-interface Job extends JobPlace {
-  readonly run: (entries: Entries) => unknown;
-  readonly resolve: (result: unknown) => void;
-  readonly reject: (error: unknown) => void;
-  settle(outcome: Exclude<JobOutcome, 'declined'>): void;
-}
-
-/**
- * Runs the scripts and other changes of all clients of a node one after the other. Changes that wait together are
- * written to the log as one transaction. Otherwise a hundred clients that count on one key would force each other to
- * retry. If other nodes write the same keys, the leader runs the changes of all nodes together.
- */
+/** Runs the jobs of all nodes on the leader, one after the other. Those that wait together become one transaction (ADR 115). */
 export class JobQueue {
   readonly #server: () => RespServer;
-  readonly #sent: SentJobs<Job> | undefined;
-  #jobs: Job[] = [];
-  #isWorking = false;
-  readonly #gathering: Gathering;
-  /** Whether the last jobs have changed anything. */
-  #hasWritten = false;
-  /** The numbers of jobs in the next log entries, because some cannot be together with others. */
-  #sizes: number[] = [];
-  /** Until then, other nodes probably write the same keys. */
-  #busyUntilMs = 0;
+  readonly #parked: ParkedJobs;
+  #jobs: QueuedJob[] = [];
+  /** Whether the cache will call for the next batch. */
+  #isAsking = false;
+  /** The number of batches that have one step, because the cache has refused these steps together. */
+  #singles = 0;
 
-  /**
-   * `link` is undefined if there are no other nodes. With `isBusy`, the leader always gets the changes.
-   */
-  constructor(server: () => RespServer, link: JobLink | undefined, clock: Clock, isBusy = false) {
+  constructor(server: () => RespServer) {
     this.#server = server;
-    this.#gathering = new Gathering(clock);
-    if (isBusy) this.#busyUntilMs = Number.POSITIVE_INFINITY;
-    if (!link) return;
-    const barrier = (): Promise<unknown> => server().cache.look({ level: 'linearizable' }, () => undefined);
-    const sent = new SentJobs<Job>({ link, barrier, clock }, (jobs) => {
-      for (const job of jobs) this.#add(withoutRemote(job));
-    });
-    const guests = new GuestJobs(server, link);
-    link.onRequest = (payload, answer) => guests.receive(payload, answer);
-    link.onResults = (payload) => sent.receive(payload);
-    link.onReceipt = (content) => sent.confirm(content);
-    link.onBreak = () => sent.broken();
-    link.onGap = () => sent.missed();
-    this.#sent = sent;
+    this.#parked = new ParkedJobs(server, () => this.#ask());
   }
 
-  run<Result>(run: (entries: Entries) => Result, place: JobPlace = {}): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      const job: Job = {
-        remote: place.remote,
-        guest: place.guest,
-        run,
-        resolve: resolve as (result: unknown) => void,
-        reject,
-        settle: (outcome) => {
-          if (isUnknownScript(outcome)) {
-            tellScripts(place.remote!, this.#server());
-            this.#add(withoutRemote(job));
-          } else if (outcome instanceof Error) reject(outcome);
-          else job.resolve(place.remote!.kind === 'single' ? outcome[0] : outcome);
-        },
-      };
-      this.#add(job);
+  /** Never rejects. An error concerns all steps. */
+  run(job: Job): Promise<JobResult | DcacheError> {
+    return new Promise((settle) => {
+      const queued: QueuedJob = { job, settle, plan: undefined, isParked: false, isTaken: false, failures: 0 };
+      if (job.stop) job.stop.onStop = () => this.#stopWaiting(queued);
+      this.#jobs.push(queued);
+      this.#ask();
     });
   }
 
-  #add(job: Job): void {
-    this.#jobs.push(job);
-    if (this.#isWorking) return;
-    this.#isWorking = true;
-    // Waits for the other jobs of this turn.
-    setImmediate(() => void this.#work());
+  /** Gives the waiting jobs back, because there is another leader. */
+  releaseParked(): void {
+    for (const queued of this.#parked.all) if (!queued.isTaken) this.#settle(queued, notRun);
   }
 
-  async #work(): Promise<void> {
-    const { cache, clock } = this.#server();
-    while (this.#jobs.length > 0) {
-      const sent = clock.monotonicMs() < this.#busyUntilMs ? (this.#sent?.send(this.#jobs) ?? 0) : 0;
-      if (sent > 0) {
-        this.#jobs.splice(0, sent);
-        continue;
-      }
-      // The log sees these jobs as one command, so it cannot wait for more of them. Jobs that only read do not use it.
-      while (this.#hasWritten && this.#sizes.length === 0 && this.#gathering.expectsMore(this.#jobs.length))
-        await nextTurn();
-      const most = this.#sizes.shift() ?? maxTogether;
-      const jobs = this.#jobs.splice(0, this.#jobs.length > 1 && isOverfull(cache) ? 1 : most);
-      const hasGuests = jobs.some(({ guest }) => guest);
-      let outcomes: readonly Outcome[] = [];
-      let term = 0;
-      try {
-        const done = await transact(
-          this.#server(),
-          [],
-          (entries, overlay) => {
-            term = cache.jobs?.term ?? 0;
-            outcomes = runBatch(jobs, entries, overlay, clock);
-            this.#hasWritten = overlay.isChanged;
-          },
-          // The work of other nodes must end with the term in which it has run, because they run it again then.
-          (command) => (hasGuests ? cache.jobs!.append(command, term) : cache.write(command)),
-          () => (hasGuests ? receiptsOf(jobs, outcomes) : []),
-        );
-        if (done!.failures > 0) this.#busyUntilMs = Math.max(this.#busyUntilMs, clock.monotonicMs() + busyMs);
-        if (done!.isRefused && jobs.length > 1) {
-          // The cache has refused all of them together.
-          this.#again(jobs, new Array(jobs.length).fill(1));
-          continue;
-        }
-        if (outcomes.length < jobs.length) this.#jobs = [...jobs.slice(outcomes.length), ...this.#jobs];
-        for (let at = 0; at < outcomes.length; at++) settle(jobs[at]!, outcomes[at]!, done!.refused);
-      } catch (error) {
-        this.#failed(jobs, error, hasGuests);
-      }
-      // Scripts could use all the time, but other clients and the log need some.
-      const { slices } = this.#server().resources;
-      if (!slices.hasTime) await slices.next();
+  /** The job ends in a batch, because only the log can confirm that there was nothing for it. */
+  #stopWaiting(queued: QueuedJob): void {
+    if (!queued.isParked || queued.isTaken) return;
+    this.#parked.delete(queued);
+    this.#jobs.push(queued);
+    this.#ask();
+  }
+
+  #ask(): void {
+    if (this.#isAsking) return;
+    this.#isAsking = true;
+    const server = this.#server();
+    let batch: JobBatch | undefined;
+    const done = server.cache.transact((find, nowMs) => {
+      batch ??= this.#nextBatch();
+      const taken = batch.runs;
+      const write = batch.compute(find, nowMs);
+      this.#keepRest(batch, taken);
+      return write;
+    });
+    done.then(
+      (reply) => this.#applied(batch!, reply),
+      (error: unknown) => this.#failed(batch ?? this.#nextBatch(), error, batch === undefined),
+    );
+  }
+
+  #nextBatch(): JobBatch {
+    this.#isAsking = false;
+    const isSingle = this.#singles > 0;
+    if (isSingle) this.#singles--;
+    return new JobBatch(this.#server(), this.#parked, this.#jobs.splice(0, maxTogether), isSingle);
+  }
+
+  /** What a batch has not run is left for the next one. `before` are its runs of an earlier attempt. */
+  #keepRest(batch: JobBatch, before: readonly JobRun[]): void {
+    const rest = batch.jobs.filter(({ isTaken, isParked }) => !isTaken && !isParked);
+    batch.jobs = batch.jobs.filter(({ isTaken, isParked }) => isTaken && !isParked);
+    if (rest.length > 0) this.#jobs = [...rest, ...this.#jobs];
+    for (const { queued } of before) if (queued.job.stop?.isStopped) this.#stopWaiting(queued);
+    this.#parked.markReady(batch.unserved);
+    if (this.#jobs.length > 0) this.#ask();
+  }
+
+  #applied(batch: JobBatch, reply: Reply | undefined): void {
+    const refused = new Map<string, Reply>();
+    const results = reply?.results ?? [];
+    if (reply && reply.type !== ReplyType.ok) return this.#checksFailed(batch, reply);
+    for (let at = 0; at < results.length; at++) {
+      const write = batch.writes[at]!;
+      if (isRefused(results[at]!) && 'key' in write) refused.set(nameOf(write.key), results[at]!);
     }
-    this.#isWorking = false;
-  }
-
-  /** Nothing of the jobs was done. */
-  #failed(jobs: readonly Job[], error: unknown, hasGuests: boolean): void {
-    if (error instanceof UndoneError) {
-      this.#again(jobs, error.place === 0 ? [1] : [error.place, 1]);
-      return;
+    if (refused.size > 0) this.#parked.markReady(batch.names);
+    const isAllRefused = refused.size > 0 && results.every(isRefused);
+    if (isAllRefused && batch.stepCount > 1) return this.#again(batch, batch.stepCount);
+    const { guard, cache } = this.#server();
+    if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
+    const revision = reply?.revision ?? cache.revision;
+    for (const { queued, outcomes, written, neededBytes, lacksScript } of batch.runs) {
+      if (refused.size > 0)
+        for (const [at, names] of written.entries()) outcomes[at] = refusalOf(names, refused) ?? outcomes[at];
+      const revisions = queued.job.isAlone ? results.map((one) => one.revision) : undefined;
+      this.#settle(queued, { outcomes, neededBytes, lacksScript, revision, revisions });
     }
-    if (jobs.length > 1 && toDcacheError(error).code === 'too-large') {
-      // Their writes together exceed an entry of the log.
-      this.#again(jobs, new Array(jobs.length).fill(1));
-      return;
-    }
-    const isOver = hasGuests && error instanceof NotAppendedError;
-    if (isOver) this.#jobs = [...jobs.filter(({ guest }) => !guest), ...this.#jobs];
-    for (const job of jobs) if (!isOver || job.guest) job.reject(isOver ? new Declined() : error);
   }
 
-  /** Runs the jobs next, in log entries with these numbers of jobs. */
-  #again(jobs: readonly Job[], sizes: readonly number[]): void {
-    this.#jobs = [...jobs, ...this.#jobs];
-    this.#sizes = [...sizes, ...this.#sizes];
+  #checksFailed(batch: JobBatch, reply: Reply): void {
+    if (reply.type !== ReplyType.preconditionFailed)
+      return this.#failed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
+    if (batch.runs.every(({ queued }) => ++queued.failures < maxFailures)) return this.#again(batch, 0);
+    const message = `other clients wrote the same keys ${maxFailures} times in between; nothing was done`;
+    this.#failed(batch, new DcacheError('busy', message), false);
+  }
+
+  /** `hasNotRun` means that this node runs no jobs now. */
+  #failed(batch: JobBatch, error: unknown, hasNotRun: boolean): void {
+    // For example, their writes together exceed an entry of the log.
+    if (batch.stepCount > 1 && isOfOneWrite(error)) return this.#again(batch, batch.stepCount);
+    const result = error instanceof NotAppendedError ? notRun : toDcacheError(error);
+    const others = hasNotRun ? [...this.#jobs.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
+    for (const queued of [...batch.jobs, ...batch.runs.map((run) => run.queued), ...others])
+      this.#settle(queued, result);
+    this.#parked.markReady(batch.names);
+  }
+
+  /** Nothing of the batch was done. Its jobs run next; the first `singles` steps in transactions of their own. */
+  #again(batch: JobBatch, singles: number): void {
+    batch.release();
+    this.#singles += singles;
+    this.#jobs = [...batch.jobs, ...this.#jobs];
+    for (const { queued } of batch.runs) if (queued.job.stop?.isStopped) this.#stopWaiting(queued);
+    this.#parked.markReady(batch.names);
+    if (this.#jobs.length > 0) this.#ask();
+  }
+
+  #settle(queued: QueuedJob, result: JobResult | DcacheError): void {
+    this.#parked.delete(queued);
+    queued.settle(result);
   }
 }
 
-/** Sends the scripts of a job to the other nodes. The leader does not know one of them, because it has restarted. */
-function tellScripts({ commands }: RemoteJob, server: RespServer): void {
-  for (const { args } of commands) {
-    const script = args[1] && server.scripts.get(textOf(args[1]));
-    if (script) resend(script, server);
-  }
-}
-
-function withoutRemote(job: Job): Job {
-  return { ...job, remote: undefined };
-}
-
-/** The receipts for the work of other nodes that is in this transaction. */
-function receiptsOf(jobs: readonly Job[], outcomes: readonly Outcome[]): readonly Uint8Array[] {
-  return receiptsFor(
-    outcomes.flatMap(({ result, error }, at) => {
-      const { guest } = jobs[at]!;
-      return guest && error === undefined ? [{ guest, outcome: result as JobOutcome }] : [];
-    }),
-  );
-}
-
-function settle(job: Job, { names, result, error }: Outcome, refused: ReadonlyMap<string, Reply>): void {
+/** The error of a step that has written a key which the cache has refused. */
+function refusalOf(names: readonly string[], refused: ReadonlyMap<string, Reply>): RespError | undefined {
   try {
-    if (error !== undefined) throw error;
-    if (refused.size > 0) for (const [name, reply] of refused) if (!names || names.includes(name)) checkRefused(reply);
-    job.resolve(result);
-  } catch (fault) {
-    job.reject(fault);
+    for (const name of names) if (refused.has(name)) checkRefused(refused.get(name)!);
+  } catch (error) {
+    if (error instanceof RespError) return error;
+    throw error;
   }
+  return undefined;
 }

@@ -6,7 +6,7 @@ import { checked } from '../connection/admission.js';
 import { commands } from '../connection/table.js';
 import { Monitors } from '../shared/monitors.js';
 import { Scripts, sha1 } from '../shared/scripts.js';
-import { receive, resend } from './script-sharing.js';
+import { receive } from './script-sharing.js';
 
 /** Clients of one node, and the scripts of this node and of another one. */
 function cluster() {
@@ -53,16 +53,6 @@ test('a script that a reader has stored stays for a writer that relies on it', (
   writer('EVALSHA_RO', digestOf(texts[2]), '0');
   for (let n = 0; n < 12; n++) reader('EVAL_RO', large(n), '0');
   assert.deepEqual(texts.map(knowing), [2, 2, 2, 0]);
-});
-
-test('a script of a reader that is sent again still counts for the reader', () => {
-  const { nodes, server, connect } = cluster();
-  connect('read', 'r')('EVAL_RO', 'return 1', '0');
-  const [here, there] = nodes;
-  const script = here.get(digestOf('return 1'))!;
-  there.cache.clear();
-  resend(script, server);
-  assert.deepEqual(there.cache.ownersOf(there.get(script.sha)!), here.cache.ownersOf(script));
 });
 
 test('a script in use outlives later ones, and short scripts cannot fill the memory', () => {

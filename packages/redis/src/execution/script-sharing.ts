@@ -30,13 +30,27 @@ export function learn(text: Uint8Array, owner: Owner, node: Node): Script {
 
 /** Keeps a script for an owner on all nodes, whoever has stored it. */
 export function share(script: Script, owner: Owner, { scripts, relay }: Node): Script {
-  if (scripts.cache.keep(script, owner)) relay.send(messageOf(script, owner));
+  if (!scripts.cache.keep(script, owner)) return script;
+  relay.send(messageOf(script, owner));
+  confirmationsOf(scripts).sent++;
   return script;
 }
 
-/** Sends a script to the other nodes again, with the owners that it has here. */
-export function resend(script: Script, { scripts, relay }: Node): void {
-  for (const owner of scripts.cache.ownersOf(script)) relay.send(messageOf(script, owner));
+/** For each node: the last question to the others, and the number of scripts that it had sent before. */
+const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; answered: Promise<unknown> }>();
+
+function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
+  const known = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, answered: Promise.resolve() };
+  confirmations.set(scripts, known);
+  return known;
+}
+
+/** Resolves when all nodes that answer have the scripts that this node has sent. They get messages and questions in order. */
+export function shared({ scripts, relay }: Node): Promise<unknown> {
+  const known = confirmationsOf(scripts);
+  if (known.confirmed < known.sent) known.answered = relay.ask([]);
+  known.confirmed = known.sent;
+  return known.answered;
 }
 
 /** Stores a script that another node has sent. */

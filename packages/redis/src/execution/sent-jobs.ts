@@ -4,28 +4,21 @@ import {
   DcacheError,
   decodeJobResults,
   encodeJobRequest,
-  type JobOutcome,
-  type JobResults,
-  type RemoteJob,
+  entryTooLarge,
+  type JobResult,
+  maxTransactionBytes,
+  requestOfResults,
 } from '@dcache/protocol/commands';
+import type { Job } from '../command/job.js';
 import type { JobLink } from '../node/peers.js';
 
-/** Limits for one request: the number of its jobs, and the size of their arguments in bytes. */
+/** Limits for one request: the number of its jobs, and the size of their arguments in bytes. A larger job is alone. */
 const maxJobs = 256;
-const maxBytes = 262_144;
+const maxBytes = 524_288;
 /** Pause before the leader is asked again, in milliseconds. */
 const retryMs = 50;
 /** Maximum time for which the result of a job may stay unknown after a failure, in milliseconds. */
 const maxUnknownMs = 10_000;
-/** A leader that runs no jobs is not asked again for this time, in milliseconds. */
-const restMs = 5_000;
-
-/** Work of a client that the leader can do. */
-export interface Sendable {
-  readonly remote?: RemoteJob | undefined;
-  /** Called with the result, unless the job has to run here. */
-  readonly settle: (outcome: Exclude<JobOutcome, 'declined'>) => void;
-}
 
 export interface SentJobsParts {
   readonly link: Pick<JobLink, 'send' | 'term'>;
@@ -34,11 +27,24 @@ export interface SentJobsParts {
   readonly clock: Clock;
 }
 
-interface Request<Job> {
+interface Sent {
+  readonly job: Job;
+  /** The term in which the form of the job was chosen. */
+  readonly term: number;
+  readonly settle: (result: JobResult | DcacheError) => void;
+}
+
+interface Request {
   readonly number: number;
   readonly term: number;
-  readonly jobs: Map<number, Job>;
-  isRecovering: boolean;
+  readonly all: readonly Sent[];
+  /** The places of the jobs without a result. */
+  readonly open: Set<number>;
+  /** They are only read if the answer is missing. */
+  readonly receipts: Uint8Array[];
+  isAsking: boolean;
+  /** The answer may be lost. */
+  isBroken: boolean;
   /** The leader has said that it will do nothing more. */
   isEnded: boolean;
   /** A receipt may be missing. */
@@ -46,73 +52,55 @@ interface Request<Job> {
 }
 
 /**
- * Scripts and transactions that this node gives to the leader, because other nodes write the same keys. There, all of them
- * run one after the other, instead of making each other run again.
- *
- * Each is applied once, and its client gets its result, also if the leader fails: the entry of the log that has the writes
- * also has the results (see `Atomic`). If the answer is missing, this node waits until no entry of that leader can
- * follow. A job without a receipt by then was not applied, and runs again.
+ * The jobs that this node gives to the leader. Each is applied once, and its client gets its result, also if the leader fails: the
+ * entry of the log that has the writes also has the results (see `Atomic`). If the answer is missing, this node waits until no entry
+ * of that leader can follow. A job without a receipt by then was not applied.
  */
-export class SentJobs<Job extends Sendable> {
+export class SentJobs {
   readonly #parts: SentJobsParts;
-  readonly #runHere: (jobs: readonly Job[]) => void;
   readonly #nonce = randomInt(1, 2 ** 48 - 1);
   /** The same as bytes. */
   readonly #secret: Uint8Array = new ByteWriter(8).u64(this.#nonce).copy();
-  readonly #requests = new Map<number, Request<Job>>();
+  readonly #requests = new Map<number, Request>();
+  #waiting: Sent[] = [];
   #number = 0;
-  #restsUntilMs = 0;
 
-  /** `runHere` is called with the jobs that the leader has not done. */
-  constructor(parts: SentJobsParts, runHere: (jobs: readonly Job[]) => void) {
+  constructor(parts: SentJobsParts) {
     this.#parts = parts;
-    this.#runHere = runHere;
   }
 
-  /** Sends the first jobs to the leader. Returns how many of them it has sent. */
-  send(jobs: readonly Job[]): number {
-    const { link, clock } = this.#parts;
-    const { term } = link;
-    if (term === 0 || clock.monotonicMs() < this.#restsUntilMs) return 0;
-    const sent: Job[] = [];
-    const remote: RemoteJob[] = [];
-    let bytes = 0;
-    for (const job of jobs) {
-      if (!job.remote || sent.length === maxJobs) break;
-      bytes += job.remote.commands.reduce((sum, { args }) => args.reduce((all, one) => all + one.length, sum), 0);
-      if (bytes > maxBytes) break;
-      sent.push(job);
-      remote.push(job.remote);
-    }
-    const number = ++this.#number;
-    if (sent.length === 0 || !link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs: remote }))) return 0;
-    this.#requests.set(number, {
-      number,
-      term,
-      jobs: new Map(sent.entries()),
-      isRecovering: false,
-      isEnded: false,
-      hasGap: false,
+  /** Sends a job with the others of this turn. Never rejects. An error concerns all steps. */
+  run(job: Job): Promise<JobResult | DcacheError> {
+    return new Promise((settle) => {
+      if (this.#waiting.push({ job, term: this.#parts.link.term, settle }) === 1) setImmediate(() => this.#flush());
     });
-    return sent.length;
   }
 
   /** Handles a receipt in the log. */
   confirm(content: Uint8Array): void {
     // Only this node and the leader know the nonce, so no client can have chosen the rest.
-    if (this.#requests.size > 0 && Buffer.compare(content.subarray(0, 8), this.#secret) === 0) this.receive(content);
+    if (this.#requests.size === 0 || Buffer.compare(content.subarray(0, 8), this.#secret) !== 0) return;
+    const request = this.#requests.get(requestOfResults(content).number);
+    if (request?.isBroken) this.receive(content);
+    else request?.receipts.push(new Uint8Array(content));
   }
 
   /** Handles results of the leader. Throws a `BytesError`. */
   receive(payload: Uint8Array): void {
-    const results = decodeJobResults(payload);
-    const request = results.nonce === this.#nonce ? this.#requests.get(results.number) : undefined;
-    if (request) this.#settle(request, results);
+    const { nonce, number } = requestOfResults(payload);
+    const request = nonce === this.#nonce ? this.#requests.get(number) : undefined;
+    if (!request) return;
+    // Copied, because the memory of the frame is reused.
+    const { results, isEnd } = decodeJobResults(new Uint8Array(payload), (at) => request.all[at]?.job);
+    for (const [at, result] of results) if (request.open.delete(at)) request.all[at]!.settle(result);
+    request.isEnded ||= isEnd;
+    if (request.open.size === 0) this.#requests.delete(number);
+    else if (isEnd) this.#recover(request);
   }
 
   /** There is another leader, or the connection to the leader has ended. */
   broken(): void {
-    for (const request of this.#requests.values()) void this.#recover(request);
+    for (const request of this.#requests.values()) this.#recover(request);
   }
 
   /** Receipts may have been missed. */
@@ -120,34 +108,61 @@ export class SentJobs<Job extends Sendable> {
     for (const request of this.#requests.values()) request.hasGap = true;
   }
 
-  #settle(request: Request<Job>, { outcomes, isEnd }: JobResults): void {
-    const declined: Job[] = [];
-    for (const [at, outcome] of outcomes) {
-      const job = request.jobs.get(at);
-      if (!job) continue;
-      request.jobs.delete(at);
-      if (outcome === 'declined') declined.push(job);
-      else job.settle(outcome);
+  #flush(): void {
+    let together: Sent[] = [];
+    let allBytes = 0;
+    for (const sent of this.#waiting.splice(0)) {
+      const { job, term, settle } = sent;
+      let bytes = 0;
+      for (const { commands } of job.steps)
+        for (const { args } of commands) for (const one of args) bytes += one.length + 4;
+      if (term !== this.#parts.link.term) settle({ outcomes: [] });
+      else if (bytes > maxTransactionBytes) settle(entryTooLarge(bytes, maxTransactionBytes));
+      // The results of a request come together, so a job that waits has its own.
+      else if (job.stop) this.#send([sent]);
+      else {
+        if (together.length === maxJobs || allBytes + bytes > maxBytes) {
+          this.#send(together);
+          [together, allBytes] = [[], 0];
+        }
+        together.push(sent);
+        allBytes += bytes;
+      }
     }
-    if (declined.length > 0) {
-      const { link, clock } = this.#parts;
-      if (declined.length === outcomes.length && link.term === request.term)
-        this.#restsUntilMs = clock.monotonicMs() + restMs;
-      this.#runHere(declined);
-    }
-    request.isEnded ||= isEnd;
-    if (request.jobs.size === 0) this.#requests.delete(request.number);
-    else if (isEnd) void this.#recover(request);
+    this.#send(together);
   }
 
-  /** Finds out which jobs were applied, and runs the others here. */
-  async #recover(request: Request<Job>): Promise<void> {
-    if (request.isRecovering) return;
-    request.isRecovering = true;
+  #send(all: readonly Sent[]): void {
+    const [first] = all;
+    if (!first) return;
+    const { term, job } = first;
+    const number = ++this.#number;
+    const jobs = all.map((one) => one.job);
+    if (!this.#parts.link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs }))) {
+      for (const { settle } of all) settle({ outcomes: [] });
+      return;
+    }
+    const flags = { isAsking: false, isBroken: false, isEnded: false, hasGap: false };
+    const request: Request = { number, term, all, open: new Set(all.keys()), receipts: [], ...flags };
+    this.#requests.set(number, request);
+    if (job.stop?.isStopped) void this.#ask(request);
+    else if (job.stop) job.stop.onStop = () => void this.#ask(request);
+  }
+
+  #recover(request: Request): void {
+    request.isBroken = true;
+    for (const content of request.receipts.splice(0)) this.receive(content);
+    void this.#ask(request);
+  }
+
+  /** Ends a request, and finds out which jobs were applied. */
+  async #ask(request: Request): Promise<void> {
+    if (request.isAsking) return;
+    request.isAsking = true;
     const { link, barrier, clock } = this.#parts;
-    const { number, term, jobs } = request;
+    const { number, term, open } = request;
     const untilMs = clock.monotonicMs() + maxUnknownMs;
-    while (jobs.size > 0) {
+    while (open.size > 0) {
       if (request.isEnded || (link.term !== 0 && link.term !== term)) {
         // Entries of an earlier term cannot follow those of this one. (Raft §5.4.2)
         const isDone = await barrier().then(
@@ -162,12 +177,9 @@ export class SentJobs<Job extends Sendable> {
       }
       await pause(clock, retryMs);
     }
+    this.#recover(request);
     this.#requests.delete(number);
-    const left = [...jobs.values()];
-    jobs.clear();
-    if (left.length === 0) return;
-    if (!request.hasGap) return this.#runHere(left);
-    for (const job of left)
-      job.settle(new DcacheError('unknown-outcome', 'the leader that ran this script or transaction has failed'));
+    const unknown = new DcacheError('unknown-outcome', 'the leader that had this command has failed');
+    for (const at of open) request.all[at]!.settle(request.hasGap ? unknown : { outcomes: [] });
   }
 }

@@ -1,4 +1,4 @@
-import { type Command, CommandType, type Limits, type TransactionWrite } from '@dcache/protocol/commands';
+import { type Command, CommandType, type Limits } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand, WriteCommand } from '../command/command.js';
 import { checkWrite } from '../syntax/sizes.js';
 
@@ -15,11 +15,6 @@ export function logCommandOf(
   return write;
 }
 
-/** Whether a command with these arguments reads nothing before it writes. */
-export function isWrite(command: RespCommand | undefined, args: Arguments): command is WriteCommand {
-  return command?.kind === 'write' && !command.insteadFor?.(args);
-}
-
 /** As `logCommandOf`, if the result is the whole effect of the command, whatever its key contains. */
 export function singleWrite(
   command: RespCommand,
@@ -28,13 +23,13 @@ export function singleWrite(
   limits: Limits,
   database: number,
 ): Command | undefined {
-  if (!isWrite(command, args)) return undefined;
+  if (command.kind !== 'write' || command.insteadFor?.(args)) return undefined;
   const write = logCommandOf(command, args, nowMs, limits, database);
   // Some options of SET need a second write if the key has a collection.
   return write?.type === CommandType.update && command.replaceCollection ? undefined : write;
 }
 
-/** Whether a write can share a transaction with others, because its reply has no parts. */
-export function isShareable(write: Command): write is TransactionWrite {
-  return write.type === CommandType.set || write.type === CommandType.delete || write.type === CommandType.update;
+/** Whether a write concerns only keys that it names, so that it can share a transaction with others. */
+export function isShareable({ type }: Command): boolean {
+  return type !== CommandType.clear && type !== CommandType.flush && type !== CommandType.swap;
 }

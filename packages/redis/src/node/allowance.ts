@@ -138,9 +138,13 @@ export function withAllowances(cache: RespCache): RespCache {
     submit: (command, receiver) => cache.submit(command, receiver),
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),
-    ...(cache.locks && { locks: cache.locks }),
+    transact: (compute) => cache.transact(compute),
+    check: () => cache.check?.(),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.jobs && { jobs: cache.jobs }),
+    get revision() {
+      return cache.revision;
+    },
     get store() {
       return cache.store;
     },

@@ -1,7 +1,7 @@
 import type { Command, ReadOptions, Reply, WriteReceiver } from '@dcache/protocol/commands';
 import type { ChangeListener, Find, FindView } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
-import type { JobLink, KeyLocks } from './peers.js';
+import type { JobLink } from './peers.js';
 
 /** What every node knows about its data, also if an engine holds it. */
 export interface RespData {
@@ -13,6 +13,9 @@ export interface RespData {
   nowMs(): number;
   write(command: Command): Promise<Reply>;
 }
+
+/** Returns a write, or `read` if clients only get what it has read, or `nothing`. `nowMs` is the log time of the write. */
+export type Transact = (find: Find, nowMs: number) => Command | 'read' | 'nothing';
 
 /** The data of a node that holds it itself. */
 export interface RespCache extends RespData {
@@ -26,13 +29,24 @@ export interface RespCache extends RespData {
   withDefaults(command: Command): Command;
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver): void;
-  /** Undefined if there are no other nodes. */
-  readonly locks?: KeyLocks;
+  /**
+   * On the leader: calls `compute` when the store has all writes of the log, and appends its write before any other. It can be called
+   * again; then only the last result counts. Resolves with the reply, or with undefined if there was no write. Rejects with a
+   * `NotAppendedError` if another node leads.
+   */
+  transact(compute: Transact): Promise<Reply | undefined>;
+  /** Throws a `DcacheError` while the node refuses requests. */
+  check?(): void;
+  /** The revision of the last write that this node has applied. */
+  readonly revision: number;
   /** Undefined if there are no other nodes. */
   readonly jobs?: JobLink;
   /** Call it during work that blocks the node for long. Undefined if there are no other nodes. */
   readonly announceBusy?: () => void;
-  readonly store: Pick<Store, 'scanFrom' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'freeze'>;
+  readonly store: Pick<
+    Store,
+    'scanFrom' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'peekMeta' | 'freeze'
+  >;
   /** Calls `listener` for each change that this node applies. It must not call the cache. Returns a function that stops this. */
   listen(listener: ChangeListener): () => void;
 }

@@ -2,7 +2,7 @@ import { ok, RelayTopic, RespError, type RespReply } from '@dcache/protocol/comm
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { readsOnly } from '../command/rights.js';
-import { learn, ownerOf, share } from '../execution/script-sharing.js';
+import { learn, ownerOf, share, shared } from '../execution/script-sharing.js';
 import { writers } from '../shared/script-cache.js';
 import { type Script, withoutFlags } from '../shared/scripts.js';
 import { textOf, word } from '../syntax/arguments.js';
@@ -53,14 +53,31 @@ function evaluating(name: 'eval' | 'evalsha', isReadOnly: boolean, all: Table): 
   return isReadOnly ? { ...described, read: run, onAdmit } : { ...described, change: run, declaresNoWrites };
 }
 
-function script(args: Arguments, client: RespClient, all: Table): RespReply {
+/** Throws a `RespError`. */
+function load([, , text]: Arguments, client: RespClient): Script {
+  const { scripts } = client.server;
+  if (!scripts.cache.find(text!)) scripts.check(scripts.scriptOf(text!));
+  return learn(text!, ownerOf(client), client.server);
+}
+
+/** The later commands of a transaction can use a script that it loads. */
+function beforeExec(args: Arguments, client: RespClient): void {
+  try {
+    if (word(args[1]) === 'LOAD') load(args, client);
+  } catch (error) {
+    // The command reports this when it runs.
+    if (!(error instanceof RespError)) throw error;
+  }
+}
+
+function script(args: Arguments, client: RespClient, all: Table): RespReply | Promise<RespReply> {
   const { server } = client;
   const { scripts } = server;
   const what = word(args[1]);
   switch (what) {
     case 'LOAD': {
-      if (!scripts.cache.find(args[2]!)) scripts.check(scripts.scriptOf(args[2]!));
-      return learn(args[2]!, ownerOf(client), server).sha;
+      const { sha } = load(args, client);
+      return shared(server).then(() => sha);
     }
     case 'EXISTS':
       return args.slice(2).map((digest) => {
@@ -76,7 +93,7 @@ function script(args: Arguments, client: RespClient, all: Table): RespReply {
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       scripts.cache.clear();
       server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
-      return ok;
+      return server.relay.ask([]).then(() => ok);
     default:
       throw new RespError('NOTBUSY No scripts in execution right now.');
   }
@@ -101,6 +118,7 @@ export function scriptCommands(all: Table): readonly RespCommand[] {
       // A client that may only read can also store and debug a script with EVAL_RO.
       right: readsOnly('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
       session: (args, client) => script(args, client, all),
+      beforeExec,
     },
   ]);
 }

@@ -11,7 +11,7 @@ function load(source: string): { reply: unknown; sent: readonly RelayMessage[] }
   const sent: RelayMessage[] = [];
   const server = {
     scripts: new Scripts({ monotonicMs: () => 0 }),
-    relay: { send: (message: RelayMessage) => void sent.push(message) },
+    relay: { send: (message: RelayMessage) => void sent.push(message), ask: async () => [] },
   };
   const script = commands.get('script') as SessionCommand;
   try {
@@ -35,7 +35,7 @@ test('a script with an invalid first line gets the error of Redis 7.0.15, and is
   assert.deepEqual(load('#!lua'), { reply: 'ERR Invalid script shebang', sent: [] });
 });
 
-test('a script with a valid first line is sent to the other nodes', () => {
+test('a script with a valid first line is sent to the other nodes', async () => {
   for (const line of [
     '#!lua',
     '#!lua flags=',
@@ -43,7 +43,7 @@ test('a script with a valid first line is sent to the other nodes', () => {
     '#!lua  flags=no-writes,allow-oom flags=no-cluster\r',
   ]) {
     const { reply, sent } = load(`${line}\nreturn 1`);
-    assert.match(String(reply), /^[0-9a-f]{40}$/);
+    assert.match(String(await reply), /^[0-9a-f]{40}$/);
     assert.deepEqual(
       sent.map(({ topic }) => topic),
       [RelayTopic.script],

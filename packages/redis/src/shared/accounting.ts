@@ -24,7 +24,6 @@ export class Accounting {
   readonly #metrics: Metrics;
   readonly #series = new Map<CommandSpec, Series>();
   #get: Series | undefined;
-  #set: Series | undefined;
   /** Error replies by their first word, for INFO. */
   readonly errors: Map<string, number> = new Map();
   /** The calls of each command before CONFIG RESETSTAT. The metrics go on counting. */
@@ -89,12 +88,6 @@ export class Accounting {
     this.#metrics.misses += count - hits;
     this.#get ??= this.#metrics.of('resp', 'get');
     this.#metrics.doneTogether(this.#get, startMs, count, key);
-  }
-
-  /** A SET that began at `startMs` has ended. */
-  set(key: Uint8Array, startMs: number): void {
-    this.#set ??= this.#metrics.of('resp', 'set');
-    this.#metrics.doneTogether(this.#set, startMs, 1, key);
   }
 
   /** An error is sent to a client. Scripts can create any first word, so their number is limited. */

@@ -125,6 +125,14 @@ export class Subscriptions {
     return this.#clients[kind].get(name)?.size ?? 0;
   }
 
+  /** The number of subscriptions that `deliver` would reach. */
+  receivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
+    let count = this.count(kind, nameOf(channel));
+    for (const [pattern, clients] of kind === 'shard' ? [] : this.#clients.pattern)
+      if (matches(Buffer.from(pattern, 'latin1'), channel)) count += clients.size;
+    return count;
+  }
+
   names(kind: SubscriptionKind): readonly string[] {
     return [...this.#clients[kind].keys()];
   }

@@ -62,12 +62,10 @@ export interface TrackedClient extends Subscriber {
   readonly writer: { readonly version: RespVersion };
 }
 
-const ignore = (): void => {};
-
 /** Notifies clients when keys that they may have cached change, on any node. */
 export class Tracking {
   readonly #clients: ReadonlyMap<number, TrackedClient>;
-  readonly #cache: Pick<RespCache, 'write' | 'listen'>;
+  readonly #cache: Pick<RespCache, 'listen'>;
   #stopListening: () => void = () => {};
   readonly #trackers = new Set<TrackedClient>();
   /** The ids of the clients that have read a key, by its name. */
@@ -76,7 +74,7 @@ export class Tracking {
   #items = 0;
   #maxKeys = 1_000_000;
 
-  constructor(clients: ReadonlyMap<number, TrackedClient>, cache: Pick<RespCache, 'write' | 'listen'>) {
+  constructor(clients: ReadonlyMap<number, TrackedClient>, cache: Pick<RespCache, 'listen'>) {
     this.#clients = clients;
     this.#cache = cache;
   }
@@ -133,36 +131,32 @@ export class Tracking {
 
   /**
    * Returns a function that records the keys that the client's next command reads. Call it at the moment of the read.
+   * Undefined if they are not tracked.
    */
-  reader({ id, tracking }: TrackedClient): (names: readonly string[]) => void {
+  reader({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
     const counts =
       tracking &&
       !tracking.isBroadcast &&
       (tracking.reads === 'all' || tracking.caching === 'yes' || (tracking.reads === 'optout' && !tracking.caching));
-    return counts ? (names) => this.#remember(id, names) : ignore;
+    return counts ? (names) => this.#remember(id, names) : undefined;
   }
 
-  /** Writes for a client that may use NOLOOP, which excludes its own changes. */
-  write(client: TrackedClient, command: Command): Promise<Reply> {
-    return client.tracking?.isNoLoop ? this.#writeOwn(client, command) : this.#cache.write(command);
-  }
-
-  async #writeOwn(client: TrackedClient, command: Command): Promise<Reply> {
-    const tracking = client.tracking!;
+  /**
+   * Call it before a write. With NOLOOP, which excludes the client's own changes, it returns a function for the revisions of the
+   * write. The changes may arrive here before or after the leader's reply.
+   */
+  beginWrite(client: TrackedClient): ((revisions: readonly number[]) => void) | undefined {
+    const { tracking } = client;
+    if (!tracking?.isNoLoop) return undefined;
     tracking.writing++;
-    try {
-      const reply = await this.#cache.write(command);
-      // The change may arrive here before or after the leader's reply.
-      for (const revision of revisionsOf(command, reply)) tracking.own.add(revision);
+    return (revisions) => {
+      for (const revision of revisions) tracking.own.add(revision);
       for (const oldest of tracking.own) if (tracking.own.size > maxOwn) tracking.own.delete(oldest);
-      return reply;
-    } finally {
-      if (--tracking.writing === 0) {
-        const { held } = tracking;
-        tracking.held = [];
-        for (const one of held) this.#tell(client, one);
-      }
-    }
+      if (--tracking.writing > 0) return;
+      const { held } = tracking;
+      tracking.held = [];
+      for (const one of held) this.#tell(client, one);
+    };
   }
 
   #remember(id: number, names: readonly string[]): void {
@@ -259,7 +253,7 @@ export class Tracking {
 }
 
 /** Each change has its own revision. Those of one command are consecutive. */
-function revisionsOf(command: Command, { revision, results }: Reply): readonly number[] {
+export function revisionsOf(command: Command, { revision, results }: Reply): readonly number[] {
   if (command.type === CommandType.setMany) return command.sets.map((_, at) => revision - at);
   return (results ?? [{ revision }]).map((one) => one.revision);
 }

@@ -1,4 +1,4 @@
-import { DcacheError, errorTable, RespError, toDcacheError } from '@dcache/protocol/commands';
+import { DcacheError, type ErrorCode, errorTable, RespError, toDcacheError } from '@dcache/protocol/commands';
 
 /**
  * The error reply for a command that failed in a transaction or script, after which the others run. Throws everything that is
@@ -16,4 +16,22 @@ export function toError(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
   const error = toDcacheError(thrown);
   return new RespError(`${errorTable[error.code].resp} ${error.message}`);
+}
+
+/** With these errors, a write has failed because of the cluster, and not because of its arguments or the data. */
+const unavailable: ReadonlySet<ErrorCode> = new Set([
+  ...(['no-leader', 'not-leader', 'not-ready', 'stopping', 'busy', 'overloaded'] as const),
+  ...(['unknown-outcome', 'session-expired', 'disk-full'] as const),
+]);
+
+export function isUnavailable(error: unknown): boolean {
+  return error instanceof DcacheError && unavailable.has(error.code);
+}
+
+/** Whether the leader has refused a transaction because of its content, so that its writes may succeed one by one. */
+export function isOfOneWrite(error: unknown): boolean {
+  return (
+    error instanceof DcacheError &&
+    ['too-large', 'bad-argument', 'unsupported', 'precondition-failed'].includes(error.code)
+  );
 }

@@ -10,19 +10,9 @@ import {
   type RespVersion,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import type {
-  Arguments,
-  Combination,
-  Entries,
-  Listing,
-  RespClient,
-  RespCommand,
-  Steps,
-  WaitPlan,
-} from '../command/command.js';
+import type { Arguments, Combination, Entries, Listing, RespCommand, Steps, WaitPlan } from '../command/command.js';
 import { define } from '../command/define.js';
 import { encodeStep, itemsOf, replyOf } from '../execution/listing.js';
-import { change } from '../execution/transact.js';
 import { integer, syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
 import { maxDelivered, saveConsumer } from './stream-claims.js';
 import { Stream } from './stream-data.js';
@@ -166,18 +156,6 @@ function combine(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
   };
 }
 
-/** XREAD with BLOCK. */
-function readTracked(asked: Asked, client: RespClient): Promise<RespReply> {
-  const { cache, tracking } = client.server;
-  const remember = tracking.reader(client);
-  return client.openRoom().read((admit) =>
-    cache.look({ admit }, (find) => {
-      remember(asked.keys.map(nameOf));
-      return read(asked, { find });
-    }),
-  );
-}
-
 const inReading = ' in XREADGROUP with GROUP option';
 
 function readGroup(asked: Asked, entries: Entries): RespReply {
@@ -252,35 +230,40 @@ function withLastIds(asked: Asked, entries: Pick<Entries, 'find'>): void {
   }
 }
 
+/** Undefined without BLOCK. `toPlan` adds what differs between the commands. */
 function planOf(
   args: Arguments,
-  begin: (asked: Asked, entries: Pick<Entries, 'find'>) => void,
-  again: (asked: Asked, client: RespClient) => Promise<RespReply>,
-  lost?: RespError,
+  toPlan: (asked: Asked) => Pick<WaitPlan, 'serve' | 'fix' | 'group' | 'lost'>,
 ): WaitPlan | undefined {
-  const isWaiting = args
-    .slice(
-      0,
-      args.findIndex((one) => word(one) === 'STREAMS'),
-    )
-    .some((one) => word(one) === 'BLOCK');
-  if (!isWaiting) return undefined;
+  const end = args.findIndex((one) => word(one) === 'STREAMS');
+  if (!args.slice(0, end).some((one) => word(one) === 'BLOCK')) return undefined;
   const asked = parse(args);
+  if (asked.timeoutMs === undefined) return undefined;
+  return { type: CollectionType.stream, keys: asked.keys, timeoutMs: asked.timeoutMs, ...toPlan(asked) };
+}
+
+const orNothing = (reply: RespReply): RespReply => (reply === nullArray ? undefined : reply);
+
+function planOfRead(asked: Asked): Pick<WaitPlan, 'serve' | 'fix'> {
   return {
-    type: CollectionType.stream,
-    keys: asked.keys,
-    timeoutMs: asked.timeoutMs ?? 0,
-    most: 0,
-    begin: (entries) => begin(asked, entries),
-    ...(lost ? { lost } : {}),
-    retry: async (client) => {
-      const reply = await again(asked, client);
-      return reply === nullArray ? undefined : reply;
+    serve: (entries) => orNothing(read(asked, entries)),
+    fix: (args, entries) => {
+      const now = parse(args);
+      withLastIds(now, entries);
+      return [...args.slice(0, -now.after.length), ...now.after.map((id) => utf8(idText(id as StreamId)))];
     },
-    take: () => {
-      throw new Error('a stream is read by a retry');
+  };
+}
+
+function planOfGroup(asked: Asked): Pick<WaitPlan, 'serve' | 'group' | 'lost'> {
+  return {
+    group: nameOf(asked.group!),
+    lost: new RespError('UNBLOCKED the stream key no longer exists'),
+    serve: (entries, key) => {
+      const [stream, group] = groupIn(entries, key, asked.group!, inReading);
+      const hasNew = group.lastId !== lastId && stream.entries(group.lastId + 1n, lastId, { most: 1 }).length > 0;
+      return hasNew ? orNothing(readGroup(asked, entries)) : undefined;
     },
-    toReply: () => undefined,
   };
 }
 
@@ -291,7 +274,7 @@ export const streamReadCommands: readonly RespCommand[] = define('stream', [
     summary: 'Returns entries after given ids, and can wait for them.',
     keysAt: streamsAt,
     combine,
-    toPlan: (args) => planOf(args, withLastIds, readTracked),
+    toPlan: (args) => planOf(args, planOfRead),
     read: (args, entries) => {
       const asked = parse(args, (key) => void Stream.find(entries, key));
       withLastIds(asked, entries);
@@ -303,15 +286,7 @@ export const streamReadCommands: readonly RespCommand[] = define('stream', [
     flags: 'write blocking movablekeys',
     summary: 'Returns entries for a consumer, and can wait for them.',
     keysAt: streamsAt,
-    toPlan: (args) =>
-      planOf(
-        args,
-        ({ keys, group }, entries) => {
-          for (const key of keys) groupIn(entries, key, group!, inReading);
-        },
-        (asked, client) => change(client, [], (entries) => readGroup(asked, entries)),
-        new RespError('UNBLOCKED the stream key no longer exists'),
-      ),
+    toPlan: (args) => planOf(args, planOfGroup),
     change: (args, entries) =>
       readGroup(
         parse(args, (key, group) => void groupIn(entries, key, group!, inReading)),

@@ -1,11 +1,10 @@
-import { CollectionType, type Item } from '@dcache/base';
+import { CollectionType, type Item, noBytes } from '@dcache/base';
 import {
   type ItemsEvent,
   ItemsOperationType,
   keyWithoutDatabase,
   nullArray,
   parseAnyDouble,
-  type Reply,
   RespDouble,
   RespError,
   type RespReply,
@@ -35,37 +34,49 @@ function timeoutOf(argument: Uint8Array | undefined): number {
   return ms > maxTimerMs ? 0 : ms;
 }
 
-type Taking = Pick<WaitPlan, 'type' | 'most' | 'take' | 'toReply' | 'giveBack'>;
+/** How a command takes items from one of its keys. */
+type Taking = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
 
-/** Takes items from one end of a list or sorted set. `toReply` receives at least one item. */
+/**
+ * Takes items from one end of a list or sorted set. `toReply` receives at least one item. Its result begins with the key, and has the
+ * elements, or each member with its score.
+ */
 function taking(
   type: typeof list | typeof sortedSet,
   { most, isReverse }: { readonly most: number; readonly isReverse: boolean },
   toReply: (key: Uint8Array, items: readonly Item[]) => RespReply,
 ): Taking {
   const events: readonly [ItemsEvent, ItemsEvent] = type === list ? ['lpop', 'rpop'] : ['zpopmin', 'zpopmax'];
-  const itemsIn = (reply: Reply): readonly Item[] => readItems(reply.value ?? new Uint8Array(), type);
-  return {
-    type,
-    most,
-    take: (key) => changeOf(key, type, events[isReverse ? 1 : 0], cut(allRanks, { most, isReverse, isReturned: true })),
-    toReply: (key, reply) => {
-      checkRefused(reply);
-      const items = itemsIn(reply);
-      return items.length === 0 ? undefined : toReply(keyWithoutDatabase(key), items);
-    },
-    giveBack: (key, reply) => returned(key, type, itemsIn(reply), isReverse),
+  const serve: WaitPlan['serve'] = (entries, key) => {
+    const operation = cut(allRanks, { most, isReverse, isReturned: true });
+    const reply = entries.apply(changeOf(key, type, events[isReverse ? 1 : 0], operation));
+    checkRefused(reply);
+    const items = readItems(reply.value ?? noBytes, type);
+    return items.length === 0 ? undefined : toReply(keyWithoutDatabase(key), items);
   };
+  return (keys) => ({
+    ...{ type, keys, serve },
+    giveBack: (reply) => {
+      const [name, ...parts] = (reply as readonly unknown[]).flat(2) as [Uint8Array, ...(Uint8Array | RespDouble)[]];
+      const key = keys.find((one) => Buffer.compare(keyWithoutDatabase(one), name) === 0)!;
+      return returned(key, type, parts, isReverse);
+    },
+  });
 }
 
 function returned(
   key: Uint8Array,
   type: typeof list | typeof sortedSet,
-  items: readonly Item[],
+  parts: readonly (Uint8Array | RespDouble)[],
   isReverse: boolean,
 ): UpdateCommand {
-  if (type === sortedSet) return changeOf(key, type, 'zadd', put(items));
-  const elements = items.map(({ value }) => value);
+  const elements = parts.filter((part) => part instanceof Uint8Array);
+  const toItem = (member: Uint8Array, at: number): Item => ({
+    member,
+    value: noBytes,
+    score: (parts[2 * at + 1] as RespDouble).value,
+  });
+  if (type === sortedSet) return changeOf(key, type, 'zadd', put(elements.map(toItem)));
   const operation = {
     type: ItemsOperationType.insert,
     at: isReverse ? -1 : 0,
@@ -89,9 +100,9 @@ function waiting(
 }
 
 /** Takes from the first key that has items. */
-function takeNow({ type, keys, take, toReply }: WaitPlan, entries: Entries, nothing: RespReply): RespReply {
+function takeNow({ type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>, entries: Entries, nothing: RespReply): RespReply {
   const key = keys.find((one) => collectionOf(entries, one, type));
-  return key ? toReply(key, entries.apply(take(key))) : nothing;
+  return key ? serve(entries, key) : nothing;
 }
 
 /** BLPOP, BRPOP, BZPOPMIN and BZPOPMAX: `key ... timeout`. */
@@ -103,8 +114,7 @@ function popping(name: string, summary: string, type: typeof list | typeof sorte
   const flags = `write noscript blocking${isList ? '' : ' fast'}`;
   const group = isList ? 'list' : 'sorted-set';
   return waiting({ syntax: `${name} key ... timeout`, flags, summary, group }, nullArray, (args) => ({
-    ...take,
-    keys: args.slice(1, -1),
+    ...take(args.slice(1, -1)),
     timeoutMs: timeoutOf(args.at(-1)),
   }));
 }
@@ -125,7 +135,7 @@ function poppingMany(
       key,
       items.map((one) => (isList ? one.value : [one.member, new RespDouble(one.score)])),
     ]);
-    return { ...take, keys: asked.keys, timeoutMs };
+    return { ...take(asked.keys), timeoutMs };
   };
   const about = {
     syntax: `b${name} timeout ${syntax}`,
@@ -150,11 +160,9 @@ function movingPlan(
 ): WaitPlan {
   return {
     type: list,
-    most: 1,
     keys: [from!],
     timeoutMs: timeoutOf(timeout),
-    take: (key) => moving(key, to!, sides),
-    toReply: (_, reply) => movedElement(reply),
+    serve: (entries, key) => movedElement(entries.apply(moving(key, to!, sides))),
   };
 }
 

@@ -2,7 +2,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
-import type { RespApi, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
+import type { JobLink, RespApi, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
@@ -78,6 +78,7 @@ export class ApiServer {
   #http: HttpApi | undefined;
   #grpc: GrpcApi | undefined;
   #resp: RespApi | undefined;
+  #onlyJobs: Promise<RespApi> | undefined;
   #acceptOwn: ((socket: Socket) => void) | undefined;
 
   constructor(options: ApiServerOptions) {
@@ -107,10 +108,10 @@ export class ApiServer {
     const checkHost = checkHostOf(settings, security);
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads);
-    if (servesRedis(settings)) {
+    const openRedis = async (): Promise<RespApi> => {
       const { RespApi, definitions } = await import('@dcache/redis');
       options.metrics.addRedisCommands(definitions);
-      this.#resp = new RespApi({
+      return new RespApi({
         ...api,
         data: options.data,
         relay: options.relay,
@@ -131,7 +132,9 @@ export class ApiServer {
         scriptTimeoutMs: settings.scriptTimeoutMs,
         notifyKeyspaceEvents: settings.notifyKeyspaceEvents,
       });
-    }
+    };
+    if (servesRedis(settings)) this.#resp = await openRedis();
+    else if ('jobs' in options.data && options.data.jobs) this.#runJobsOnDemand(options.data.jobs, openRedis);
     if (settings.http) {
       const resp = this.#resp;
       const accept = (socket: Socket): void => resp?.accept(guard.socket(socket), 'mixed');
@@ -167,6 +170,20 @@ export class ApiServer {
     this.#acceptOwn = ownClients(port);
     const apis = { http: this.#http, grpc: this.#grpc, resp: this.#resp, resources: api.resources };
     return [(await options.makePort?.(port, apis)) ?? makePort(port), port];
+  }
+
+  /** Every leader runs the jobs of the other nodes, also if it serves no Redis clients itself. */
+  #runJobsOnDemand(link: JobLink, open: () => Promise<RespApi>): void {
+    link.onRequest = (payload, ...sender) => {
+      // Copied, because the memory of the frame is reused. `RespApi` replaces this function.
+      const copy = new Uint8Array(payload);
+      this.#onlyJobs ??= open();
+      this.#onlyJobs
+        .then(() => link.onRequest(copy, ...sender))
+        .catch((error: unknown) =>
+          this.#options.logger.warn({ err: error }, 'a job of another node could not be read'),
+        );
+    };
   }
 
   /**
@@ -253,6 +270,10 @@ export class ApiServer {
   /** Closes every connection. */
   end(): void {
     this.#history.close();
+    this.#onlyJobs?.then(
+      (api) => api.close(),
+      () => {},
+    );
     this.#options.watches.leave();
     this.#options.near?.leave();
     this.#grpc?.close(0);

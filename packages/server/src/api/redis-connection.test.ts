@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { silentLogger, systemClock } from '@dcache/base';
-import { type Command, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
-import type { WriteReceiver } from '@dcache/protocol/commands';
+import { DcacheError, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
+import type { TransactionCommand, WriteReceiver } from '@dcache/protocol/commands';
 import type { RespCache } from '@dcache/redis';
 import { RespConnection, respServerOf } from '@dcache/redis';
 import type { Find, FindView } from '@dcache/state';
@@ -24,17 +24,24 @@ function visit({
   const waiting: (() => void)[] = [];
   const found: Found = { value: new Uint8Array(valueBytes), revision: 1, expiresAtMs: 0, flags: 0 };
   const written: string[] = [];
-  const results: Reply[] = [];
+  const results: (Reply | Error)[] = [];
+  const state = { missesReads: false };
   const cache = {
-    submit: (command: SetCommand, receiver: WriteReceiver): void => {
-      written.push(Buffer.from(command.value).toString());
-      waiting.push(() => receiver.resolve(results.shift() ?? { type: ReplyType.ok, revision: 1 }));
+    submit: (command: SetCommand | TransactionCommand, receiver: WriteReceiver): void => {
+      const sets = 'writes' in command ? (command.writes as readonly SetCommand[]) : [command];
+      written.push(sets.map(({ value }) => Buffer.from(value).toString()).join('+'));
+      const done = { type: ReplyType.ok, revision: 1 };
+      waiting.push(() => {
+        const result = results.shift();
+        if (result instanceof Error) return receiver.reject(result);
+        // A read between the writes finds their number.
+        let applied = 0;
+        const find = (): Found => ({ ...found, value: Buffer.from(String(applied)) });
+        for (; applied <= sets.length && !state.missesReads; applied++) receiver.observe?.(applied, find, 5);
+        receiver.resolve(result ?? { ...done, results: sets.map(() => done) });
+      });
     },
-    write: async (command: Command): Promise<Reply> => {
-      if ('value' in command) written.push(Buffer.from(command.value as Uint8Array).toString());
-      await new Promise<void>((resolve) => waiting.push(resolve));
-      return { type: ReplyType.ok, revision: 1 } as Reply;
-    },
+    store: { get: () => found },
     look: async <Result>(_: unknown, look: (find: Find) => Result): Promise<Result> => {
       await new Promise<void>((resolve) => waiting.push(resolve));
       return look(() => found);
@@ -81,7 +88,8 @@ function visit({
     connection,
     socket,
     written,
-    /** The results of the next SETs that run without the queue. */
+    state,
+    /** The results of the next runs. */
     results,
     stopReading: () => (isReading = false),
     tell: async (text: string) => {
@@ -134,28 +142,70 @@ test('messages and replies after a SET that still runs wait for its reply', asyn
   assert.equal(one.said, '+OK\r\n$7\r\nmessage\r\n+PONG\r\n');
 });
 
-test('a SET of a key waits for an earlier one that still runs', async () => {
+test('the writes that arrive while a run is on its way become the next run', async () => {
   const one = visit();
   await one.tell(setCommand('x'));
   await one.tell(setCommand('y') + setCommand('z'));
   assert.deepEqual(one.written, ['x']);
   while ((await one.answer()) > 0);
-  assert.deepEqual(one.written, ['x', 'y', 'z']);
+  assert.deepEqual(one.written, ['x', 'y+z']);
   assert.equal(one.said, '+OK\r\n'.repeat(3));
 });
 
-test('a read waits for the writes of its keys and for earlier reads, but later writes of other keys do not wait for it', async () => {
+test('reads between writes are answered at their places in one run', async () => {
   const one = visit();
-  const set = (key: string): string => `SET ${key} ${key}\r\n`;
-  await one.tell(`${set('a')}GET a\r\n${set('b')}GET c\r\n${set('d')}${set('a')}${set('e')}`);
-  assert.deepEqual(one.written, ['a', 'b', 'd'], 'the next write of a waits for the read of a');
-  assert.equal(await one.answer(), 3);
-  assert.deepEqual(one.written, ['a', 'b', 'd']);
-  assert.equal(await one.answer(), 2, 'both reads run now');
-  assert.deepEqual(one.written, ['a', 'b', 'd', 'a', 'e']);
+  await one.tell('GET a\r\nSET a a\r\nGET a\r\nSET b b\r\nSET c c\r\nGET d\r\n');
+  assert.equal(await one.answer(), 1);
+  assert.deepEqual(one.written, ['a+b+c']);
+  assert.equal(one.said, '$1\r\n0\r\n+OK\r\n$1\r\n1\r\n+OK\r\n+OK\r\n$1\r\n3\r\n');
+});
+
+test('a read that has missed its place fails, and does not see later writes', async () => {
+  const one = visit();
+  one.state.missesReads = true;
+  await one.tell('SET a a\r\nGET a\r\nSET a b\r\n');
   while ((await one.answer()) > 0);
-  const [ok, found] = ['+OK\r\n', '$1\r\n\0\r\n'];
-  assert.equal(one.said, ok + found + ok + found + ok + ok + ok);
+  assert.match(one.said, /^\+OK\r\n-BUSY this node could not read between the writes.*\r\n\+OK\r\n$/);
+});
+
+test('a large read runs between two runs', async () => {
+  const one = visit({ valueBytes: 3_000_000 });
+  await one.tell('SET a a\r\nGET large\r\nSET b b\r\n');
+  for (const written of [['a'], ['a'], ['a', 'b']]) {
+    assert.deepEqual(one.written, written);
+    assert.equal(await one.answer(), 1);
+  }
+});
+
+test('after a write has failed without a cluster, no write of its pipeline overtakes it', async () => {
+  const one = visit();
+  one.results.push(new DcacheError('unknown-outcome', 'lost'));
+  await one.tell(setCommand('x'));
+  await one.tell('SET b y\r\nPING\r\nPUBLISH c m\r\nMULTI\r\nSET c z\r\nEXEC\r\n');
+  await one.answer();
+  const codes = one.said.split('\r\n').map((line) => line.split(' ')[0]);
+  assert.deepEqual(codes, [
+    '-UNKNOWN',
+    '-CLUSTERDOWN',
+    '+PONG',
+    '-CLUSTERDOWN',
+    '+OK',
+    '-CLUSTERDOWN',
+    '-EXECABORT',
+    '',
+  ]);
+  await one.tell(setCommand('again'));
+  assert.deepEqual(one.written, ['x', 'again'], 'the client knows of the failure now');
+});
+
+test('if the leader refuses a run because of one write, the others succeed', async () => {
+  const one = visit();
+  const refusal = new DcacheError('unsupported', 'not before the upgrade has ended');
+  one.results.push(refusal, { type: ReplyType.ok, revision: 1 }, refusal);
+  await one.tell(setCommand('x') + setCommand('y') + setCommand('z'));
+  while ((await one.answer()) > 0);
+  assert.deepEqual(one.written, ['x+y+z', 'x', 'y', 'z']);
+  assert.equal(one.said, '+OK\r\n-ERR not before the upgrade has ended\r\n+OK\r\n');
 });
 
 test('a SET that the log refuses gets the error of Redis', async () => {
@@ -200,13 +250,14 @@ test('only a few large answers are in memory for a client that does not read the
   assert.ok(usedBytes > 0 && usedBytes <= 10_100_000, `${usedBytes} bytes are held`);
 });
 
-test('small reads run concurrently once their size is known', async () => {
+test('small reads share one barrier once their size is known', async () => {
   const one = visit();
   await one.tell('GET a\r\n'.repeat(100));
   while ((await one.answer()) > 0);
   assert.equal(one.said.split('$1\r\n').length - 1, 100);
   await one.tell('GET a\r\n'.repeat(100));
-  assert.equal(await one.answer(), 100);
+  assert.equal(await one.answer(), 1);
+  assert.equal(one.said.split('$1\r\n').length - 1, 200);
 });
 
 test('an incomplete command is refused after some time, but not while its client sends more', async () => {
@@ -293,7 +344,7 @@ test('writes of a client that has disconnected are applied in order, up to the f
   await turn(10);
   clock.pass(1_001);
   for (let i = 0; i < 10; i++) await one.answer();
-  assert.deepEqual(one.written, ['1', '2', '3']);
+  assert.deepEqual(one.written, ['1+2', '3']);
   assert.equal(one.connection.client.isSubscribed, false);
 });
 
@@ -367,9 +418,9 @@ function visitWithBarrier() {
 test('linearizable GETs are answered together behind one barrier', async () => {
   const { one, end } = visitWithBarrier();
   await one.tell(`${getCommand('a')}${getCommand('b')}PING\r\n`);
-  assert.deepEqual([one.said, one.connection.isAnswered], ['', false]);
+  assert.deepEqual([one.said, one.connection.isPlainAndIdle], ['', false]);
   await end('pass');
-  assert.deepEqual([one.said, one.connection.isAnswered], ['$1\r\na\r\n$1\r\nb\r\n+PONG\r\n', true]);
+  assert.deepEqual([one.said, one.connection.isPlainAndIdle], ['$1\r\na\r\n$1\r\nb\r\n+PONG\r\n', true]);
 });
 
 test('the general path answers from an entry on that has expired only by the clock', async () => {
@@ -409,5 +460,5 @@ test('a connection that the node ends while its GET waits gets the reply, and th
   one.connection.client.end();
   await turn(10);
   await end('pass');
-  assert.deepEqual([one.said, one.socket.writableEnded], [`${general}+OK\r\n`, true]);
+  assert.deepEqual([one.said, one.socket.writableEnded], ['$1\r\n0\r\n+OK\r\n', true]);
 });

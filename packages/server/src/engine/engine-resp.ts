@@ -51,6 +51,10 @@ export class EngineResp implements RespEngine {
     return this.#link.replicas;
   }
 
+  get isCluster(): boolean {
+    return this.#link.isCluster;
+  }
+
   /** A Redis Cluster has one database. */
   get databases(): number {
     return this.#link.isCluster ? 1 : databaseCount;

@@ -21,9 +21,9 @@ import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
 import { Recovery } from '../members/recovery.js';
 import { NearCaches } from '../near/near-caches.js';
-import { Contention } from '../peers/contention.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
+import { JobLink } from '../peers/job-link.js';
 import type { PeerIdentity } from '../peers/peer-socket.js';
 import type { Peers } from '../peers/peers.js';
 import { Relay } from '../peers/relay.js';
@@ -31,6 +31,7 @@ import type { InputGuard } from '../security/input-guard.js';
 import type { ResolvedOptions } from '../settings/options.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 import { Chores } from './chores.js';
+import { JobRunner } from './job-runner.js';
 import { withMemberNames } from './member-names.js';
 import { MemoryReturn } from './memory-return.js';
 import { isMember } from './reader.js';
@@ -113,7 +114,7 @@ export class Group {
   readonly quorum: QuorumWatch;
   readonly nearbyLog: NearbyLog;
   readonly near: NearCaches;
-  readonly contention: Contention;
+  readonly jobs: JobLink;
   readonly groupCommit: GroupCommit;
   readonly router: Router;
   readonly requests: Requests;
@@ -240,19 +241,15 @@ export class Group {
     });
     changes.listen(({ key }) => near.changed(key));
     this.near = near;
-    const contention = new Contention({
+    const jobs = new JobLink({
       sender: links,
       log,
-      groupCommit: () => this.groupCommit,
-      // A script fails if it reads the keys of such an update before it is applied.
-      settle: async () => {
-        await longWrites.ended;
-        await settle();
-      },
+      levelOf: (id) => links.featureOf(id),
+      waitForLeader: (sinceMs) => router.waitForLeader(sinceMs),
       clock,
     });
-    this.contention = contention;
-    stateMachine.onReceipt = (content) => contention.jobs.receipt(content);
+    this.jobs = jobs;
+    stateMachine.onReceipt = (content) => jobs.receipt(content);
     const longWrites = new LongWrites({
       state: stateMachine,
       append: (command) => this.groupCommit.append(command),
@@ -262,15 +259,16 @@ export class Group {
     const groupCommit = new GroupCommit((data) => log.append(data), time, maxWaitingBytes, {
       settled: () => log.settled(),
       maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
-      term: () => log.leaderTerm,
+      isLeader: () => log.isLeader,
       readable: (command) => gate.forMembers(command),
-      delay: (command, from) => longWrites.delay(command, () => contention.locks.delay(command, from ?? log.id)),
+      delay: (command) => longWrites.delay(command),
+      conflict: (command) => longWrites.conflict(command),
       admit: (command) => near.admit(command),
       defer: (run) => log.beforeTurn(run),
       clock,
     });
     this.groupCommit = groupCommit;
-    const router = new Router({
+    const router: Router = new Router({
       log,
       groupCommit,
       forwarder,
@@ -282,7 +280,8 @@ export class Group {
       requestTimeoutMs,
     });
     this.router = router;
-    this.requests = new Requests(router, stateMachine, time, changes, contention, settings, options.observeRead);
+    const runner = new JobRunner({ link: jobs, groupCommit, router, log, stateMachine, time });
+    this.requests = new Requests(router, stateMachine, time, changes, runner, settings, options.observeRead);
   }
 
   /**
@@ -418,7 +417,7 @@ export class Group {
   /** Called when a connection to a node ends. */
   linkDown(id: number): void {
     this.forwarder.linkDown(id);
-    this.contention.linkDown(id);
+    this.jobs.linkDown(id);
   }
 
   /** The gossip member with this Raft id. If the log knows the id, the member must have the same name there. */
@@ -437,7 +436,8 @@ export class Group {
     logger.info({ leader: name, raftId: leader, term }, message);
     if (leader !== undefined) this.forwarder.setLeader(leader);
     if (!this.log.isLeader) this.near.leave();
-    this.contention.led();
+    this.groupCommit.led();
+    this.jobs.led();
     this.membership.look();
   }
 }

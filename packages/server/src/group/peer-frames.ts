@@ -1,14 +1,13 @@
-import { BytesError, type Logger } from '@dcache/base';
+import { ByteReader, BytesError, ByteWriter, type Logger } from '@dcache/base';
 import { largeEntryBytes } from '@dcache/raft';
 import { departureResponse } from '../members/departure.js';
 import { answerForwarded, ForwardFrame } from '../peers/forwarder.js';
-import { answerLockRequest, endLock } from '../peers/key-lock-client.js';
 import type { Reply } from '../peers/peers.js';
 import type { Group } from './group.js';
 
 /** Gives a frame that does not belong to Raft to the part that it is for. Throws a `BytesError` for an unknown one. */
 export function handlePeerFrame(
-  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, contention, nearbyLog }: Group,
+  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, jobs, log, nearbyLog }: Group,
   from: number,
   kind: number,
   payload: Uint8Array,
@@ -17,8 +16,8 @@ export function handlePeerFrame(
 ): void {
   switch (kind) {
     case ForwardFrame.request:
-      if (payload.length >= largeEntryBytes) contention.announceBusy();
-      answerForwarded(payload, (commands) => groupCommit.appendAll(commands, from)).then(
+      if (payload.length >= largeEntryBytes) log.announceBusy();
+      answerForwarded(payload, (commands) => groupCommit.appendAll(commands)).then(
         (response) => void reply(ForwardFrame.response, response),
         (error) => logger.warn({ err: error, from }, 'a forwarded batch could not be read'),
       );
@@ -48,19 +47,19 @@ export function handlePeerFrame(
       farewells.receive(from, payload);
       return;
     case ForwardFrame.lockRequest:
-      answerLockRequest(contention.locks, from, payload, reply);
-      return;
-    case ForwardFrame.lockGranted:
-      contention.lockClient.receive(payload);
+      void reply(ForwardFrame.lockGranted, new ByteWriter(8).varint(new ByteReader(payload).varint()).finish());
       return;
     case ForwardFrame.lockEnd:
-      endLock(contention.locks, from, payload);
       return;
     case ForwardFrame.jobRequest:
-      contention.jobs.receive(payload, reply);
+      if (payload.length >= largeEntryBytes) log.announceBusy();
+      jobs.receive(from, payload, reply);
       return;
     case ForwardFrame.jobResults:
-      contention.jobs.onResults(payload);
+      jobs.onResults(payload);
+      return;
+    case ForwardFrame.jobPiece:
+      jobs.receivePiece(from, payload);
       return;
     case ForwardFrame.logRequest:
       nearbyLog.answer(from, payload, reply);

@@ -143,7 +143,7 @@ export class RequestGate implements CommandHandler {
     return this.#target.servers();
   }
 
-  /** Runs a request that changes nothing, unless requests are refused. */
+  /** Runs a request that the target does not count, unless requests are refused. */
   protected async counted<Result>(run: () => Promise<Result>): Promise<Result> {
     this.check();
     this.#pendingReads++;

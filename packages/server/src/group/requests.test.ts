@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import type { ServerInfo } from '@dcache/protocol';
 import type { CacheStateMachine } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
-import type { Contention } from '../peers/contention.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
+import type { JobRunner } from './job-runner.js';
 import { Requests } from './requests.js';
 import type { Router } from './router.js';
 
@@ -17,7 +17,7 @@ test('a node that has just joined does not return an incomplete list of members'
     none as CacheStateMachine,
     none as LogTime,
     none as ChangeFeed,
-    {} as Contention,
+    {} as JobRunner,
     { defaultTtlMs: 0, maxValueBytes: 100 },
     () => undefined,
   );

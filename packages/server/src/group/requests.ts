@@ -1,21 +1,20 @@
-import { DcacheError, type ReadLevel, type ReadOptions, type ServerInfo } from '@dcache/protocol/commands';
+import { DcacheError, type ReadLevel, type ReadOptions, type Reply, type ServerInfo } from '@dcache/protocol/commands';
+import type { Transact } from '@dcache/redis';
 import type { CacheStateMachine, ChangeListener, Find, FindView } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { LogTime } from '../log/log-time.js';
-import type { Contention } from '../peers/contention.js';
 import type { JobLink } from '../peers/job-link.js';
-import type { KeyLockClient } from '../peers/key-lock-client.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
+import type { JobRunner } from './job-runner.js';
 import { RequestGate, type WriteSettings } from './request-gate.js';
 import type { Router } from './router.js';
 
 /** The requests of clients to a node of a cluster, for all protocols. */
 export class Requests extends RequestGate {
-  /** Locks to write what depends on reads. */
-  readonly locks: KeyLockClient;
-  /** Gives scripts to the leader. */
+  /** Gives jobs to the leader. */
   readonly jobs: JobLink;
   readonly announceBusy: () => void;
+  readonly #runner: JobRunner;
   readonly #router: Router;
   readonly #stateMachine: CacheStateMachine;
   readonly #time: LogTime;
@@ -27,7 +26,7 @@ export class Requests extends RequestGate {
     stateMachine: CacheStateMachine,
     time: LogTime,
     changes: ChangeFeed,
-    { jobs, lockClient, announceBusy }: Pick<Contention, 'jobs' | 'lockClient' | 'announceBusy'>,
+    runner: JobRunner,
     settings: WriteSettings,
     observeRead: (isHit: boolean) => void,
   ) {
@@ -36,9 +35,19 @@ export class Requests extends RequestGate {
     this.#stateMachine = stateMachine;
     this.#time = time;
     this.#changes = changes;
-    this.locks = lockClient;
-    this.jobs = jobs;
-    this.announceBusy = announceBusy;
+    this.#runner = runner;
+    this.jobs = runner.link;
+    this.announceBusy = () => runner.announceBusy();
+  }
+
+  /** See `RespCache.transact`. */
+  transact(compute: Transact): Promise<Reply | undefined> {
+    return this.counted(() =>
+      this.#runner.transact((find, nowMs) => {
+        const write = compute(find, nowMs);
+        return typeof write === 'string' ? write : this.withDefaults(write);
+      }),
+    );
   }
 
   /** Calls `look` on one state of the store. See `Reader.look`. */
@@ -91,6 +100,10 @@ export class Requests extends RequestGate {
 
   get eviction(): EvictionPolicy {
     return this.#stateMachine.eviction;
+  }
+
+  get revision(): number {
+    return this.#stateMachine.revision;
   }
 
   /** Log time. */

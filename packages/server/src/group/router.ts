@@ -13,6 +13,7 @@ import {
   type ServerInfo,
   type SessionStamp,
   takesSession,
+  type WriteObserver,
   type WriteReceiver,
   withSession,
 } from '@dcache/protocol/commands';
@@ -24,6 +25,7 @@ import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
 import { LeaderDeadline, type WaitLimit } from './leader-deadline.js';
 import { isMember, Reader, type ReplicaView } from './reader.js';
+import { WriteObservers } from './write-observers.js';
 
 export interface RouterOptions extends ReplicaView {
   readonly groupCommit: GroupCommit;
@@ -52,16 +54,26 @@ export class Router implements CommandHandler {
   readonly #session = new NodeSession();
   readonly #leaderDeadline: LeaderDeadline;
   readonly #maxInFlightBytes: number;
+  readonly #observers: WriteObservers;
   #inFlightBytes = 0;
+
   constructor(parts: RouterOptions) {
     this.#parts = parts;
     this.#leaderDeadline = new LeaderDeadline(parts.log, parts.clock, parts.requestTimeoutMs);
     this.reader = new Reader(parts, this.#leaderDeadline, (command, options) => this.write(command, options));
+    this.#observers = new WriteObservers(parts.stateMachine, () =>
+      this.reader.look({ level: 'linearizable' }, () => {}),
+    );
     this.#maxInFlightBytes = parts.maxInFlightBytes ?? 256 * 1_048_576;
   }
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
     return replyOf((receiver) => this.submit(command, receiver, options));
+  }
+
+  /** Resolves when a request that has waited since `sinceMs` should try again. Rejects when it has waited too long. */
+  waitForLeader(sinceMs: number): Promise<void> {
+    return this.#leaderDeadline.next(this.#leaderDeadline.limitOf(noOptions, sinceMs));
   }
 
   /** Whether any writes are pending. */
@@ -83,7 +95,8 @@ export class Router implements CommandHandler {
       return;
     }
     const leader = log.leader();
-    if (leader !== 0 && leader === log.id) groupCommit.add(write);
+    if (receiver.observe) this.#continue(write);
+    else if (leader !== 0 && leader === log.id) groupCommit.add(write);
     else if (leader === 0 || !this.#forwardOnce(leader, write)) this.#continue(write);
   }
 
@@ -107,7 +120,7 @@ export class Router implements CommandHandler {
       attempt && session && takesSession(command)
         ? this.#deliver(withSession(command, session), session, limit, attempt)
         : attempt;
-    this.#writeAnywhere(command, limit, begun).then(
+    this.#writeAnywhere(command, limit, begun, write.receiver.observe).then(
       (reply) => this.#settle(write, reply),
       (error: unknown) => this.#settle(write, undefined, error),
     );
@@ -178,12 +191,17 @@ export class Router implements CommandHandler {
   }
 
   /** `attempt` is the first attempt, if it has already begun. */
-  async #writeAnywhere(command: Command, limit: WaitLimit, attempt?: Promise<Reply>): Promise<Reply> {
+  async #writeAnywhere(
+    command: Command,
+    limit: WaitLimit,
+    attempt?: Promise<Reply>,
+    observe?: WriteObserver,
+  ): Promise<Reply> {
     const { log } = this.#parts;
     for (let begun = attempt; ; begun = undefined) {
       try {
         if (begun) return await begun;
-        if (log.leader() !== 0) return await this.#forward(command, limit);
+        if (log.leader() !== 0) return await this.#forward(command, limit, observe);
       } catch (error) {
         if (!(error instanceof NotAppendedError)) throw error;
       }
@@ -209,14 +227,19 @@ export class Router implements CommandHandler {
     return this.#parts.gate?.forLeader(leader, command) ?? command;
   }
 
-  /** Sends a write to the leader until it is answered. If another node leads, a session prevents that it is applied twice. */
-  async #forward(command: Command, limit: WaitLimit): Promise<Reply> {
+  /**
+   * Sends a write to the leader until it is answered. If another node leads, a session prevents that it is applied twice. This node
+   * also recognizes an observed write by its session.
+   */
+  async #forward(command: Command, limit: WaitLimit, observe: WriteObserver | undefined): Promise<Reply> {
     const { log } = this.#parts;
-    if (log.leader() === log.id || !takesSession(command) || command.session) return this.#sendToLeader(command);
+    const needsSession = observe !== undefined || log.leader() !== log.id;
+    if (!needsSession || !takesSession(command) || command.session) return this.#sendToLeader(command);
     const session = this.#session;
     const stamp = session.next() ?? (await session.begin((opening) => this.#sendToLeader(opening).catch(nothingSent)));
     const stamped = withSession(command, stamp);
-    return this.#deliver(stamped, stamp, limit, this.#sendToLeader(stamped));
+    const deliver = (): Promise<Reply> => this.#deliver(stamped, stamp, limit, this.#sendToLeader(stamped));
+    return observe ? this.#observers.during(stamp, observe, deliver) : deliver();
   }
 
   /** Repeats `attempt`, the first one, until the write is answered. */

@@ -27,7 +27,8 @@ export class ConnectionRelay implements RelayTarget {
   #waitingBytes = 0;
   #writtenBytes = 0;
   #hasEnded = false;
-  #onAnswered: (() => void) | undefined;
+  /** Set while the client has input that must wait for a write of this thread. The caller then calls `close` if necessary. */
+  keepsOpen = false;
 
   constructor(link: MainLink, socket: Socket, protocol: RelayedProtocol, options: RelayOptions) {
     this.#link = link;
@@ -37,9 +38,15 @@ export class ConnectionRelay implements RelayTarget {
     const { remoteAddress: address, remotePort: port } = socket;
     this.id = link.open({ protocol, address, port, certificate }, this);
     socket.once('close', () => {
-      link.send(['close', this.id]);
-      link.forget(this.id);
+      if (!this.keepsOpen) this.close();
     });
+  }
+
+  /** Tells the main thread that the client has disconnected, after its last bytes. */
+  close(last?: Uint8Array): void {
+    if (last) this.send(last);
+    this.#link.send(['close', this.id]);
+    this.#link.forget(this.id);
   }
 
   /** Whether the client has to wait before it sends more. */
@@ -53,16 +60,9 @@ export class ConnectionRelay implements RelayTarget {
     this.#link.sendBytes(this.id, bytes);
   }
 
-  /** Sends a Redis command. Calls `onAnswered` when the socket has its reply. */
-  ask(command: Uint8Array, onAnswered: () => void): void {
-    this.#onAnswered = onAnswered;
-    this.send(command);
-    this.#link.send(['await', this.id]);
-  }
-
-  answered(): void {
-    this.#onAnswered?.();
-    this.#onAnswered = undefined;
+  /** See `RespConnection.failPipeline`. */
+  failPipeline(): void {
+    this.#link.send(['failed', this.id]);
   }
 
   /** The client sends nothing more. */

@@ -93,9 +93,9 @@ export class IoThread {
     accepted: (id, bytes) => this.#change(id, (target) => target.accepted(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
-    await: (id) =>
+    failed: (id) =>
       this.#change(id, (target) => {
-        if (target instanceof RelayedSocket) target.isAwaited = true;
+        if (target instanceof RelayedSocket) target.respConnection?.failPipeline();
       }),
     writes: (bytes) => {
       for (const { number, timeoutMs, command } of decodeWrites(bytes))
@@ -226,12 +226,9 @@ export class IoThread {
     this.#outcomes = [];
     for (const socket of this.#changed) {
       const { id, receivedBytes, respConnection: connection } = socket;
-      if (!connection?.isAnswered) continue;
+      if (!connection?.isPlainAndIdle) continue;
       const { access, writer } = connection.client;
-      if (connection.isPlainAndIdle)
-        this.send(['plain', id, receivedBytes, { version: writer.version, canWrite: access === 'write' }]);
-      if (socket.isAwaited) this.send(['answered', id]);
-      socket.isAwaited = false;
+      this.send(['plain', id, receivedBytes, { version: writer.version, canWrite: access === 'write' }]);
     }
     this.#changed.clear();
   }

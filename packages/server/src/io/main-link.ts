@@ -30,8 +30,6 @@ export interface RelayTarget extends RelayEnd {
   proven?(): void;
   /** The main thread has answered `receivedBytes`, and nothing is pending. */
   plain?(receivedBytes: number, state: PlainState): void;
-  /** The answer to `await`. */
-  answered?(): void;
 }
 
 interface Waiting<Result> {
@@ -66,7 +64,7 @@ export class MainLink {
 
   constructor(post: (messages: readonly ToMain[]) => void) {
     this.#outbox = new Outbox(post, () => {
-      this.flushWrites();
+      this.#flushWrites();
       if (this.#barrier) this.send(['barrier', this.#barrierNumber, this.#barrierReads]);
       this.#barrier = undefined;
       this.#barrierReads = 0;
@@ -115,8 +113,7 @@ export class MainLink {
     return new Promise((resolve, reject) => this.#writes.set(number, { resolve, reject }));
   }
 
-  /** What is sent after this call arrives after the writes so far. */
-  flushWrites(): void {
+  #flushWrites(): void {
     const writer = this.#writer;
     this.#writer = undefined;
     if (writer) this.send(['writes', compact(writer.finish())]);
@@ -166,7 +163,6 @@ export class MainLink {
     close: (id) => this.#targets.get(id)?.receiveClose(),
     finished: (id, status) => this.#targets.get(id)?.finished?.(status),
     proven: (id) => this.#targets.get(id)?.proven?.(),
-    answered: (id) => this.#targets.get(id)?.answered?.(),
     plain: (id, receivedBytes, state) => this.#targets.get(id)?.plain?.(receivedBytes, state),
   };
 }

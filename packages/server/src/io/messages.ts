@@ -100,8 +100,8 @@ export type ToMain =
   | readonly [type: 'accepted', id: number, bytes: number]
   | readonly [type: 'end', id: number]
   | readonly [type: 'close', id: number]
-  /** The I/O thread has replies that must follow those to the bytes so far. It waits for `answered`. */
-  | readonly [type: 'await', id: number]
+  /** A write of the I/O thread has failed, and the rest of its pipeline follows. */
+  | readonly [type: 'failed', id: number]
   /** See `write-codec.ts`. */
   | readonly [type: 'writes', bytes: Uint8Array]
   /** `reads` wait for the barrier. */
@@ -132,7 +132,6 @@ export type ToThread =
   | readonly [type: 'proven', id: number]
   /** All `receivedBytes` of the client are answered. */
   | readonly [type: 'plain', id: number, receivedBytes: number, state: PlainState]
-  | readonly [type: 'answered', id: number]
   /** See `write-codec.ts`. */
   | readonly [type: 'outcomes', bytes: Uint8Array]
   | readonly [type: 'passed', number: number, hasPassed: boolean]

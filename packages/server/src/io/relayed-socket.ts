@@ -12,7 +12,7 @@ const roomBytes = 32_768;
 /** The state of a `RespConnection` that the I/O thread needs, and its calls to it. */
 export interface RelayedRespConnection {
   readonly isPlainAndIdle: boolean;
-  readonly isAnswered: boolean;
+  failPipeline(): void;
   readonly client: {
     readonly access: string | undefined;
     readonly writer: { readonly version: RespVersion };
@@ -33,8 +33,6 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   readonly encrypted = true;
   /** Bytes of the client so far. */
   receivedBytes = 0;
-  /** The I/O thread waits for the message `answered`. */
-  isAwaited = false;
   /** Set for a RESP connection. */
   respConnection: RelayedRespConnection | undefined;
   readonly id: number;

@@ -1,18 +1,16 @@
 import type { Socket } from 'node:net';
 import type { Limits } from '@dcache/protocol';
-import { databaseOf, type RespReply, RespReplyWriter } from '@dcache/protocol/commands';
+import { databaseOf, RespError, type RespReply, RespReplyWriter } from '@dcache/protocol/commands';
 import type { Accounting, Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '@dcache/redis/thread';
 import {
   beginsWithGet,
-  type Claim,
-  claimOf,
   type GetFastPath,
   hasArity,
+  isUnavailable,
   keyCommands,
   keysIn,
   maxAheadBytes,
   maxNow,
-  Pipeline,
   requestReader,
   singleWrite,
   stringCommands,
@@ -23,7 +21,6 @@ import {
 import type { FindView } from '@dcache/state';
 import type { InputGuard } from '../security/input-guard.js';
 import { ConnectionRelay } from './connection-relay.js';
-import { DelayedReads } from './delayed-reads.js';
 import type { PlainState } from './messages.js';
 import type { ThreadParts } from './thread-parts.js';
 
@@ -39,14 +36,11 @@ export interface RespThread extends Pick<ThreadParts, 'link' | 'cache' | 'state'
   commands: number;
 }
 
-/** Replies of delayed reads are sent together up to this size, in bytes. */
-const maxGatheredBytes = 16_384;
-
 /** The commands that can run here. The main thread has all others, whose code need not be loaded. */
 const commands = new Map([...stringCommands, ...keyCommands].map((command) => [command.name, command]));
 
 /**
- * A RESP connection of an I/O thread. Simple reads and writes run here as long as nothing else is pending. All else goes to the main
+ * A RESP connection of an I/O thread. Simple reads run here, and a simple write that ends the input. All else goes to the main
  * thread, which has a `RespConnection` for each client with all of its state. When that is idle again, it says so.
  */
 export class ThreadRespClient {
@@ -54,9 +48,7 @@ export class ThreadRespClient {
   readonly #socket: Socket;
   readonly #relay: ConnectionRelay;
   readonly #writer = new RespReplyWriter();
-  readonly #pipeline: Pipeline;
   readonly #unread: UnreadReplies;
-  readonly #reads: DelayedReads;
   /** Undefined while the main thread serves the connection. */
   #plain: PlainState | undefined;
   /** Bytes of the client that nobody has processed. */
@@ -67,6 +59,8 @@ export class ThreadRespClient {
   /** The size of the last replies, which the next ones may have, too. */
   #replyBytes = 0;
   #waitsForBarrier = false;
+  /** A write of this thread is on its way. Nothing else runs meanwhile. */
+  #isWriting = false;
   #hasEnded = false;
   #isEnding = false;
 
@@ -74,25 +68,11 @@ export class ThreadRespClient {
     this.#thread = thread;
     this.#socket = socket;
     this.#unread = new UnreadReplies(socket, thread.resources);
-    this.#pipeline = new Pipeline(socket, this.#writer, thread, () => this.#turn());
-    this.#reads = new DelayedReads(this.#pipeline, {
-      views: () => thread.cache.views(),
-      hasRoom: () => {
-        if (this.#writer.length > maxGatheredBytes) this.#flush();
-        return !socket.writableNeedDrain;
-      },
-      read: (command, args, view) => (this.#runsHere ? this.#look(command, args, view) : undefined),
-      ask: (bytes, onAnswered) => {
-        this.#flush();
-        this.#plain = undefined;
-        this.#relay.ask(bytes, onAnswered);
-      },
-    });
     this.#relay = new ConnectionRelay(thread.link, socket, 'resp', {
       onRoom: () => this.#run(),
       onEnd: () => {
         this.#isEnding = true;
-        this.#flush();
+        if (!this.#isWriting) socket.end();
       },
       onPlain: (state) => {
         this.#plain = state;
@@ -103,7 +83,7 @@ export class ThreadRespClient {
     socket.on('data', (chunk) => this.#take(chunk));
     socket.on('drain', () => {
       this.#unread.count(socket.writableLength);
-      this.#turn();
+      this.#run();
     });
     socket.on('end', () => {
       this.#hasEnded = true;
@@ -112,21 +92,15 @@ export class ThreadRespClient {
     socket.on('error', () => socket.destroy());
     socket.prependOnceListener('close', () => {
       thread.waiting.delete(this);
-      // Writes that have arrived are still applied, after those that run.
-      if (!this.#held) return;
-      thread.link.flushWrites();
-      this.#forward();
+      // Writes that have arrived are still applied, after the one that runs.
+      if (this.#held && !this.#isWriting) this.#forward();
     });
     socket.resume();
   }
 
   /** The rest of a command is late. The main thread decides how long the client may take. */
   forwardHalf(): void {
-    if (this.#held && this.#isIdle && !this.#waitsForBarrier) this.#forward();
-  }
-
-  get #isIdle(): boolean {
-    return this.#pipeline.replies.length === 0;
+    if (this.#held && !this.#isWriting && !this.#waitsForBarrier) this.#forward();
   }
 
   /** Whether simple commands may run in this thread now. */
@@ -134,10 +108,13 @@ export class ThreadRespClient {
     return this.#plain !== undefined && !this.#thread.state.holdsCommands && this.#unread.fits(this.#replyBytes);
   }
 
-  #turn(): void {
-    this.#reads.answer();
-    this.#flush();
-    this.#run();
+  /** Continues after a wait. If that throws, the connection is closed. */
+  #resume(): void {
+    this.#thread.guard.run(
+      'client',
+      () => this.#run(),
+      () => this.#socket.destroy(),
+    );
   }
 
   #take(chunk: Uint8Array): void {
@@ -152,7 +129,7 @@ export class ThreadRespClient {
     const { waiting } = this.#thread;
     if (this.#held) waiting.add(this);
     else waiting.delete(this);
-    if (this.#hasEnded && !this.#held && this.#isIdle) {
+    if (this.#hasEnded && !this.#held && !this.#isWriting) {
       this.#hasEnded = false;
       this.#relay.end();
     }
@@ -163,25 +140,24 @@ export class ThreadRespClient {
 
   /** Returns false if nothing more can be done now. */
   #step(): boolean {
-    if (this.#waitsForBarrier || this.#socket.writableNeedDrain) return false;
-    const isIdle = this.#isIdle;
-    if (!this.#runsHere) return isIdle && this.#forward();
+    if (this.#isWriting || this.#waitsForBarrier || this.#socket.writableNeedDrain) return false;
+    if (!this.#runsHere) return this.#forward();
     const held = this.#held!;
-    if (isIdle && beginsWithGet(held)) {
+    if (beginsWithGet(held)) {
       if (this.#waitForView(1)) return false;
       if (this.#answerGets()) return true;
     }
     const first = firstCommand(held, this.#thread.limits);
     if (first === 'more' && held.length <= maxAheadBytes && !this.#hasEnded) return false;
-    if (typeof first === 'string') return isIdle && this.#forward();
+    if (typeof first === 'string') return this.#forward();
     const { args, end } = first;
     const command = commands.get(textOf(args[0]!).toLowerCase());
-    if (!isSimple(command, args)) return isIdle && this.#forward();
-    const claim = claimOf(command, args);
-    if (command.kind === 'read' && !isIdle) return this.#delay(command, args, claim, end);
-    if (command.kind === 'read' ? this.#waitForView(end) : !this.#pipeline.admits(claim)) return false;
-    const runs = command.kind === 'read' ? this.#read(command, args) : this.#start(command, args, claim);
-    if (!runs) return isIdle && this.#forward();
+    if (!isSimple(command, args)) return this.#forward();
+    if (command.kind === 'read' && this.#waitForView(end)) return false;
+    // The main thread makes one run of a write and the commands behind it.
+    const runs =
+      command.kind === 'read' ? this.#read(command, args) : end === held.length && this.#start(command, args);
+    if (!runs) return this.#forward();
     this.#drop(end);
     return true;
   }
@@ -216,7 +192,7 @@ export class ThreadRespClient {
       this.#waitsForBarrier = false;
       this.#view = view;
       this.#freshBytes = bytes;
-      this.#pipeline.schedule();
+      this.#resume();
     };
     views.then(go, () => go(undefined));
     return true;
@@ -241,17 +217,7 @@ export class ThreadRespClient {
   #read(command: ReadCommand, args: Arguments): boolean {
     const looked = this.#view && this.#look(command, args, this.#view);
     if (!looked) return false;
-    this.#pipeline.replies.add(looked.result);
-    this.#flush();
-    return true;
-  }
-
-  /** Starts a read behind running commands, which ends at `end` of the held bytes. Returns false if it has to wait for them all. */
-  #delay(command: ReadCommand, args: Arguments, claim: Claim | undefined, end: number): boolean {
-    // The main thread is much faster with the rest of a pipeline than with single reads of it.
-    if (!claim || this.#pipeline.isFull || !this.#thread.cache.hasHere(keysIn(command, args)!)) return false;
-    this.#reads.add(command, args, claim, this.#held!.subarray(0, end));
-    this.#drop(end);
+    this.#reply(looked.result);
     return true;
   }
 
@@ -276,7 +242,7 @@ export class ThreadRespClient {
   }
 
   /** Returns false if the main thread has to write. */
-  #start(command: WriteCommand, args: Arguments, claim: Claim | undefined): boolean {
+  #start(command: WriteCommand, args: Arguments): boolean {
     const { limits, state, link } = this.#thread;
     if (!this.#plain!.canWrite) return false;
     const startMs = performance.now();
@@ -293,7 +259,20 @@ export class ThreadRespClient {
     this.#freshBytes = 0;
     this.#thread.accounting.usesKeys(command, args);
     this.#count(1, command.name);
-    const end = this.#pipeline.begin(this.#pipeline.replies.open(), command, args, claim, startMs);
+    this.#isWriting = true;
+    const end = (result: RespReply, error?: unknown): void => {
+      this.#thread.accounting.done(command, args, startMs, error);
+      this.#isWriting = false;
+      this.#relay.keepsOpen = false;
+      this.#reply(result);
+      if (isUnavailable(error) && this.#held) {
+        this.#plain = undefined;
+        this.#relay.failPipeline();
+      }
+      if (this.#socket.destroyed) this.#relay.close(this.#held);
+      else this.#resume();
+    };
+    this.#relay.keepsOpen = true;
     reply.then(end, (error: unknown) => end(toError(error), error));
     return true;
   }
@@ -310,12 +289,11 @@ export class ThreadRespClient {
     this.#unread.count(this.#socket.writableLength);
   }
 
-  /** Sends the replies whose turn it is. */
-  #flush(): void {
-    this.#pipeline.replies.write();
-    if (this.#writer.length > 0) this.#write(Buffer.concat(this.#writer.take()));
-    // The main thread answers no read of a connection that it has ended.
-    if (this.#isEnding && (this.#isIdle || this.#reads.isAsking)) this.#socket.end();
+  #reply(reply: RespReply): void {
+    if (reply instanceof RespError) this.#thread.accounting.repliedError(reply);
+    this.#writer.write(reply);
+    this.#write(Buffer.concat(this.#writer.take()));
+    if (this.#isEnding) this.#socket.end();
   }
 }
 

@@ -64,13 +64,6 @@ export class ThreadCache implements CommandHandler {
     return this.#viewsBehind;
   }
 
-  /** Whether a read of these keys would not need the main thread now. A later read still may. */
-  hasHere(keys: readonly Uint8Array[]): boolean {
-    const { readConsistency, state } = this.#options;
-    if (readConsistency === ReadLevel.lease || !state.hasData) return false;
-    return keys.reduce((bytes, key) => bytes + (this.#view(key)?.length ?? 0), 0) <= maxLookedBytes;
-  }
-
   write(command: Command, options?: RequestOptions): Promise<Reply> {
     return this.#options.link.write(command, this.#timeoutMs(options));
   }

@@ -262,7 +262,7 @@ test('a few clients do not wait for each other', async () => {
 test('a command that is invalid or too large fails alone, also if another node has sent it', async () => {
   const { log, commit } = make();
   const commands = [set('a'), { ...set('b'), ttlMs: 2 ** 63 }, set('k'.repeat(65_537)), set('c')];
-  const settled = await commit.appendAll(commands, 2);
+  const settled = await commit.appendAll(commands);
   assert.deepEqual(
     settled.map(({ reply, error }) => reply?.type ?? (error as DcacheError).code),
     [ReplyType.ok, 'bad-argument', 'too-large', ReplyType.ok],
@@ -270,15 +270,49 @@ test('a command that is invalid or too large fails alone, also if another node h
   assert.deepEqual(log.entries.map(keysOf), [['a', 'c']]);
 });
 
-test('a write for one term is not appended in a later one, however long it has waited', async () => {
+test('a computed write sees all earlier entries applied, and comes before the writes that have waited with it', async () => {
+  const { log, commit } = make();
+  log.isImmediate = false;
+  void commit.append(set('before'));
+  await turn();
+  const stamps: number[] = [];
+  void commit.append(set('after'));
+  void commit.appendComputed((stampMs) => set(`computed ${stamps.push(stampMs)}`));
+  await turn(5);
+  assert.deepEqual([log.entries.map(keysOf), stamps], [[['before']], []]);
+  log.settle[0]!([{ type: ReplyType.ok, revision: 1 }]);
+  await turn(5);
+  assert.deepEqual(log.entries.map(keysOf), [['before'], ['computed 1'], ['after']]);
+  assert.deepEqual(stamps, [log.entries[1]!.stampMs]);
+});
+
+test('a computed write that waits for near caches holds up no other write, and is computed again', async () => {
   const log = new FakeLog();
-  const state = { term: 1, hold: turn() as Promise<void> | undefined };
-  const parts = { term: () => state.term, delay: () => state.hold };
-  const commit = new GroupCommit(log.propose, new LogTime(new HandClock()), 1_000, parts);
-  const writes = [commit.append(set('old'), 1), commit.append(set('any')), commit.append(set('new'), 2)];
-  state.term = 2;
-  state.hold = undefined;
-  await assert.rejects(writes[0]!, NotAppendedError);
-  await Promise.all(writes.slice(1));
-  assert.deepEqual(log.entries.map(keysOf), [['any', 'new']]);
+  const state = { clear: () => {}, computed: 0, open: 0 };
+  const cleared = new Promise<void>((resolve) => {
+    state.clear = resolve;
+  });
+  const admit = () => ({ cleared: state.open++ === 0 ? cleared : undefined, end: () => void state.open-- });
+  const commit = new GroupCommit(log.propose, new LogTime(new HandClock()), 1_000, { admit });
+  const done = commit.appendComputed(() => set(`computed ${++state.computed}`));
+  await turn();
+  await commit.append(set('other'));
+  assert.equal(state.open, 1, 'no near cache may get the key again');
+  state.clear();
+  await done;
+  assert.deepEqual([log.entries.map(keysOf), state.open], [[['other'], ['computed 2']], 0]);
+});
+
+test('a node that has lost its leadership computes nothing, and waits for none of its entries', async () => {
+  const log = new FakeLog();
+  log.isImmediate = false;
+  const state = { isLeader: true };
+  const commit = new GroupCommit(log.propose, new LogTime(new HandClock()), 1_000, { isLeader: () => state.isLeader });
+  void commit.append(set('never applied'));
+  await turn();
+  const refused = assert.rejects(commit.appendComputed(assert.fail as never), NotAppendedError);
+  await turn(3);
+  state.isLeader = false;
+  commit.led();
+  await refused;
 });

@@ -31,18 +31,31 @@ export type Settled =
   | { readonly reply: Reply; readonly error?: undefined }
   | { readonly reply?: undefined; readonly error: unknown };
 
+/** Returns a write that depends on the current state, if there is one. `stampMs` is the log time of its entry. */
+export type Compute = (stampMs: number) => Command | undefined;
+
+/** A write that waits until it can be computed. */
+interface Computed {
+  readonly compute: Compute;
+  /** Those of all attempts, so that no near cache gets the keys again. */
+  readonly admissions: Admission[];
+  resolve(reply: Reply | undefined): void;
+  reject(error: unknown): void;
+}
+
 export interface GroupCommitParts {
   /**
    * Returns a promise for the time when this node has applied all entries of earlier leaders, or undefined if it has.
    * Only then does it know the log time for new entries.
    */
   readonly settled?: () => Promise<void> | undefined;
-  /** The term in which this node leads. */
-  readonly term?: () => number;
+  readonly isLeader?: () => boolean;
   /** Returns a command in a form that all members can read. */
   readonly readable?: (command: Command) => Command;
-  /** Returns a promise if a write must wait for the lock of another node. */
-  readonly delay?: (command: Command, from: number | undefined) => Promise<void> | undefined;
+  /** Returns a promise if a write must wait for a long update, or is one. */
+  readonly delay?: (command: Command) => Promise<void> | undefined;
+  /** Returns a promise if a computed write must wait for a long update. */
+  readonly conflict?: (command: Command) => Promise<void> | undefined;
   /** Returns the limit for an entry with these commands. */
   readonly maxBytes?: (commands: readonly Command[]) => number;
   /** Returns the near caches for which a write must wait. */
@@ -54,9 +67,10 @@ export interface GroupCommitParts {
 
 const defaultParts: Required<GroupCommitParts> = {
   settled: () => undefined,
-  term: () => 0,
+  isLeader: () => true,
   readable: (command) => command,
   delay: () => undefined,
+  conflict: () => undefined,
   maxBytes: () => Number.POSITIVE_INFINITY,
   admit: () => undefined,
   defer: setImmediate,
@@ -67,6 +81,8 @@ const defaultParts: Required<GroupCommitParts> = {
  * Group commit: all commands of one turn of the event loop become one log entry with a single stamp. A batch has at
  * most 1 MiB; a larger command gets its own entry. The size of the waiting commands is limited, and further ones are
  * refused with `busy`.
+ *
+ * A computed write comes first in its turn, and waits until the whole log is applied. The other writes wait with it (ADR 115).
  */
 export class GroupCommit {
   readonly #propose: Propose;
@@ -75,6 +91,9 @@ export class GroupCommit {
   readonly #parts: Required<GroupCommitParts>;
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
+  readonly #computed: Computed[] = [];
+  /** The number of entries that are in the log and not applied. */
+  #pending = 0;
   #scheduled = false;
   readonly #gathering: Gathering;
 
@@ -86,9 +105,17 @@ export class GroupCommit {
     this.#maxWaitingBytes = maxWaitingBytes;
   }
 
-  /** Resolves with the command's reply when it is applied on this node. `term`: see `WaitingWrite`. */
-  append(command: Command, term?: number): Promise<Reply> {
-    return replyOf((receiver) => this.add({ command, bytes: commandBytes(command), term, ...receiver }));
+  /** Resolves with the command's reply when it is applied on this node. */
+  append(command: Command): Promise<Reply> {
+    return replyOf((receiver) => this.add({ command, bytes: commandBytes(command), ...receiver }));
+  }
+
+  /**
+   * Calls `compute` when this node has applied its whole log, and appends the result at once. So no write comes between what it has
+   * read and what it writes. If the result must wait, `compute` is called again later. Resolves with undefined if there is no write.
+   */
+  appendComputed(compute: Compute): Promise<Reply | undefined> {
+    return new Promise((resolve, reject) => this.#enqueueComputed({ compute, admissions: [], resolve, reject }));
   }
 
   /** Like `append`, but without a promise. Every write of the log passes here, also those that other nodes have sent. */
@@ -97,7 +124,7 @@ export class GroupCommit {
     let admission: Admission | undefined;
     try {
       checkCommand(command, maxLimits);
-      const delay = this.#parts.delay(command, waiting.from);
+      const delay = this.#parts.delay(command);
       if (delay) {
         void delay.then(() => this.add(waiting));
         return;
@@ -113,21 +140,23 @@ export class GroupCommit {
     else this.#enqueue(passing);
   }
 
-  /**
-   * Like `append` for several commands of the node `from`, with a single promise. Resolves with all results in order. Never
-   * rejects.
-   */
-  appendAll(commands: readonly Command[], from?: number): Promise<readonly Settled[]> {
+  /** Like `append` for several commands, with a single promise. Resolves with all results in order. Never rejects. */
+  appendAll(commands: readonly Command[]): Promise<readonly Settled[]> {
     return new Promise((resolve) => {
       const group = new Group(commands.length, resolve);
-      for (let i = 0; i < commands.length; i++) this.add(new Member(commands[i]!, group, i, from));
+      for (let i = 0; i < commands.length; i++) this.add(new Member(commands[i]!, group, i));
     });
+  }
+
+  /** Call it at each change of the leader, so that no write waits for entries that this node cannot commit. */
+  led(): void {
+    if (this.#computed.length > 0) this.#schedule();
   }
 
   /** Appends an entry that contains only the time, so that expired entries are removed. */
   async appendTime(): Promise<void> {
     await this.#parts.settled();
-    await this.#propose(encodeLogEntry({ stampMs: this.#time.stamp(), commands: [] }));
+    await this.#append([], this.#time.stamp(), 0);
   }
 
   #enqueue(waiting: WaitingWrite): void {
@@ -140,19 +169,79 @@ export class GroupCommit {
     }
     this.#waitingBytes += bytes;
     this.#waiting.push(waiting);
+    this.#schedule();
+  }
+
+  #enqueueComputed(computed: Computed): void {
+    this.#computed.push(computed);
+    this.#schedule();
+  }
+
+  #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
     this.#parts.defer(this.#flush);
   }
 
   readonly #flush = (): void => {
-    if (this.#gathering.expectsMore(this.#waiting.length)) return this.#parts.defer(this.#flush);
+    const hasComputed = this.#computed.length > 0;
+    if (!hasComputed && this.#gathering.expectsMore(this.#waiting.length)) return this.#parts.defer(this.#flush);
     this.#scheduled = false;
+    // The last pending entry schedules the next attempt.
+    if (hasComputed && this.#pending > 0 && this.#parts.isLeader()) return;
+    if (hasComputed) this.#commitComputed();
     const waiting = this.#waiting;
     this.#waiting = [];
     this.#waitingBytes = 0;
     for (const batch of cutBatches(waiting, maxBatchBytes)) void this.#commit(batch);
   };
+
+  /** Computes the waiting writes until one of them is in the log. Each is tried once. */
+  #commitComputed(): void {
+    for (let left = this.#computed.length; left > 0; left--) {
+      const isLeader = this.#parts.isLeader();
+      if (isLeader && this.#pending > 0) return;
+      const computed = this.#computed.shift()!;
+      const { admissions } = computed;
+      const fail = (error: unknown): void => {
+        for (const one of admissions) one.end(error);
+        computed.reject(error);
+      };
+      const succeed = (reply: Reply | undefined): void => {
+        for (const one of admissions) one.end();
+        computed.resolve(reply);
+      };
+      try {
+        if (!isLeader) throw new NotAppendedError('this node does not lead');
+        const wait = this.#parts.settled() ?? this.#compute(computed, succeed, fail);
+        wait?.then(() => this.#enqueueComputed(computed), fail);
+      } catch (error) {
+        fail(error);
+      }
+    }
+  }
+
+  /** Returns a promise if the write must be computed again after it. */
+  #compute(
+    { compute, admissions }: Computed,
+    succeed: (reply: Reply | undefined) => void,
+    fail: (error: unknown) => void,
+  ): Promise<void> | undefined {
+    const stampMs = this.#time.stamp();
+    const command = compute(stampMs);
+    if (!command) return void succeed(undefined);
+    checkCommand(command, maxLimits);
+    const conflict = this.#parts.conflict(command);
+    if (conflict) return conflict;
+    const admission = this.#parts.admit(command);
+    if (admission) admissions.push(admission);
+    if (admission?.cleared) return admission.cleared;
+    this.#append([this.#parts.readable(command)], stampMs, commandBytes(command)).then(
+      ([reply]) => succeed(reply),
+      fail,
+    );
+    return undefined;
+  }
 
   /** Must settle every command of the batch, even after an exception. */
   async #commit(waiting: readonly WaitingWrite[]): Promise<void> {
@@ -161,8 +250,6 @@ export class GroupCommit {
     try {
       const settled = this.#parts.settled();
       if (settled) await settled;
-      // Nothing is awaited between this check and the proposal.
-      batch = withoutOutdated(waiting, this.#parts.term());
       const commands: Command[] = [];
       batch = batch.filter((one) => {
         try {
@@ -172,40 +259,40 @@ export class GroupCommit {
         }
       });
       if (batch.length === 0) return;
-      const data = encodeLogEntry({ stampMs: this.#time.stamp(), commands }, totalBytes(batch));
-      const maxBytes = data.length > maxBatchBytes ? this.#parts.maxBytes(commands) : maxBatchBytes;
-      if (data.length > maxBytes) throw entryTooLarge(data.length, maxBytes);
-      replies = await this.#propose(data);
-      if (replies.length !== batch.length)
-        throw new DcacheError('internal', `an entry of ${batch.length} commands was answered ${replies.length} times`);
+      replies = await this.#append(commands, this.#time.stamp(), totalBytes(batch));
     } catch (error) {
       for (const one of batch) one.reject(error);
       return;
     }
     for (let i = 0; i < batch.length; i++) batch[i]!.resolve(replies[i]!);
   }
-}
 
-/** Refuses the writes that are only valid in an earlier term, and returns the others. */
-function withoutOutdated(batch: readonly WaitingWrite[], term: number): readonly WaitingWrite[] {
-  const isOutdated = (one: WaitingWrite): boolean => one.term !== undefined && one.term !== term;
-  if (!batch.some(isOutdated)) return batch;
-  for (const one of batch.filter(isOutdated)) one.reject(new NotAppendedError(`term ${one.term} has ended`));
-  return batch.filter((one) => !isOutdated(one));
+  /** Every entry is proposed here, before this returns. `bytes` is the approximate size of the commands. */
+  async #append(commands: readonly Command[], stampMs: number, bytes: number): Promise<readonly Reply[]> {
+    const data = encodeLogEntry({ stampMs, commands }, bytes);
+    const maxBytes = data.length > maxBatchBytes ? this.#parts.maxBytes(commands) : maxBatchBytes;
+    if (data.length > maxBytes) throw entryTooLarge(data.length, maxBytes);
+    this.#pending++;
+    try {
+      const replies = await this.#propose(data);
+      if (replies.length === commands.length) return replies;
+      throw new DcacheError('internal', `an entry of ${commands.length} commands was answered ${replies.length} times`);
+    } finally {
+      if (--this.#pending === 0 && this.#computed.length > 0) this.#schedule();
+    }
+  }
 }
 
 /** Ends the coordination with near caches before it reports the result. */
 class Admitted implements WaitingWrite {
   readonly command: Command;
   readonly bytes: number;
-  readonly term: number | undefined;
   readonly #waiting: WaitingWrite;
   readonly #admission: Admission;
 
   constructor(waiting: WaitingWrite, admission: Admission) {
     this.command = waiting.command;
     this.bytes = waiting.bytes;
-    this.term = waiting.term;
     this.#waiting = waiting;
     this.#admission = admission;
   }
@@ -244,13 +331,11 @@ class Group {
 class Member implements WaitingWrite {
   readonly command: Command;
   readonly bytes: number;
-  readonly from: number | undefined;
   readonly #group: Group;
   readonly #at: number;
 
-  constructor(command: Command, group: Group, at: number, from: number | undefined) {
+  constructor(command: Command, group: Group, at: number) {
     this.command = command;
-    this.from = from;
     this.bytes = commandBytes(command);
     this.#group = group;
     this.#at = at;

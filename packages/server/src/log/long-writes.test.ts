@@ -27,7 +27,7 @@ const unite = (to: string, ...keys: string[]): Command => {
 };
 
 /** A leader whose log has one node. `log` has the types and keys of the commands in the order of the log. */
-function leader(turn?: () => Promise<void> | undefined): {
+function leader(): {
   machine: Machine;
   log: string[];
   write: (command: Command) => Promise<number | undefined>;
@@ -49,7 +49,7 @@ function leader(turn?: () => Promise<void> | undefined): {
     { stamp: () => machine.nowMs } as ConstructorParameters<typeof GroupCommit>[1],
     2 ** 30,
     {
-      delay: (command) => longWrites.delay(command, turn),
+      delay: (command) => longWrites.delay(command),
       // The last check before a command is in the log.
       admit: (command) => {
         const key = 'key' in command ? fromUtf8(command.key) : 'several';
@@ -102,22 +102,4 @@ test('updates of many items are prepared one after the other, also those of a tr
   const writes = [unite('d', 'a'), unite('e', 'a'), set('f', 'value')] as TransactionWrite[];
   await write({ type: CommandType.transaction, checks: [], writes });
   assert.deepEqual(log, ['prepare d', 'prepare e', 'several']);
-});
-
-test('a prepared update does not wait for the turn of a node, whose writes may wait for this update', async () => {
-  let ended: Promise<void> | undefined;
-  const { machine, log, write } = leader(() => ended);
-  await write(add('a', ...Array.from({ length: 6_000 }, (_, at) => `member ${at}`)));
-  log.length = 0;
-  const united = write(unite('b', 'a'));
-  let end = (): void => {};
-  ended = new Promise((resolve) => {
-    end = resolve;
-  });
-  assert.equal(await united, 6_000, 'the turn has not ended');
-  const late = write(set('b', 'value'));
-  ended = undefined;
-  end();
-  await late;
-  assert.deepEqual([log, machine.get('b')], [['prepare b', 'b', 'b'], 'value']);
 });

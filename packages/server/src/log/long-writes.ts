@@ -1,11 +1,8 @@
 import { type Clock, pause } from '@dcache/base';
 import { type Command, CommandType, type PrepareCommand, type Reply, UpdateType } from '@dcache/protocol/commands';
 import type { Preparations } from '@dcache/state';
-import { changedKeysOf, movedItems, nameOf, usedKeysOf } from '@dcache/state';
+import { changedKeysOf, fewItems, movedItems, nameOf, usedKeysOf } from '@dcache/state';
 import type { Store } from '@dcache/store';
-
-/** Updates that move more items are prepared. This number takes a few milliseconds. */
-const fewItems = 4_000;
 
 /** Time for preparations in one turn of the event loop, in milliseconds. */
 const sliceMs = 2;
@@ -52,29 +49,26 @@ export class LongWrites {
 
   /**
    * Call it on the leader before a write is appended. Returns a promise for the time when the write may be tried again, or
-   * undefined if it may be appended now. `lock` returns such a promise if the write must wait for the lock of another node.
+   * undefined if it may be appended now.
    */
-  delay(command: Command, lock: () => Promise<void> | undefined = () => undefined): Promise<void> | undefined {
+  delay(command: Command): Promise<void> | undefined {
     if (this.#prepared.delete(command)) {
-      // It does not wait for a lock, because the node that has it may wait for this update.
       this.#current?.end();
       return undefined;
     }
-    const lockEnded = lock();
-    if (lockEnded) return lockEnded;
-    const current = this.#current;
-    if (current) {
-      const changed = changedKeysOf(command);
-      if (changed === 'all' || changed.some((key) => current.keys.has(nameOf(key)))) return current.ended;
-    }
+    const conflict = this.conflict(command);
+    if (conflict) return conflict;
     const updates = this.#longUpdates(command);
     if (updates.length === 0) return undefined;
-    return current ? current.ended : this.#prepare(command, updates);
+    return this.#current?.ended ?? this.#prepare(command, updates);
   }
 
-  /** Resolves when the present update is in the log. Undefined if there is none. */
-  get ended(): Promise<void> | undefined {
-    return this.#current?.ended;
+  /** Resolves when the present update is in the log. Undefined unless the command changes one of its keys. */
+  conflict(command: Command): Promise<void> | undefined {
+    const current = this.#current;
+    if (!current) return undefined;
+    const changed = changedKeysOf(command);
+    return changed === 'all' || changed.some((key) => current.keys.has(nameOf(key))) ? current.ended : undefined;
   }
 
   #longUpdates(command: Command): readonly PrepareCommand[] {

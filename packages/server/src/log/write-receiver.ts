@@ -4,13 +4,6 @@ import type { Command, Reply, SessionStamp, WriteReceiver } from '@dcache/protoc
 export interface WaitingWrite extends WriteReceiver {
   readonly command: Command;
   readonly bytes: number;
-  /** The id of the node that has sent the command. Undefined for this node. */
-  readonly from?: number | undefined;
-  /**
-   * Set if the write may only be appended in this term. It can wait for long, and its sender may conclude from a later term that it
-   * will never be applied.
-   */
-  readonly term?: number | undefined;
   /** The stamp with which the leader gets the command, instead of the command's own. */
   readonly session?: SessionStamp | undefined;
 }

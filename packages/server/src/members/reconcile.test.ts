@@ -154,10 +154,10 @@ test('a voter is removed only if the responding ones are a quorum of the rest', 
   assert.equal(change?.type === 'remove' && change.id, 2);
 });
 
-test('the leader never removes itself, and makes no changes in a jobQueue configuration', () => {
+test('the leader never removes itself, and makes no changes in a joint configuration', () => {
   assert.equal(nextChange(view({ gossip: [member(1, 'left')] })), undefined);
-  const jobQueue = view({ gossip: [member(1), member(2)] });
-  assert.equal(nextChange({ ...jobQueue, confState: { ...jobQueue.confState, votersOutgoing: [1] } }), undefined);
+  const joint = view({ gossip: [member(1), member(2)] });
+  assert.equal(nextChange({ ...joint, confState: { ...joint.confState, votersOutgoing: [1] } }), undefined);
 });
 
 test('the new address of a member is written to the log', () => {

@@ -21,11 +21,11 @@ export const ForwardFrame = {
   /** Asks for the state of the node's data: see `Recovery`. */
   dataRequest: 69,
   dataResponse: 70,
-  /** A node takes a lock to write: see `KeyLockClient`. */
+  /** A node of version 0.2.0 asks for a lock. It gets it at once, because the checks of its transaction decide. */
   lockRequest: 71,
   lockGranted: 72,
   lockEnd: 73,
-  /** A node gives scripts to the leader: see `job-codec.ts`. */
+  /** A node gives jobs to the leader: see `job-codec.ts`. */
   jobRequest: 74,
   jobResults: 75,
   /** A learner asks a voter for entries: see `NearbyLog`. */
@@ -33,6 +33,8 @@ export const ForwardFrame = {
   logResponse: 77,
   /** Nodes have stopped for good: see `Farewells`. */
   farewell: 78,
+  /** A piece of large results of jobs: see `JobLink`. */
+  jobPiece: 79,
 } as const;
 
 /** The methods of the peer connections that the forwarder needs. */

@@ -1,35 +1,63 @@
-import type { Command, Reply } from '@dcache/protocol/commands';
-import { decodeJobRequest, encodeJobResults } from '@dcache/protocol/commands';
+import { ByteReader, ByteWriter, type Clock, pause } from '@dcache/base';
+import { atomicLevel } from '@dcache/protocol/commands';
 import type { JobLink as RedisJobLink, SendResults } from '@dcache/redis';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
+
+/*
+ * Large results are sent in pieces, so that the messages of Raft pass between them:
+ *
+ *   piece   id:varint | place:varint | isLast:u8 | results:bytes
+ */
+
+const pieceBytes = 1_048_576;
+/** Pause before each piece, in milliseconds. */
+const pieceMs = 2;
+/** Time after which the leader gives up if the connection takes no piece, in milliseconds. */
+const maxBusyMs = 10_000;
 
 export interface JobLinkParts {
   readonly sender: FrameSender;
   readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number };
-  /** Appends a command if this node is the leader in this term. Otherwise rejects with a `NotAppendedError`. */
-  readonly append: (command: Command, term: number) => Promise<Reply>;
+  /** The feature level of a node at its last connection. */
+  readonly levelOf: (id: number) => number | undefined;
+  /** As in `RedisJobLink`. */
+  readonly waitForLeader: (sinceMs: number) => Promise<void>;
+  readonly clock: Clock;
 }
 
-/** The messages about work that nodes give to the leader, without their meaning. */
+/** Sends a frame back on the same connection. Returns false if the connection is full or has ended. */
+type Answer = (kind: number, payload: Uint8Array) => boolean;
+
+/** The messages about jobs that nodes give to the leader, without their meaning. */
 export class JobLink implements RedisJobLink {
   readonly #parts: JobLinkParts;
-  onRequest: ((payload: Uint8Array, answer: SendResults) => void) | undefined;
+  /** The results that are arriving, by their ids. */
+  readonly #pieces = new Map<number, Uint8Array[]>();
+  #lastId = 0;
+  readonly waitForLeader: (sinceMs: number) => Promise<void>;
+  onRequest: (payload: Uint8Array, answer: SendResults, from: number) => void = () => {};
   onResults: (payload: Uint8Array) => void = () => {};
   onReceipt: (content: Uint8Array) => void = () => {};
   onBreak: () => void = () => {};
+  onLeave: (id: number) => void = () => {};
   onGap: () => void = () => {};
 
   constructor(parts: JobLinkParts) {
     this.#parts = parts;
+    this.waitForLeader = parts.waitForLeader;
   }
 
   get term(): number {
     return this.#parts.log.leaderTerm;
   }
 
-  get isLeader(): boolean {
-    const { log } = this.#parts;
-    return log.leader() !== 0 && log.leader() === log.id;
+  get leader(): RedisJobLink['leader'] {
+    const { log, levelOf } = this.#parts;
+    const leader = log.leader();
+    if (leader === 0) return 'none';
+    if (leader === log.id) return 'self';
+    const level = levelOf(leader);
+    return level === undefined ? 'none' : level < atomicLevel ? 'earlier' : 'other';
   }
 
   send(request: Uint8Array): boolean {
@@ -39,10 +67,6 @@ export class JobLink implements RedisJobLink {
     return sender.sendFrame(leader, ForwardFrame.jobRequest, request) === 'sent';
   }
 
-  append(command: Command, term: number): Promise<Reply> {
-    return this.#parts.append(command, term);
-  }
-
   /** Called by the state machine: see its `onReceipt`. */
   receipt(content: Uint8Array | undefined): void {
     if (content) this.onReceipt(content);
@@ -50,11 +74,58 @@ export class JobLink implements RedisJobLink {
   }
 
   /** Handles a request of another node. */
-  receive(payload: Uint8Array, reply: (kind: number, payload: Uint8Array) => unknown): void {
-    const answer = (results: Uint8Array): void => void reply(ForwardFrame.jobResults, results);
-    if (this.onRequest) return this.onRequest(payload, answer);
-    // This node does not serve Redis clients.
-    const { nonce, number, jobs } = decodeJobRequest(payload);
-    answer(encodeJobResults({ nonce, number, isEnd: true, outcomes: jobs.map((_, at) => [at, 'declined']) }));
+  receive(from: number, payload: Uint8Array, answer: Answer): void {
+    const send = (results: Uint8Array): void => {
+      if (results.length <= pieceBytes && answer(ForwardFrame.jobResults, results)) return;
+      // Version 0.2.0 knows no pieces.
+      if ((this.#parts.levelOf(from) ?? 0) >= atomicLevel) void this.#sendPieces(results, answer);
+      else answer(ForwardFrame.jobResults, results);
+    };
+    this.onRequest(payload, send, from);
+  }
+
+  /** Handles a piece of results. Throws a `BytesError`. */
+  receivePiece(from: number, payload: Uint8Array): void {
+    if (from !== this.#parts.log.leader()) return;
+    const reader = new ByteReader(payload);
+    const [id, place, isLast] = [reader.varint(), reader.varint(), reader.u8() === 1];
+    const pieces = this.#pieces.get(id) ?? [];
+    // Earlier pieces were dropped at a change of the leader.
+    if (place !== pieces.length) return;
+    // Copied, because the memory of the frame is reused.
+    pieces.push(new Uint8Array(reader.bytes()));
+    this.#pieces.set(id, pieces);
+    if (!isLast) return;
+    this.#pieces.delete(id);
+    this.onResults(Buffer.concat(pieces));
+  }
+
+  /** Call it when the connection to a node ends. */
+  linkDown(id: number): void {
+    this.onLeave(id);
+    if (id === this.#parts.log.leader()) this.led();
+  }
+
+  /** Call it at each change of the leader. */
+  led(): void {
+    this.#pieces.clear();
+    this.onBreak();
+  }
+
+  async #sendPieces(results: Uint8Array, answer: Answer): Promise<void> {
+    const { clock } = this.#parts;
+    const id = ++this.#lastId;
+    for (let at = 0; at < results.length; at += pieceBytes) {
+      const bytes = results.subarray(at, at + pieceBytes);
+      const isLast = at + pieceBytes >= results.length;
+      const writer = new ByteWriter(bytes.length + 32).varint(id).varint(at / pieceBytes);
+      const piece = writer.u8(Number(isLast)).bytes(bytes).finish();
+      const untilMs = clock.monotonicMs() + maxBusyMs;
+      for (let waitMs = pieceMs; ; waitMs = Math.min(2 * waitMs, 100)) {
+        await pause(clock, waitMs);
+        if (answer(ForwardFrame.jobPiece, piece)) break;
+        if (clock.monotonicMs() > untilMs) return;
+      }
+    }
   }
 }

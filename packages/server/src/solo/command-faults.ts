@@ -35,6 +35,10 @@ export class CommandFaults {
     this.#clock = clock;
   }
 
+  get isPlanned(): boolean {
+    return this.#planned.length > 0;
+  }
+
   add(fault: CommandFault, count: number, command?: string): void {
     const planned = fault.kind === 'error' ? { ...fault, message: texts[fault.message] ?? fault.message } : fault;
     this.#planned.push({ fault: planned, command: command?.toLowerCase(), left: count });

@@ -10,9 +10,10 @@ import {
   type ReadOptions,
   type Reply,
   type ServerInfo,
+  type WriteObserver,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
-import type { RespCache } from '@dcache/redis';
+import type { RespCache, Transact } from '@dcache/redis';
 import type { Bounds, ChangeListener, Find, FindView } from '@dcache/state';
 import { CacheStateMachine, limited, unlessExpired } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
@@ -34,6 +35,8 @@ export class SoloCache implements RespCache, CommandHandler {
   readonly #bounds: Bounds;
   #machine: CacheStateMachine;
   #index = 0;
+  /** Work that reads before it writes. It runs at the end of this turn, or before the next write. */
+  readonly #computed: (() => void)[] = [];
 
   constructor(bounds: Bounds, clock: Clock, servers: () => readonly ServerInfo[]) {
     this.servers = servers;
@@ -83,9 +86,36 @@ export class SoloCache implements RespCache, CommandHandler {
     return this.changes.listen(listener);
   }
 
-  async write(command: Command): Promise<Reply> {
+  write(command: Command): Promise<Reply> {
+    return this.#write(command, undefined);
+  }
+
+  async #write(command: Command, observe: WriteObserver | undefined): Promise<Reply> {
     checkCommand(command, maxLimits);
-    return this.#apply(command);
+    this.#compute();
+    this.#machine.observerOf = () => observe;
+    try {
+      return this.#apply(command);
+    } finally {
+      this.#machine.observerOf = () => undefined;
+    }
+  }
+
+  transact(compute: Transact): Promise<Reply | undefined> {
+    return new Promise((resolve, reject) => {
+      const run = async (): Promise<Reply | undefined> => {
+        const stampMs = Math.floor(this.nowMs());
+        const write = compute((key) => unlessExpired(this.#machine.read(key), () => stampMs), stampMs);
+        if (typeof write === 'string') return undefined;
+        checkCommand(write, maxLimits);
+        return this.#applyAt(stampMs, [write]);
+      };
+      if (this.#computed.push(() => run().then(resolve, reject)) === 1) setImmediate(() => this.#compute());
+    });
+  }
+
+  #compute(): void {
+    for (const run of this.#computed.splice(0)) run();
   }
 
   withDefaults(command: Command): Command {
@@ -94,7 +124,7 @@ export class SoloCache implements RespCache, CommandHandler {
 
   submit(command: Command, receiver: WriteReceiver): void {
     // The caller may not expect its answer before this returns.
-    report(this.write(command), receiver);
+    report(this.#write(command, receiver.observe), receiver);
   }
 
   async look<Result>(_options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
@@ -126,7 +156,11 @@ export class SoloCache implements RespCache, CommandHandler {
   readonly #view: FindView = (key) => unlessExpired(this.store.view(key), this.#nowMs);
 
   #apply(...commands: readonly Command[]): Reply {
-    const data = encodeLogEntry({ stampMs: Math.floor(this.nowMs()), commands });
+    return this.#applyAt(Math.floor(this.nowMs()), commands);
+  }
+
+  #applyAt(stampMs: number, commands: readonly Command[]): Reply {
+    const data = encodeLogEntry({ stampMs, commands });
     return this.#machine.apply({ data, index: ++this.#index, term: 1 })[0]!;
   }
 

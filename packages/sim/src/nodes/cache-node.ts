@@ -1,4 +1,6 @@
+import type { Socket } from 'node:net';
 import { ByteWriter, type Clock, silentLogger } from '@dcache/base';
+import type { NodeStatus } from '@dcache/protocol';
 import { defaultLimits, ReadLevel, type Reply, RespEncoded, type RespReply, RespReplyWriter } from '@dcache/protocol';
 import type { LogStorage, NodeId, RaftNodeOptions, Transport } from '@dcache/raft';
 import {
@@ -18,6 +20,7 @@ import {
   ReplyReader,
   RequestMetrics,
   RespClient,
+  RespConnection,
   type RespServer,
   respServerOf,
   runCommand,
@@ -158,13 +161,10 @@ export class CacheNode {
         limits: defaultLimits,
         version: '',
         notifyKeyspaceEvents: '',
-        isBusy: parts.id % 3 !== 0,
         clock,
         logger: silentLogger,
         metrics: new RequestMetrics(new SlowLog(0, clock, silentLogger)),
-        status: () => {
-          throw new Error('nothing here asks for the status');
-        },
+        status: () => ({ isReady: true }) as NodeStatus,
       },
       this.#clients,
     );
@@ -174,10 +174,6 @@ export class CacheNode {
     const node = new CacheNode(parts);
     await node.group.start(parts.isFounder);
     return node;
-  }
-
-  get jobQueue(): RespServer['jobQueue'] {
-    return this.#server.jobQueue;
   }
 
   /** Long updates that begin before this time of `clock` take until then. */
@@ -195,7 +191,12 @@ export class CacheNode {
     return this.group.identity().time;
   }
 
-  /** Connects a Redis client. `hear` receives its messages. */
+  /** Serves a connection of a Redis client. */
+  accept(socket: Socket): void {
+    new RespConnection(socket, 0, this.#server);
+  }
+
+  /** Connects a Redis client without a socket. `hear` receives its messages. */
   connect(hear: (reply: RespReply) => void = () => {}): RespClient {
     const id = this.#clients.size + 1;
     const client = new RespClient({

@@ -272,23 +272,17 @@ function move({ scheduler, accounts, usesScripts }: RequestWorld): Request {
   const amount = 1 + scheduler.below(9);
   const step = { f: 'move', key, to, amount } as const;
   const send = async (node: CacheNode): Promise<CacheAction> => {
-    if (usesScripts) {
-      const reply = await ask(node.connect(), 'eval', moveScript, '2', key, to, String(amount));
-      return [{ ...step, moved: Number(reply) === 1 }];
+    const client = node.connect();
+    if (usesScripts)
+      return [{ ...step, moved: Number(await ask(client, 'eval', moveScript, '2', key, to, String(amount))) === 1 }];
+    for (;;) {
+      await ask(client, 'watch', key, to);
+      const values = (await ask(client, 'mget', key, to)) as readonly (Uint8Array | undefined)[];
+      const [one, other] = values.map((value) => Number(textOf(value, '0'))) as [number, number];
+      if (one < amount) return [{ ...step, moved: false }];
+      const sets = [['set', key, String(one - amount)] as const, ['set', to, String(other + amount)] as const];
+      if (Array.isArray(await askTogether(client, sets))) return [{ ...step, moved: true }];
     }
-    const { jobQueue } = node;
-    const moved = await jobQueue.run((entries) => {
-      const [one, other] = [key, to].map((each) => Number(textOf(entries.find(Buffer.from(each))?.value, '0')));
-      if (one! < amount) return false;
-      const put = (account: string, value: number): void => {
-        const bytes = { key: Buffer.from(account), value: Buffer.from(String(value)) };
-        entries.apply({ type: CommandType.set, ...bytes, ttlMs: 0, flags: 0 });
-      };
-      put(key, one! - amount);
-      put(to, other! + amount);
-      return true;
-    });
-    return [{ ...step, moved }];
   };
   return { keys: name, asked: [step], isRepeatable: false, send };
 }

@@ -16,11 +16,12 @@ import { Applications } from './applications.js';
 import type { CacheNode } from './cache-node.js';
 import { DriverClient } from './clients.js';
 import { DriverCluster, type DriverSettings } from './cluster.js';
-import { Expiry } from './expiry.js';
+import { Expiry, type ExpiryWorld } from './expiry.js';
 import { DriverFaults, drawFaults, machineFaults, scriptFaults } from './faults.js';
 import { Messages } from './messages.js';
 import { DriverOperator } from './operator.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
+import { Pipelines } from './pipelines.js';
 import { counter, deposit, newAccounts, type RequestWorld, read, registers, write } from './requests.js';
 import { settle } from './turn.js';
 
@@ -70,6 +71,7 @@ class DriverRun {
   readonly #history = new HistoryRecorder<CacheAction>(() => this.scheduler.nowMs);
   readonly #messages: Messages;
   readonly #expiry: Expiry;
+  readonly #pipelines: Pipelines;
   readonly #applications: Applications;
   readonly #clients: DriverClient[] = [];
   readonly #valueLength: number;
@@ -115,13 +117,15 @@ class DriverRun {
     this.#recording = options.recording;
     this.#cluster.connections.recording = options.recording;
     this.#messages = new Messages((violation) => this.#cluster.fail(violation));
-    this.#expiry = new Expiry({
+    const world: ExpiryWorld = {
       scheduler,
       members: () => this.#cluster.staying(),
       renewals: () => this.#cluster.renewals.count,
       watch: (promise) => this.#cluster.watch(promise),
       fail: (violation) => this.#cluster.fail(violation),
-    });
+    };
+    this.#expiry = new Expiry(world);
+    this.#pipelines = new Pipelines(world);
     this.#applications = new Applications({
       scheduler,
       usesLease,
@@ -268,7 +272,7 @@ class DriverRun {
     };
   }
 
-  /** At random times, publishes messages on a running node, or writes a value with a short time to live. */
+  /** At random times, publishes messages and sends pipelines on a running node, or writes a value with a short time to live. */
   #publish(): void {
     const { scheduler } = this;
     scheduler.after(scheduler.between(10, 600), () => {
@@ -279,6 +283,7 @@ class DriverRun {
       const { node, process } = scheduler.pick([...this.#cluster.members.values()]);
       if (node === undefined || process?.isPaused) return;
       for (let count = 1 + scheduler.below(3); count > 0; count--) this.#cluster.watch(this.#messages.publish(node));
+      if (this.#settings.usesScripts && scheduler.chance(0.3)) this.#pipelines.send(node);
     });
   }
 

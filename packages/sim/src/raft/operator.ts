@@ -14,7 +14,7 @@ const maxAfterlifeMs = 1_000;
 
 /**
  * Keeps the cluster at its size, like an administrator: adds a node as a learner, promotes it when it has caught up,
- * removes dead ones, and sometimes replaces a healthy one. Uses single changes or jobQueue configurations. It asks the
+ * removes dead ones, and sometimes replaces a healthy one. Uses single changes or joint configurations. It asks the
  * current leader, and checks again later, because a change can be lost.
  */
 export class Operator {

@@ -3,6 +3,8 @@ import { ItemsOperationType, type ItemsUpdate } from '@dcache/protocol/commands'
 import type { Store } from '@dcache/store';
 import { ranksOf } from './items.js';
 
+/** The leader prepares updates that move more items. This number takes a few milliseconds. */
+export const fewItems = 4_000;
 /** Moving an item costs as much as comparing this number of elements. */
 const comparisonsPerMove = 16;
 /** Sorting an element costs as much as moving this number of items. */

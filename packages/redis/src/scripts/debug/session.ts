@@ -1,10 +1,17 @@
 import type { Share } from '@dcache/base';
-import { nullArray, type Reply, ReplyType, RespError, RespReplies, type RespReply } from '@dcache/protocol/commands';
-import type { Overlay } from '@dcache/state';
-import { nameOf } from '@dcache/state';
+import {
+  type Command,
+  CommandType,
+  ReplyType,
+  RespError,
+  RespReplies,
+  type RespReply,
+} from '@dcache/protocol/commands';
+import { type Find, holds, isRefused, nameOf, type Overlay } from '@dcache/state';
 import type { Arguments, Entries, RespClient } from '../../command/command.js';
-import { change, transact } from '../../execution/transact.js';
+import { onOverlay } from '../../execution/entries.js';
 import { bytesOf } from '../../node/reply-bytes.js';
+import { checkRefused } from '../../syntax/arguments.js';
 import { toError } from '../../syntax/errors.js';
 import { keyCount, permissions, type Table } from '../evaluate.js';
 import { Output, View } from './output.js';
@@ -15,8 +22,6 @@ import { interpret } from './requests.js';
 /** The approximate memory of a line of the source, with a breakpoint. */
 const lineBytes = 64;
 /** Takes the place of the log: each run changes only its own overlay. */
-const discard = async (): Promise<Reply> => ({ type: ReplyType.ok, revision: 0 });
-
 const changed = 'another client has changed a key that the script has used';
 
 /**
@@ -127,9 +132,15 @@ export class DebugSession {
       }
     };
     const { server } = this.#client;
-    const current = await transact(server, recording.checks, run, discard);
+    const [current, result] = await server.cache.look(
+      {},
+      (find) =>
+        [
+          recording.checks.every(({ key, condition }) => holds(condition, find(key)?.revision ?? 0)),
+          onOverlay(server, find, server.cache.nowMs(), { later: () => {} }, run),
+        ] as const,
+    );
     if (!current) recording.isOutdated = true;
-    const { result } = current ?? (await transact(server, [], run, discard))!;
     const { replay, overlay } = result;
     const effect = this.#isSync ? 'Its writes will not be applied.' : 'Its next commands see the change.';
     if (!current) replay.output.add(`<hint> Meanwhile, ${changed}. ${effect}`);
@@ -152,12 +163,17 @@ export class DebugSession {
     const { script, recording } = this.#debugged!;
     const { calls, checks, isOutdated } = recording;
     if (!this.#isSync || (messages.length === 0 && calls.every(({ writes }) => writes.length === 0))) return;
-    const write = (entries: Entries): void => {
-      if (script.allowed.mayExceed) entries.exceed?.();
+    const { server } = this.#client;
+    const { cache } = server;
+    const write = (entries: Entries, overlay: Overlay): Command => {
       for (const one of calls) applyWrites(one, entries);
-      for (const message of messages) entries.later(message);
+      const atomic = { mayExceed: script.allowed.mayExceed, receipts: [] };
+      return { type: CommandType.transaction, checks: [...checks, ...overlay.checks], writes: overlay.writes, atomic };
     };
-    if (isOutdated || (await change(this.#client, checks, write)) === nullArray)
-      throw new RespError(`ERR ${changed}; nothing was done`);
+    const prepare = (find: Find): Command => onOverlay(server, find, cache.nowMs(), { later: () => {} }, write);
+    const reply = isOutdated ? undefined : await cache.write(await cache.look({}, prepare));
+    for (const one of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) checkRefused(one);
+    if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${changed}; nothing was done`);
+    for (const message of messages) message();
   }
 }

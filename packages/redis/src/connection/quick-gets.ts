@@ -1,22 +1,12 @@
 import { noBytes } from '@dcache/base';
-import type { WriteReceiver } from '@dcache/protocol/commands';
-import { type Reply, ReplyType, type SetCommand } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
 import { hasExpired, type StoredValue } from '@dcache/store';
-import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import type { RespClient } from '../command/command.js';
 import type { RespCache } from '../node/cache.js';
 import { beginsWithGet } from '../shared/get-fast-path.js';
-import { toError } from '../syntax/errors.js';
-import { type EndCommand, maxAheadBytes } from './pipeline.js';
-import { plainSet } from './set-fast-path.js';
-import { commands } from './table.js';
+import { maxAheadBytes } from './unread-replies.js';
 
-const okReply = Buffer.from('+OK\r\n');
-const setName = Buffer.from('SET');
-/** The second byte of a command with three arguments. */
-const three = 0x33;
-
-/** What quick commands need of their connection. */
+/** What `QuickGets` needs of its connection. */
 export interface QuickConnection {
   readonly client: RespClient;
   /** Whether no command, reply or message is pending. */
@@ -25,18 +15,11 @@ export interface QuickConnection {
   send(replies: Uint8Array): void;
   /** Gives received bytes to the general path, which reads them in a later turn. */
   giveBack(bytes: Uint8Array): void;
-  /** Gives a running command its place in the order of the replies. */
-  enqueue(command: RespCommand, args: Arguments, startMs: number): EndCommand;
 }
 
-/**
- * The most frequent commands of a connection on which nothing else is pending: GET, and SET without options. They need
- * neither the queue of replies nor objects for their arguments.
- */
-export class QuickCommands {
+/** GET on a connection on which nothing else is pending. It needs neither the queue of replies nor objects for its arguments. */
+export class QuickGets {
   readonly #connection: QuickConnection;
-  /** The SET that runs outside of the queue. */
-  #set: QuickSet | undefined;
   /** Bytes that begin with a GET, and wait for the read barrier. */
   #held: Uint8Array | undefined;
 
@@ -44,19 +27,14 @@ export class QuickCommands {
     this.#connection = connection;
   }
 
-  /** Whether a command runs outside of the queue. */
-  get isRunning(): boolean {
-    return this.#set !== undefined || this.isReading;
-  }
-
   /** Whether a GET waits for the read barrier. */
   get isReading(): boolean {
     return this.#held !== undefined;
   }
 
-  /** Runs quick commands at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
+  /** Runs the GETs at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
   run(chunk: Uint8Array): number {
-    if (!this.isRunning && this.#isAllowed()) return chunk[1] === three ? this.#runSet(chunk) : this.#runGets(chunk);
+    if (!this.isReading && beginsWithGet(chunk) && this.#isAllowed()) return this.#runGets(chunk);
     this.release();
     return 0;
   }
@@ -66,63 +44,15 @@ export class QuickCommands {
     return isIdle && isPlain(client) && !client.server.metrics.tellsEach;
   }
 
-  /** Moves what runs here to the general path. Call it before anything else is added to the queue. */
+  /** Moves what waits here to the general path. Call it before anything else is added to the queue. */
   release(): void {
     if (this.#held) this.#connection.giveBack(this.#held);
     this.#held = undefined;
-    const set = this.#set;
-    if (!set) return;
-    this.#set = undefined;
-    const { key, value } = set.command;
-    set.end = this.#connection.enqueue(commands.get('set')!, [setName, key, value], set.startMs);
-  }
-
-  /** Called with the result of a SET. */
-  ended(set: QuickSet, reply: Reply | undefined, error?: unknown): void {
-    const { client } = this.#connection;
-    // The other writes of the same entry must receive their results, too.
-    client.server.guard.run(
-      'client',
-      () => this.#end(set, reply, error),
-      () => client.end(),
-    );
-  }
-
-  #end(set: QuickSet, reply: Reply | undefined, error: unknown): void {
-    if (set === this.#set && reply?.type === ReplyType.ok) {
-      this.#set = undefined;
-      this.#connection.client.server.accounting.set(set.command.key, set.startMs);
-      this.#connection.send(okReply);
-      return;
-    }
-    this.release();
-    if (!reply) return set.end!(toError(error), error);
-    try {
-      const command = commands.get('set')!;
-      set.end!(command.kind === 'write' ? command.toReply(reply, []) : undefined);
-    } catch (refusal) {
-      set.end!(toError(refusal), refusal);
-    }
-  }
-
-  #runSet(chunk: Uint8Array): number {
-    const { client } = this.#connection;
-    const { server } = client;
-    if (client.access !== 'write' || !server.hasCache || server.pause.isOn) return 0;
-    const command = plainSet(chunk, server.limits);
-    if (!command) return 0;
-    client.lastCommand = 'set';
-    client.lastMs = server.clock.monotonicMs();
-    server.commands++;
-    if (server.metrics.frequencies.isOn) server.metrics.frequencies.add(command.key);
-    this.#set = new QuickSet(this, command, performance.now());
-    server.cache.submit(command, this.#set);
-    return chunk.length;
   }
 
   #runGets(chunk: Uint8Array): number {
     const { client } = this.#connection;
-    if (!beginsWithGet(chunk) || !client.server.hasCache) return 0;
+    if (!client.server.hasCache) return 0;
     const views = client.server.cache.views();
     if (!(views instanceof Promise)) return views ? this.#answerGets(chunk, views, performance.now()) : 0;
     // The general path counts the memory of more bytes.
@@ -160,29 +90,6 @@ export class QuickCommands {
     this.#connection.send(gets.take());
     accounting.gets(gets, startMs);
     return at;
-  }
-}
-
-/** A SET until its result arrives. */
-class QuickSet implements WriteReceiver {
-  readonly command: SetCommand;
-  readonly startMs: number;
-  readonly #quick: QuickCommands;
-  /** Set when it is in the queue. */
-  end: EndCommand | undefined = undefined;
-
-  constructor(quick: QuickCommands, command: SetCommand, startMs: number) {
-    this.#quick = quick;
-    this.command = command;
-    this.startMs = startMs;
-  }
-
-  resolve(reply: Reply): void {
-    this.#quick.ended(this, reply);
-  }
-
-  reject(error: unknown): void {
-    this.#quick.ended(this, undefined, error);
   }
 }
 

@@ -1,0 +1,64 @@
+import { queued, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { classify, Step, type StepOwner } from '../execution/step.js';
+import { overtaking } from '../execution/step-queue.js';
+import { withStoredKeys } from '../syntax/key-places.js';
+import { tellMonitors } from '../types/databases.js';
+import { checked } from './admission.js';
+import { fromEngine } from './engine-replies.js';
+import { isWriting } from './run-rules.js';
+import { addToTransaction, refusedIn } from './transaction-queue.js';
+import { isShared, transactionStep } from './transactions.js';
+
+/** Whether a command may be admitted while earlier ones of its connection wait. It has no effect before its step runs. */
+export function mayFollow(command: RespCommand | undefined, client: RespClient): boolean {
+  const { transaction, server } = client;
+  // Monitors see a command when it is admitted, and a fault concerns one command.
+  if (server.monitors.isOn || server.faults?.isPlanned) return false;
+  if (command?.kind !== 'session' || command.name === 'multi') return true;
+  return command.name === 'exec' ? isShared(client) : transaction !== undefined && !command.isImmediate;
+}
+
+/**
+ * Admits a command. Returns its reply if it has run or waits for EXEC, a promise if it runs now, and otherwise its step.
+ * `isRefused` means that an earlier write of its pipeline has failed. Throws a `RespError` or a `DcacheError`.
+ */
+export function dispatch(
+  command: RespCommand | undefined,
+  args: Arguments,
+  owner: StepOwner,
+  isRefused: boolean,
+): RespReply | Promise<RespReply> | Step {
+  const { client } = owner;
+  const { transaction, server } = client;
+  const database = transaction?.database ?? client.database;
+  let known: RespCommand;
+  let stored: Arguments;
+  try {
+    known = checked(command, args, client);
+    stored = withStoredKeys(known, args, database);
+    if (isRefused && isWriting(known, args, client)) throw overtaking();
+  } catch (error) {
+    throw refusedIn(client, command, error);
+  }
+  server.accounting.usesKeys(known, stored);
+  if (transaction && !(known.kind === 'session' && known.isImmediate)) {
+    addToTransaction(transaction, { command: known, args: stored, given: args, database }, server);
+    return queued;
+  }
+  if (known.name !== 'exec') tellMonitors(known, args, client);
+  else if (isShared(client)) return transactionStep(known, owner);
+  const { engine } = server;
+  if (engine?.takes(known)) {
+    const isRead = known.kind === 'read' && !known.canWait;
+    const ask = (): Promise<RespReply> => engine.run(known, stored, client);
+    if (known.kind === 'session') return fromEngine(client, client.openRoom(), isRead, ask);
+    const step = new Step(owner, known, stored, database);
+    step.run = () => fromEngine(client, step.openRoom(), isRead, ask);
+    // One connection to the engine keeps the order of commands. Several shards do not.
+    if (!known.canWait && !engine.isCluster) step.kind = 'engine';
+    return step;
+  }
+  if (known.kind === 'session') return known.run(stored, client);
+  return classify(new Step(owner, known, stored, database, server.tracking.reader(client)));
+}

@@ -1,0 +1,89 @@
+import { DcacheError, type JobResult, RespError, type StepOutcome } from '@dcache/protocol/commands';
+import type { Arguments, RespServer } from '../command/command.js';
+import type { Job, TrackedStep } from '../command/job.js';
+import { bytesOf } from '../node/reply-bytes.js';
+import { textOf } from '../syntax/arguments.js';
+import type { Step } from './step.js';
+
+/** The replies to a job need no reserved memory up to this size, in bytes. */
+export const freeBytes = 65_536;
+
+/** What a connection has learned from its last jobs. */
+export interface JobHints {
+  /** The size of a large reply, which the next job may have, too. */
+  replyBytes: number;
+}
+
+/**
+ * Lets the leader run these steps, and ends at least one of them. If it rejects, the error concerns all steps that have not
+ * ended.
+ */
+export async function runJob(steps: readonly Step[], hints: JobHints): Promise<void> {
+  const first = steps[0]!;
+  const { client } = first.owner;
+  const { server } = client;
+  let hasTexts = false;
+  let maxBytes = hints.replyBytes > freeBytes && first.openRoom().fits(hints.replyBytes) ? hints.replyBytes : freeBytes;
+  hints.replyBytes >>= 1;
+  while (!first.isDone) {
+    const endTracking = server.tracking.beginWrite(client);
+    const job: Job = {
+      steps: steps.map((step) => toJobStep(step, hasTexts)),
+      version: client.writer.version,
+      maxBytes,
+      isAlone: endTracking !== undefined,
+      hasTexts,
+      isEarlier: false,
+      fits: (bytes) => bytes <= maxBytes || first.openRoom().fits(bytes),
+    };
+    let result: JobResult | undefined;
+    try {
+      result = await server.jobs.run(job);
+      client.revision = Math.max(client.revision, result.revision ?? 0);
+      const { outcomes } = result;
+      let allBytes = 0;
+      for (let at = 0; at < outcomes.length; at++) {
+        const outcome = outcomes[at];
+        if (job.steps[at]!.kind === 'part' && Array.isArray(outcome)) {
+          // A command that is not over is the last one that has run. The step keeps its count.
+          const step = steps[at]!;
+          step.reply = Number(step.reply ?? 0) + Number(outcome[0]);
+          if (outcome[1] === 1) step.end(step.reply);
+        } else {
+          if (!(outcome instanceof DcacheError)) allBytes += bytesOf(outcome);
+          endWithOutcome(steps[at]!, outcome);
+        }
+      }
+      if (allBytes > freeBytes / 2) hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * allBytes, 2 ** 26));
+    } finally {
+      endTracking?.(result?.revisions ?? []);
+    }
+    hasTexts ||= result.lacksScript === true;
+    if (first.isDone || !result.neededBytes) continue;
+    // The reply can grow meanwhile.
+    maxBytes = Math.max(Math.ceil(1.25 * result.neededBytes), 2 * maxBytes);
+    await first.openRoom().read(async (admit) => admit(maxBytes));
+  }
+}
+
+export function endWithOutcome(step: Step, outcome: StepOutcome): void {
+  if (outcome instanceof DcacheError || outcome instanceof RespError) step.fail(outcome);
+  else step.end(outcome);
+}
+
+function toJobStep({ asked, args, database, members, watched, remember, owner }: Step, hasTexts: boolean): TrackedStep {
+  const { server } = owner.client;
+  const sent = (one: Pick<Step, 'asked' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
+    database: one.database,
+    args: hasTexts && one.asked.name.startsWith('evalsha') ? withText(one.asked.name, one.args, server) : one.args,
+  });
+  if (members) return { kind: 'transaction', commands: members.map(sent), watched, remember };
+  const kind = asked.kind === 'change' && asked.runPart ? 'part' : 'single';
+  return { kind, commands: [sent({ asked, args, database })], watched, remember };
+}
+
+/** EVAL instead of EVALSHA, for a leader that has restarted. */
+function withText(name: string, args: Arguments, { scripts }: RespServer): Arguments {
+  const script = scripts.get(textOf(args[1]!));
+  return script ? [Buffer.from(name.replace('sha', '')), script.text, ...args.slice(2)] : args;
+}

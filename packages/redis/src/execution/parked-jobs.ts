@@ -1,0 +1,90 @@
+import type { DcacheError, JobResult } from '@dcache/protocol/commands';
+import { type Change, nameOf } from '@dcache/state';
+import type { RespServer, WaitPlan } from '../command/command.js';
+import type { Job } from '../command/job.js';
+
+/** A job on the node that runs it. */
+export interface QueuedJob {
+  readonly job: Job;
+  readonly settle: (result: JobResult | DcacheError) => void;
+  /** Set when its command has found nothing. */
+  plan: WaitPlan | undefined;
+  isParked: boolean;
+  /** It has a result in a batch that is not applied yet. */
+  isTaken: boolean;
+  /** The number of its batches whose checks have failed. */
+  failures: number;
+}
+
+/** The jobs of all nodes that wait for items, by their keys and in the order of their arrival. */
+export class ParkedJobs {
+  readonly #server: () => RespServer;
+  readonly #onReady: () => void;
+  readonly #byName = new Map<string, Set<QueuedJob>>();
+  #ready = new Set<string>();
+  #stopListening: (() => void) | undefined;
+
+  /** `onReady` is called when a key has changed for which a job waits. It must not call the cache. */
+  constructor(server: () => RespServer, onReady: () => void) {
+    this.#server = server;
+    this.#onReady = onReady;
+  }
+
+  get isEmpty(): boolean {
+    return this.#byName.size === 0;
+  }
+
+  get hasReady(): boolean {
+    return this.#ready.size > 0;
+  }
+
+  get all(): readonly QueuedJob[] {
+    return [...new Set([...this.#byName.values()].flatMap((jobs) => [...jobs]))];
+  }
+
+  of(name: string): ReadonlySet<QueuedJob> | undefined {
+    return this.#byName.get(name);
+  }
+
+  add(queued: QueuedJob, plan: WaitPlan): void {
+    queued.plan = plan;
+    queued.isParked = true;
+    for (const name of plan.keys.map(nameOf)) {
+      const jobs = this.#byName.get(name);
+      if (jobs) jobs.add(queued);
+      else this.#byName.set(name, new Set([queued]));
+    }
+    // Changes cost nothing while no client waits.
+    this.#stopListening ??= this.#server().cache.listen((change) => this.#changed(change));
+  }
+
+  delete(queued: QueuedJob): void {
+    if (!queued.isParked) return;
+    queued.isParked = false;
+    for (const name of queued.plan!.keys.map(nameOf)) {
+      const jobs = this.#byName.get(name);
+      jobs?.delete(queued);
+      if (jobs?.size === 0) this.#byName.delete(name);
+    }
+    if (!this.isEmpty) return;
+    this.#stopListening?.();
+    this.#stopListening = undefined;
+  }
+
+  /** The next batch looks at these keys. */
+  markReady(names: Iterable<string>): void {
+    for (const name of names) if (this.#byName.has(name)) this.#ready.add(name);
+    if (this.hasReady) this.#onReady();
+  }
+
+  /** Returns the names of the keys that have changed since the last call. */
+  takeReady(): Set<string> {
+    const ready = this.#ready;
+    this.#ready = new Set();
+    return ready;
+  }
+
+  #changed({ kind, key }: Change): void {
+    if (kind !== 'expire') this.markReady(key.length === 0 ? this.#byName.keys() : [nameOf(key)]);
+  }
+}

@@ -1,0 +1,287 @@
+import { finish, type KeptCollection } from '@dcache/base';
+import { type RespReply, smallBytes } from '@dcache/protocol/commands';
+import { type Find, foundOf } from '@dcache/state';
+import type { Combination, Entries, ReadCommand, RespServer } from '../command/command.js';
+import { Allowance, metered, replying } from '../node/allowance.js';
+import { bytesOf } from '../node/reply-bytes.js';
+import { failureOf } from '../syntax/errors.js';
+import { entriesOf } from './entries.js';
+import { encodedIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
+import { keyNamesOf, tracked } from './run.js';
+import { combineInSteps, isLargeCombination } from './set-algebra.js';
+import { maxAtOnce, type Step } from './step.js';
+
+/** A read with more arguments runs alone. */
+export const maxNow = 128;
+/** A command that reads all keys runs in steps if there are more. */
+const maxEntries = 10_000;
+/** Time for the steps of a command in one turn of the event loop, in milliseconds. */
+const stepsMs = 5;
+/** Maximum number of steps in one turn. */
+const maxSteps = 50;
+/** Consecutive reads end when their replies have this many bytes. */
+const maxTogetherBytes = 524_288;
+
+/** The result of a read that must run alone, because it needs steps, time or memory. */
+const later: unique symbol = Symbol('the command runs alone');
+
+type Seen = Omit<Entries, 'apply'>;
+
+/** The entries for reads, which count hits and misses in the metrics that all protocols share. */
+export function countedEntries(server: RespServer, find: Find, nowMs?: number): Seen {
+  const { metrics } = server;
+  const counted: Find = (key) => {
+    const found = find(key);
+    metrics.observeRead(found !== undefined);
+    return found;
+  };
+  return entriesOf(server, counted, nowMs);
+}
+
+function isLong({ isLong = false, group }: ReadCommand): boolean {
+  return isLong || group === 'scripting';
+}
+
+function needsSteps({ command, args, owner }: Step): boolean {
+  if (command.kind !== 'read' || !command.runInSteps) return false;
+  return command.keys ? args.length > maxAtOnce : owner.client.server.cache.usage.stats().entries > maxEntries;
+}
+
+/** Runs a read without waiting. `entries` must be `metered`. Throws the error of the command. */
+function readNow(step: Step, entries: Seen): RespReply | typeof later {
+  const { args, database, owner } = step;
+  const command = step.command as ReadCommand;
+  if (args.length > maxNow || needsSteps(step)) return later;
+  return new Allowance().run(() => {
+    const listing = command.list?.(args, entries);
+    if (listing) return isLarge(listing) ? later : replyOf(listing);
+    const combination = command.combine?.(args, entries);
+    if (!combination) return command.run(args, entries, database);
+    if (isLargeCombination(combination)) return later;
+    return finish(combination.toSteps(combination.collections, owner.client.writer.version));
+  });
+}
+
+/** The error of a read among the replies of others. */
+class Failed {
+  readonly error: unknown;
+
+  constructor(error: unknown) {
+    this.error = error;
+  }
+}
+
+/** Runs the first of these reads, as long as they are short. */
+function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Failed)[] {
+  const { server } = steps[0]!.owner.client;
+  const entries = countedEntries(server, find);
+  const results: (RespReply | Failed)[] = [];
+  let allBytes = 0;
+  for (const step of steps) {
+    if (allBytes > maxTogetherBytes || (isLong(step.command as ReadCommand) && !server.resources.slices.hasTime)) break;
+    try {
+      const reply = readNow(step, tracked(entries, step.command, step.args, step.remember));
+      if (reply === later) break;
+      const bytes = bytesOf(reply);
+      // A large reply may have to wait for memory. Then the command runs again.
+      if (bytes > smallBytes && !step.openRoom().fits(bytes)) break;
+      allBytes += bytes;
+      results.push(reply);
+    } catch (error) {
+      results.push(new Failed(error));
+    }
+  }
+  return results;
+}
+
+/** Runs consecutive reads after one barrier, and ends at least one of them. Returns a promise if it has to wait. */
+export function readTogether(steps: readonly Step[]): Promise<void> | undefined {
+  const first = steps[0]!;
+  const { cache } = first.owner.client.server;
+  const end = (results: readonly (RespReply | Failed)[]): Promise<void> | undefined => {
+    for (let at = 0; at < results.length; at++) {
+      const result = results[at];
+      if (result instanceof Failed) steps[at]!.fail(result.error);
+      else steps[at]!.end(result);
+    }
+    return results.length > 0 ? undefined : endWith(first, readAlone(first));
+  };
+  const fail = (error: unknown): undefined => {
+    for (const step of steps) step.fail(error);
+  };
+  if (first.args.length > maxNow || needsSteps(first)) return end([]);
+  let find: Find | undefined;
+  try {
+    find = cache.findNow();
+  } catch (error) {
+    return fail(error);
+  }
+  return find ? end(readFirst(steps, metered(find))) : cache.look({}, (seen) => readFirst(steps, seen)).then(end, fail);
+}
+
+/** Ends a step with its result. Never rejects. */
+export function endWith(step: Step, result: Promise<RespReply>): Promise<void> {
+  return result.then(
+    (reply) => step.end(reply),
+    (error: unknown) => step.fail(error),
+  );
+}
+
+/** The size that the reply to a read would have on this node now. `Infinity` if it cannot run between writes. */
+export function replyBytesNow(step: Step): number {
+  const { server } = step.owner.client;
+  const { store } = server.cache;
+  if (isLong(step.command as ReadCommand) || !step.command.keys) return Number.POSITIVE_INFINITY;
+  const find: Find = (key) => {
+    const entry = store.get(key);
+    return entry && foundOf(entry);
+  };
+  try {
+    const reply = readNow(step, entriesOf(server, metered(find)));
+    return reply === later ? Number.POSITIVE_INFINITY : bytesOf(reply);
+  } catch {
+    // The error may be gone after the writes before it.
+    return smallBytes;
+  }
+}
+
+/** Runs a read between two writes that this node applies. It cannot wait. Throws the error of the command. */
+export function readBetween({ command, args, database, remember }: Step, entries: Seen): RespReply {
+  return new Allowance().run(() =>
+    (command as ReadCommand).run(args, tracked(entries, command, args, remember), database),
+  );
+}
+
+/** Runs a read that can be large or long, or a transaction that only reads. */
+export async function readAlone(step: Step): Promise<RespReply> {
+  const { args, database, members, remember, owner } = step;
+  const { server } = owner.client;
+  const command = step.command as ReadCommand;
+  if (command.list || command.combine) return readCollections(step);
+  if (needsSteps(step)) return readInSteps(step);
+  const room = step.openRoom();
+  const readMember = (one: Step, entries: Seen): RespReply => {
+    if (one.isDone) return one.reply;
+    const { run } = one.command as ReadCommand;
+    try {
+      return replying(() => run(one.args, tracked(entries, one.command, one.args, remember), one.database));
+    } catch (error) {
+      return failureOf(error);
+    }
+  };
+  // A script must not be interrupted.
+  const isWhole = members !== undefined || command.group === 'scripting';
+  return room.read((admit) =>
+    server.cache.look(isWhole ? {} : { admit }, (find) => {
+      if (isLong(command)) room.begin();
+      const entries = countedEntries(server, find);
+      const reply = members
+        ? members.map((one) => readMember(one, entries))
+        : command.run(args, tracked(entries, command, args, remember), database);
+      admit(bytesOf(reply));
+      return reply;
+    }),
+  );
+}
+
+/** The work on collections that follows a look at them. `kept` are their items at that moment. */
+class LaterWork {
+  readonly kept: readonly (KeptCollection | undefined)[];
+  readonly run: (kept: LaterWork['kept']) => Promise<RespReply>;
+
+  constructor(collections: Combination['collections'], run: LaterWork['run']) {
+    this.kept = collections.map((one) => one?.keep());
+    this.run = run;
+  }
+
+  release(): void {
+    for (const one of this.kept) one?.release();
+  }
+}
+
+/**
+ * Reads collections. Much work is done in steps, while they can change. If there is no memory for a step, the command
+ * starts again later.
+ */
+function readCollections(step: Step): Promise<RespReply> {
+  const { args, database, remember } = step;
+  const command = step.command as ReadCommand;
+  const { server, writer } = step.owner.client;
+  const { version } = writer;
+  const room = step.openRoom();
+  const nextTurn = (): Promise<void> => room.nextTurn();
+  const begin = (find: Find, admit: (bytes: number) => void): RespReply | LaterWork => {
+    remember?.(keyNamesOf(command, args));
+    const allowance = Allowance.current;
+    const entries = countedEntries(server, find);
+    const listing = command.list?.(args, entries);
+    if (listing) {
+      admit(listingBytes(listing));
+      if (!isLarge(listing)) return replyOf(listing);
+      return new LaterWork([listing.collection], ([kept]) =>
+        encodeInSteps(listing, kept!, version, nextTurn, allowance),
+      );
+    }
+    const combination = command.combine?.(args, entries);
+    if (!combination) return command.run(args, entries, database);
+    if (!isLargeCombination(combination)) return finish(combination.toSteps(combination.collections, version));
+    room.begin();
+    return new LaterWork(combination.collections, async (kept) =>
+      encodedIfLarge(await combineInSteps(combination, kept, version, nextTurn, allowance), version, nextTurn),
+    );
+  };
+  return room.read(async (admit) => {
+    let work: LaterWork | undefined;
+    try {
+      const found = await server.cache.look({ admit }, (find) => {
+        // The first result was not valid.
+        work?.release();
+        const begun = begin(find, admit);
+        if (begun instanceof LaterWork) work = begun;
+        return begun;
+      });
+      const reply = found instanceof LaterWork ? await found.run(found.kept) : found;
+      room.hold(bytesOf(reply));
+      return reply;
+    } finally {
+      work?.release();
+    }
+  });
+}
+
+/**
+ * Runs a command in steps. Each step sees the current entries, so the reply can contain changes that others made
+ * meanwhile.
+ */
+function readInSteps(step: Step): Promise<RespReply> {
+  const { args, database } = step;
+  const command = step.command as ReadCommand;
+  const { server } = step.owner.client;
+  step.remember?.(keyNamesOf(command, args));
+  const room = step.openRoom();
+  return room.read(async (admit) => {
+    room.begin();
+    const allowance = new Allowance(admit);
+    let current: Find = () => undefined;
+    const entries = countedEntries(server, (key) => current(key));
+    const steps = command.runInSteps!(args, entries, database);
+    const runSome = (): IteratorResult<undefined, RespReply> => {
+      const untilMs = performance.now() + stepsMs;
+      for (let count = 1; ; count++) {
+        const next = steps.next();
+        if (next.done || count === maxSteps || performance.now() >= untilMs) return next;
+      }
+    };
+    for (;;) {
+      const { done, value } = await server.cache.look({}, (seen) => {
+        current = seen;
+        return allowance.run(runSome);
+      });
+      if (done) {
+        room.hold(bytesOf(value));
+        return value;
+      }
+      await room.nextTurn();
+    }
+  });
+}

@@ -1,0 +1,126 @@
+import { CollectionType } from '@dcache/base';
+import { type Command, CommandType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
+import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
+import { replyBytesNow } from './reads.js';
+import { mayNeedJob, type Step } from './step.js';
+import { evictsAll, maxReadBytes, writeCount } from './write-run.js';
+
+/** Limit for the arguments of steps that share a run or a job, in bytes. */
+export const maxRunBytes = 262_144;
+/** A session keeps 64 KiB of the reply to a run. A larger one could be lost with its leader. */
+const maxKeptBytes = 49_152;
+/** The size of the result of a write without its value. */
+const resultBytes = 32;
+
+/** Decides which consecutive steps go to the leader together, and whether they are a run or a job. */
+export class RunPlan {
+  count = 0;
+  readonly #valueBytes: number;
+  #isJob = false;
+  /** A step must be applied completely or not at all. A run promises that only for a step that is alone. */
+  #needsOwn = false;
+  #isClosed = false;
+  /** The size of a value is not known, so no read may follow. */
+  #hasGrown = false;
+  #bytes = 0;
+  #readBytes = 0;
+  #resultBytes = 0;
+  /** The keys for which clients may wait, and that earlier steps have filled. */
+  #filled: Uint8Array[] = [];
+  #filledNames: Set<string> | undefined;
+
+  /** `valueBytes` is the expected size of the value that a write returns. */
+  constructor(valueBytes: number) {
+    this.#valueBytes = valueBytes;
+  }
+
+  get isJob(): boolean {
+    return this.#isJob || (this.#needsOwn && this.count > 1);
+  }
+
+  /** Adds the next step. Returns false if it must come later. A first step that writes is always taken. */
+  takes(step: Step): boolean {
+    const { kind, members } = step;
+    if (kind === 'alone' || kind === 'engine' || this.#isClosed) return false;
+    if (this.count > 0 && this.#bytes + step.bytes > maxRunBytes) return false;
+    if (kind === 'read' && !this.#takesRead(step)) return false;
+    if (kind === 'job') this.#isJob = true;
+    if (kind === 'write') {
+      const all = members ?? [step];
+      if (all.some(isLong)) {
+        if (this.count > 0) return false;
+        this.#isClosed = true;
+      }
+      for (const one of all) this.#add(one, members !== undefined);
+      for (const { write } of all) if (write) this.#noteFilled(write);
+      this.#needsOwn ||= members ? !evictsAll(step) : mayNeedJob(step);
+      this.#isClosed ||= this.#resultBytes > maxKeptBytes;
+    }
+    this.#bytes += step.bytes;
+    this.count++;
+    return true;
+  }
+
+  #takesRead(step: Step): boolean {
+    if (this.#hasGrown) return false;
+    this.#readBytes += replyBytesNow(step) + this.#bytes;
+    return this.#readBytes <= maxReadBytes;
+  }
+
+  #add(step: Step, isMember: boolean): void {
+    const { write } = step;
+    if (!write) {
+      this.#isJob ||= step.kind === 'read' && !this.#takesRead(step);
+      return;
+    }
+    this.#resultBytes += writeCount(write) * resultBytes + this.#valueBytes;
+    if (write.type === CommandType.update)
+      this.#hasGrown ||= write.update.type === UpdateType.setRange || write.update.type === UpdateType.move;
+    else if (write.type === CommandType.setMany || write.type === CommandType.transaction) {
+      const isConditional =
+        write.type === CommandType.setMany ? write.sets.some(({ condition }) => condition) : write.checks.length > 0;
+      const mayFail =
+        isConditional || (write.type === CommandType.setMany && (!evictsAll(step) || step.bytes > maxRunBytes));
+      this.#needsOwn ||= mayFail;
+      this.#isJob ||= mayFail && isMember;
+    }
+    // Clients that wait get their items before the next command runs. Only the leader knows them.
+    this.#isJob ||= this.#filled.length > 0 && this.#empties(write);
+  }
+
+  #noteFilled(write: Command): void {
+    if (write.type !== CommandType.update) return;
+    const { update } = write;
+    if (update.type === UpdateType.move) this.#filled.push(update.to);
+    if (update.type !== UpdateType.items) return;
+    if (update.operation.type === ItemsOperationType.transfer) this.#filled.push(update.operation.to);
+    else if (canBeAwaited(update.collection) && (update.replaces || adds(write))) this.#filled.push(write.key);
+  }
+
+  /** Whether a write can remove items that earlier steps have added. */
+  #empties(write: Command): boolean {
+    if (adds(write) || (write.type === CommandType.update && write.update.type === UpdateType.expire)) return false;
+    this.#filledNames ??= new Set();
+    const names = this.#filledNames;
+    // The first key stays, so that the list is not empty.
+    for (const key of [this.#filled[0]!, ...this.#filled.splice(1)]) names.add(nameOf(key));
+    const keys = changedKeysOf(write);
+    return keys === 'all' || keys.some((key) => names.has(nameOf(key)));
+  }
+}
+
+function canBeAwaited(type: CollectionType): boolean {
+  return type === CollectionType.list || type === CollectionType.sortedSet;
+}
+
+function adds(write: Command): boolean {
+  if (write.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
+  const { type } = write.update.operation;
+  return type === ItemsOperationType.put || type === ItemsOperationType.insert;
+}
+
+/** Whether the leader prepares a write before it appends it. Earlier writes of the same run would make that useless. */
+function isLong({ write, owner }: Step): boolean {
+  if (write?.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
+  return movedItems(owner.client.server.cache.store, write.key, write.update, fewItems) > fewItems;
+}

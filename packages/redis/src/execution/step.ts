@@ -1,0 +1,139 @@
+import { type Check, type Command, CommandType, RespError, type RespReply } from '@dcache/protocol/commands';
+import type { Arguments, Queued, RespClient, RespCommand } from '../command/command.js';
+import type { ReplyRoom } from '../node/resources.js';
+import { failureOf, toError } from '../syntax/errors.js';
+import type { Remember } from './run.js';
+import { isShareable, logCommandOf } from './single-write.js';
+
+/** A write with more arguments runs alone. */
+export const maxAtOnce = 10_000;
+
+/** The connection of a step. */
+export interface StepOwner {
+  readonly client: RespClient;
+  /** Returns new memory for a reply. */
+  openRoom(): ReplyRoom;
+  /** Called when a step has its reply. */
+  ended(step: Step): void;
+}
+
+const noChecks: readonly Check[] = [];
+
+/** A command or a transaction, from its admission until its reply is sent. */
+export class Step {
+  readonly owner: StepOwner;
+  /** The command that the client has named. */
+  readonly asked: RespCommand;
+  /** How it runs with these arguments. */
+  command: RespCommand;
+  readonly args: Arguments;
+  readonly database: number;
+  readonly remember: Remember | undefined;
+  readonly startMs: number = performance.now();
+  /**
+   * A `read` needs no log. A `write` is known before anything is read. A `job` reads before it writes. A step that runs `alone`
+   * shares nothing with its neighbours. Those of an `engine` are sent together.
+   */
+  kind: 'read' | 'write' | 'job' | 'alone' | 'engine' = 'alone';
+  /** For a step that runs alone or on an engine. Default: as the kind of its command demands. */
+  run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
+  write: Command | undefined = undefined;
+  /** The commands of a transaction. */
+  members: readonly Step[] | undefined = undefined;
+  watched: readonly Check[] = noChecks;
+  /** The size of the arguments. */
+  bytes = 0;
+  /** The first write of this step in the transaction of its run, or for a read the number of writes before it. */
+  place = 0;
+  reply: RespReply = undefined;
+  /** The cause of an error reply. */
+  error: unknown = undefined;
+  isDone = false;
+  isSilent = false;
+  room: ReplyRoom | undefined = undefined;
+
+  constructor(owner: StepOwner, asked: RespCommand, args: Arguments, database: number, remember?: Remember) {
+    this.owner = owner;
+    this.asked = asked;
+    this.command = asked;
+    this.args = args;
+    this.database = database;
+    this.remember = remember;
+  }
+
+  /** The memory for the reply. */
+  openRoom(): ReplyRoom {
+    this.room ??= this.owner.openRoom();
+    return this.room;
+  }
+
+  end(reply: RespReply): void {
+    this.reply = reply;
+    this.isDone = true;
+    this.owner.ended(this);
+  }
+
+  fail(error: unknown): void {
+    const isAborted = this.members && error instanceof RespError && error.message.startsWith('OOM');
+    this.error = isAborted ? new RespError(`EXECABORT Transaction discarded because of: ${error.message}`) : error;
+    this.end(toError(this.error));
+  }
+}
+
+/** Decides how a command that uses entries runs. Ends it if it needs nothing of them. Throws a `RespError`. */
+export function classify(step: Step): Step {
+  const { asked, args, database, owner } = step;
+  for (const one of args) step.bytes += one.length;
+  const command = asked.kind === 'change' ? plainForm(asked, args) : asked;
+  step.command = command;
+  if (command.kind === 'session' || (command.kind !== 'write' && command.toPlan?.(args))) return step;
+  if (command.kind !== 'write' || command.insteadFor?.(args)) {
+    step.kind = command.kind === 'read' ? 'read' : 'job';
+    return step;
+  }
+  // A command that removes more than 99 items may need steps for its reply.
+  if (args.length > maxAtOnce || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
+  const { cache, limits } = owner.client.server;
+  const write = logCommandOf(command, args, cache.nowMs(), limits, database);
+  step.write = write;
+  if (!write) step.end(command.toReply(undefined, args));
+  else if (isShareable(write)) step.kind = 'write';
+  return step;
+}
+
+/** Some options of SET need a second write if the key has a collection. Nothing may come between the two. */
+export function mayNeedJob({ write, command }: Step): boolean {
+  return write?.type === CommandType.update && command.kind === 'write' && command.replaceCollection !== undefined;
+}
+
+/** A change as a read or a write, if its arguments allow that. */
+function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): RespCommand {
+  const read = command.asRead?.(args);
+  if (read) return { ...command, ...read, run: read.read, kind: 'read', right: 'read', toPlan: () => undefined };
+  const written = command.asWrite?.(args);
+  return written ? { ...command, ...written, kind: 'write', right: 'write' } : command;
+}
+
+/** Makes `step` the transaction of these commands. The caller runs the session commands among them. */
+export function classifyTransaction(step: Step, queue: readonly Queued[], watched: readonly Check[]): Step {
+  const { owner, remember } = step;
+  const inside: StepOwner = { client: owner.client, openRoom: () => step.openRoom(), ended: () => {} };
+  const members = queue.map(({ command, args, database }) => new Step(inside, command, args, database, remember));
+  step.members = members;
+  step.watched = watched;
+  let isJob = watched.length > 0;
+  let hasWrite = false;
+  for (const member of members) {
+    try {
+      if (member.asked.kind === 'session') member.end(undefined);
+      else classify(member);
+    } catch (error) {
+      member.end(failureOf(error));
+    }
+    step.bytes += member.bytes;
+    hasWrite ||= member.kind === 'write';
+    isJob ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedJob(member);
+  }
+  step.kind = isJob ? 'job' : hasWrite ? 'write' : 'alone';
+  return step;
+}

@@ -1,0 +1,214 @@
+import {
+  atomically,
+  type Command,
+  CommandType,
+  DcacheError,
+  maxEntryBytes,
+  type Reply,
+  ReplyType,
+  RespError,
+  type RespReply,
+  smallBytes,
+  type TransactionWrite,
+  type WriteObserver,
+  type WriteReceiver,
+} from '@dcache/protocol/commands';
+import { hasNoRoom } from '@dcache/state';
+import { canBeFull } from '@dcache/store';
+import type { Arguments, Entries, WriteCommand } from '../command/command.js';
+import { metered } from '../node/allowance.js';
+import { bytesOf } from '../node/reply-bytes.js';
+import { revisionsOf } from '../shared/tracking.js';
+import { checkRefused } from '../syntax/arguments.js';
+import { isOfOneWrite } from '../syntax/errors.js';
+import { encodedRemoval } from './listing.js';
+import { countedEntries, readBetween } from './reads.js';
+import { logCommandOf } from './single-write.js';
+import { maxAtOnce, mayNeedJob, type Step } from './step.js';
+
+/** The replies to the reads of a run need reserved memory beyond this size, in bytes. */
+export const maxReadBytes = 2_097_152;
+
+const missed = (): DcacheError =>
+  new DcacheError('busy', 'this node could not read between the writes of the pipeline; send the read again');
+
+/** The number of writes that stand for a command in a transaction. */
+export function writeCount(write: Command): number {
+  if (write.type === CommandType.transaction) return write.writes.length;
+  return write.type === CommandType.setMany ? write.sets.length : 1;
+}
+
+/**
+ * A run: consecutive writes of one connection as one command of the log (ADR 114). The reads between them are not in the log. This
+ * node answers them at their places while it applies the writes.
+ */
+export class WriteRun implements WriteReceiver {
+  readonly observe: WriteObserver | undefined;
+  readonly #steps: readonly Step[];
+  readonly #reads: Step[] = [];
+  readonly #command: Command;
+  /** Whether `#command` is the write of the only step. */
+  readonly #isPlain: boolean;
+  readonly #onEnd: (reply: Reply | undefined) => void;
+  #endTracking: ((revisions: readonly number[]) => void) | undefined;
+  #entries: Omit<Entries, 'apply'> | undefined;
+  #readCount = 0;
+  #readBytes = 0;
+
+  /** `onEnd` is called with the reply of the log, if there is one. All steps have ended then, unless they must run in another way. */
+  constructor(steps: readonly Step[], onEnd: (reply: Reply | undefined) => void) {
+    const first = steps[0]!;
+    this.#steps = steps;
+    this.#onEnd = onEnd;
+    this.#isPlain = steps.length === 1 && !first.members;
+    this.#command = this.#isPlain ? first.write! : this.#transaction();
+    this.observe = this.#reads.length > 0 ? (...at) => this.#read(...at) : undefined;
+  }
+
+  start(): void {
+    const { client } = this.#steps[0]!.owner;
+    this.#endTracking = client.server.tracking.beginWrite(client);
+    client.server.cache.submit(this.#command, this);
+  }
+
+  #transaction(): Command {
+    const writes: TransactionWrite[] = [];
+    const add = (step: Step): void => {
+      const { write } = step;
+      step.place = writes.length;
+      if (step.isDone) return;
+      if (step.members) step.members.forEach(add);
+      else if (!write) this.#reads.push(step);
+      else if (write.type === CommandType.transaction) for (const one of write.writes) writes.push(one);
+      else if (write.type !== CommandType.setMany) writes.push(write as TransactionWrite);
+      else for (const one of write.sets) writes.push({ type: CommandType.set, ...one });
+    };
+    this.#steps.forEach(add);
+    return {
+      type: CommandType.transaction,
+      checks: [],
+      writes,
+      atomic: this.#steps.length === 1 ? atomically : undefined,
+    };
+  }
+
+  /** The results stay in the steps until the run ends, so that all replies are sent together. */
+  #read(...[applied, find, stampMs]: Parameters<WriteObserver>): void {
+    for (
+      let step = this.#reads[this.#readCount];
+      step && step.place <= applied;
+      step = this.#reads[++this.#readCount]
+    ) {
+      this.#entries ??= countedEntries(step.owner.client.server, metered(find), stampMs);
+      try {
+        const reply = readBetween(step, this.#entries);
+        const bytes = bytesOf(reply);
+        this.#readBytes += bytes;
+        // Other clients have made the values much larger meanwhile.
+        if (this.#readBytes <= maxReadBytes + smallBytes || this.#steps.at(-1)!.openRoom().fits(this.#readBytes))
+          step.reply = reply;
+        else step.error = missed();
+      } catch (error) {
+        step.error = error;
+      }
+    }
+  }
+
+  resolve(reply: Reply): void {
+    const first = this.#steps[0]!;
+    const { client } = first.owner;
+    client.revision = Math.max(client.revision, reply.revision);
+    if (this.#isPlain && reply.type === ReplyType.wrongType && mayNeedJob(first)) first.kind = 'job';
+    else if (this.#isPlain) endWrite(first, reply);
+    else {
+      const { results = [] } = reply;
+      try {
+        checkRefused(reply);
+        if (reply.type !== ReplyType.ok) throw markerError();
+        if (this.#steps.length === 1 && !evictsAll(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
+      } catch (error) {
+        return this.reject(error);
+      }
+      for (let at = this.#readCount; at < this.#reads.length; at++) this.#reads[at]!.error = missed();
+      for (const step of this.#steps) endStep(step, results);
+    }
+    this.#endTracking?.(revisionsOf(this.#command, reply));
+    this.#onEnd(reply);
+  }
+
+  reject(error: unknown): void {
+    if (this.#steps.length === 1 || !isOfOneWrite(error)) for (const step of this.#steps) step.fail(error);
+    this.#endTracking?.([]);
+    this.#onEnd(undefined);
+  }
+}
+
+/** Whether a write always finds room, so that no transaction is refused as a whole. */
+export function evictsAll({ owner }: Step): boolean {
+  return !canBeFull(owner.client.server.cache.eviction);
+}
+
+function markerError(): RespError {
+  return new RespError(
+    'BUSY a client has written a key that version 0.2.0 uses for transactions; nothing was done. Finish the upgrade',
+  );
+}
+
+function endStep(step: Step, results: readonly Reply[]): void {
+  const { members, write, place } = step;
+  if (step.isDone) return;
+  if (members) {
+    for (const one of members) endStep(one, results);
+    step.end(members.map(({ reply }) => reply));
+  } else if (write?.type === CommandType.transaction || write?.type === CommandType.setMany) {
+    const own = results.slice(place, place + writeCount(write));
+    const refusal = write.type === CommandType.setMany ? own.find(({ type }) => type !== ReplyType.ok) : undefined;
+    endWrite(step, refusal ?? { type: ReplyType.ok, revision: 0, results: own });
+  } else if (write) endWrite(step, results[place]!);
+  else if (step.error === undefined) step.end(step.reply);
+  else step.fail(step.error);
+}
+
+function endWrite(step: Step, reply: Reply): void {
+  let result: RespReply;
+  try {
+    result = (step.command as WriteCommand).toReply(reply, step.args);
+  } catch (error) {
+    return step.fail(error);
+  }
+  step.end(result);
+}
+
+/** Runs a write that has very many arguments, returns many items, or concerns a whole database. */
+export async function writeAlone(step: Step, args: Arguments = step.args): Promise<RespReply> {
+  const { client } = step.owner;
+  const { cache, limits, resources, tracking } = client.server;
+  const command = step.command as WriteCommand;
+  if (args.length > maxAtOnce && command.isDivisible) {
+    let count = 0;
+    for (let at = 1; at < args.length; at += maxAtOnce - 1) {
+      count += Number(await writeAlone(step, [args[0]!, ...args.slice(at, at + maxAtOnce - 1)]));
+      // Continues even if the client disconnects, so that the command is applied completely.
+      await resources.slices.next();
+    }
+    return count;
+  }
+  const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
+  if (args.length > maxAtOnce && step.bytes > maxBytes)
+    throw new RespError(
+      `ERR the command has ${step.bytes} bytes, and at most ${maxBytes} are written at once; divide it, or raise --max-value-bytes`,
+    );
+  const write = step.write ?? logCommandOf(command, args, cache.nowMs(), limits, step.database);
+  if (!write) return command.toReply(undefined, args);
+  const endTracking = tracking.beginWrite(client);
+  let reply: Reply | undefined;
+  try {
+    reply = await cache.write(write);
+  } finally {
+    endTracking?.(reply ? revisionsOf(write, reply) : []);
+  }
+  client.revision = Math.max(client.revision, reply.revision);
+  const removal = command.removal?.(args);
+  const encoded = removal && encodedRemoval(removal, reply, client.writer.version, () => step.openRoom().nextTurn());
+  return encoded ?? command.toReply(reply, args);
+}

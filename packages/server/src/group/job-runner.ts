@@ -1,0 +1,76 @@
+import { CommandType, NotAppendedError, ReadLevel, type Reply } from '@dcache/protocol/commands';
+import type { Transact } from '@dcache/redis';
+import { type CacheStateMachine, type Find, unlessExpired } from '@dcache/state';
+import type { GroupCommit } from '../log/group-commit.js';
+import type { LogTime } from '../log/log-time.js';
+import type { RaftReplicatedLog } from '../log/replicated-log.js';
+import type { JobLink } from '../peers/job-link.js';
+import type { Router } from './router.js';
+
+export interface JobRunnerParts {
+  readonly link: JobLink;
+  readonly groupCommit: GroupCommit;
+  readonly router: Router;
+  readonly log: Pick<RaftReplicatedLog, 'leaderTerm' | 'readBarrier' | 'announceBusy'>;
+  readonly stateMachine: CacheStateMachine;
+  readonly time: LogTime;
+}
+
+/** Gives work that reads before it writes a state that no other write changes meanwhile (ADR 115). */
+export class JobRunner {
+  readonly link: JobLink;
+  readonly #parts: JobRunnerParts;
+  /** The last work on a follower. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: JobRunnerParts) {
+    this.#parts = parts;
+    this.link = parts.link;
+  }
+
+  announceBusy(): void {
+    this.#parts.log.announceBusy();
+  }
+
+  /** See `RespCache.transact`. */
+  transact(compute: Transact): Promise<Reply | undefined> {
+    if (this.link.leader !== 'earlier') return this.#onLeader(compute);
+    const done = this.#last.then(() => this.#onFollower(compute));
+    this.#last = done.catch(() => {});
+    return done;
+  }
+
+  async #onLeader(compute: Transact): Promise<Reply | undefined> {
+    const { groupCommit, log, stateMachine } = this.#parts;
+    let term = 0;
+    let hasRead = false;
+    const reply = await groupCommit.appendComputed((stampMs) => {
+      term = log.leaderTerm;
+      const nowMs = (): number => stampMs;
+      let isDue = false;
+      const find: Find = (key) => {
+        const stored = stateMachine.read(key);
+        const found = unlessExpired(stored, nowMs);
+        isDue ||= found !== stored;
+        return found;
+      };
+      const write = compute(find, stampMs);
+      hasRead = write === 'read';
+      if (typeof write !== 'string') return write;
+      // Only the log may expire an entry. Otherwise another node could still return it.
+      return hasRead && isDue ? { type: CommandType.touch, keys: [] } : undefined;
+    });
+    if (!hasRead) return reply;
+    // The state was current if this node has still been the leader afterwards. (Thesis §6.4)
+    if (!reply) await log.readBarrier(ReadLevel.linearizable);
+    if (!reply && log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
+    return undefined;
+  }
+
+  /** A leader of version 0.2.0 runs only some jobs. For the others, the checks of the transaction notice other writes. */
+  async #onFollower(compute: Transact): Promise<Reply | undefined> {
+    const { router, time } = this.#parts;
+    const write = await router.reader.look({ level: ReadLevel.linearizable }, (find) => compute(find, time.nowMs()));
+    return typeof write === 'string' ? undefined : router.write(write);
+  }
+}
