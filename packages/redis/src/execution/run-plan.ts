@@ -69,10 +69,7 @@ export class RunPlan {
 
   #add(step: Step, isMember: boolean): void {
     const { write } = step;
-    if (!write) {
-      this.#isJob ||= step.kind === 'read' && !this.#takesRead(step);
-      return;
-    }
+    if (!write) return;
     this.#resultBytes += writeCount(write) * resultBytes + this.#valueBytes;
     if (write.type === CommandType.update)
       this.#hasGrown ||= write.update.type === UpdateType.setRange || write.update.type === UpdateType.move;

@@ -123,6 +123,7 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
   step.watched = watched;
   let isJob = watched.length > 0;
   let hasWrite = false;
+  let hasRead = false;
   for (const member of members) {
     try {
       if (member.asked.kind === 'session') member.end(undefined);
@@ -132,8 +133,10 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
     }
     step.bytes += member.bytes;
     hasWrite ||= member.kind === 'write';
+    hasRead ||= member.kind === 'read';
     isJob ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedJob(member);
   }
-  step.kind = isJob ? 'job' : hasWrite ? 'write' : 'alone';
+  // A read in a run can miss its place, and the reply to a transaction must be complete.
+  step.kind = isJob || (hasWrite && hasRead) ? 'job' : hasWrite ? 'write' : 'alone';
   return step;
 }
