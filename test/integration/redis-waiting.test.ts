@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { eventually } from '@dcache/testing';
-import { Cluster } from './harness.js';
+import { Cluster, ofCluster } from './harness.js';
 import { RespWire } from './resp-wire.js';
 
 const bulk = (...texts: readonly string[]): string =>
@@ -44,6 +44,64 @@ describe('clients that wait', () => {
     await writer.send('RPUSH', 'jobs', 'b');
     assert.equal(await secondReply, bulk('jobs', 'b'));
     assert.equal(await writer.send('LLEN', 'jobs'), ':0\r\n');
+  });
+
+  test('idle workers of all nodes get equal shares of the items of a list and of a stream', ofCluster, async () => {
+    const producer = client(1);
+    await producer.send('XGROUP', 'CREATE', 'shared-stream', 'g', '$', 'MKSTREAM');
+    for (const [take, add] of [
+      ['BLPOP shared-list 0', 'RPUSH shared-list item'],
+      ['XREADGROUP GROUP g worker BLOCK 0 STREAMS shared-stream >', 'XADD shared-stream * a item'],
+    ] as const) {
+      const workers = [0, 1, 2].map(client);
+      const wait = async (at: number): Promise<number> => {
+        assert.match(await workers[at]!.send(...take.split(' ')), /item|closed/);
+        return at;
+      };
+      const waits = [0, 1, 2].map(wait);
+      const shares = [0, 0, 0];
+      for (let count = 0; count < 12; count++) {
+        for (const at of [0, 1, 2]) {
+          await waiting(at, 1);
+          // It follows the wait on the way to the leader.
+          const other = client(at);
+          await other.send('XADD', 'barrier', '*', 'a', 'b').finally(() => other.close());
+        }
+        await producer.send(...add.split(' '));
+        const at = await Promise.race(waits);
+        shares[at]!++;
+        waits[at] = wait(at);
+      }
+      assert.deepEqual(shares, [4, 4, 4], take);
+      for (const worker of workers) worker.close();
+      for (const at of [0, 1, 2]) await waiting(at, 0);
+    }
+  });
+
+  test('a consumer that waits is seen, and one with many pending entries can be deleted', ofCluster, async () => {
+    const [consumer, admin] = [client(2), client(1)];
+    const fill = "for id = 1, 2500 do redis.call('XADD', KEYS[1], id, 'a', 'b') end";
+    await admin.pipeline([
+      ['EVAL', fill, '1', 'long'],
+      ['XGROUP', 'CREATE', 'long', 'g', '0'],
+    ]);
+    const read = 'XREADGROUP GROUP g c BLOCK 0 STREAMS long >'.split(' ');
+    await consumer.send(...read);
+    const times = async (): Promise<number[]> =>
+      [...(await admin.send('XINFO', 'CONSUMERS', 'long', 'g')).matchAll(/(?:idle|inactive)\r\n:(\d+)/g)].map(
+        ([, ms]) => Number(ms),
+      );
+    await eventually('it has not asked for a second', async () => (await times())[0]! > 1_000);
+    const next = consumer.send(...read);
+    await eventually('it is seen, but has not been active', async () => {
+      const [idle, inactive] = await times();
+      return idle! < inactive!;
+    });
+    await admin.send('XADD', 'long', '*', 'a', 'late');
+    assert.match(await next, /late/);
+    assert.equal(await admin.send('XGROUP', 'DELCONSUMER', 'long', 'g', 'c'), ':2501\r\n');
+    assert.deepEqual(await times(), []);
+    assert.match(await admin.send('XPENDING', 'long', 'g'), /^\*4\r\n:0\r\n/);
   });
 
   test('later commands of the same client run after the wait', async () => {

@@ -187,6 +187,8 @@ export interface ChangeCommand extends CommandSpec {
    * the sum of the counts. So other clients can see some of the parts.
    */
   readonly runPart?: (args: Arguments, entries: Entries) => { readonly count: number; readonly isOver: boolean };
+  /** Whether `runPart` applies to these arguments. Default: to all. */
+  readonly hasParts?: (args: Arguments) => boolean;
   /** How the command runs with arguments with which it changes nothing. Undefined for all others. */
   readonly asRead?: (args: Arguments) => Reading | undefined;
   /** For scripts: whether this one has the flag `no-writes`, as far as this node knows. */

@@ -78,7 +78,7 @@ function toJobStep({ asked, args, database, members, watched, remember, owner }:
     args: hasTexts && one.asked.name.startsWith('evalsha') ? withText(one.asked.name, one.args, server) : one.args,
   });
   if (members) return { kind: 'transaction', commands: members.map(sent), watched, remember };
-  const kind = asked.kind === 'change' && asked.runPart ? 'part' : 'single';
+  const kind = asked.kind === 'change' && asked.runPart && (asked.hasParts?.(args) ?? true) ? 'part' : 'single';
   return { kind, commands: [sent({ asked, args, database })], watched, remember };
 }
 

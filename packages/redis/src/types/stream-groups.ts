@@ -116,6 +116,9 @@ function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [
   return [stream, group];
 }
 
+/** Pending entries that `XGROUP DELCONSUMER` removes in one part. */
+const partEntries = 1_000;
+
 /** Removes up to `most` pending entries of a consumer, and with the last of them the consumer. */
 function deleteConsumer(
   args: Arguments,
@@ -204,6 +207,8 @@ export const streamGroupCommands: readonly RespCommand[] = define('stream', [
       setid: 'key group (id | $) [ENTRIESREAD entries-read]',
     },
     change: changeGroups,
+    hasParts: (args) => word(args[1]) === 'DELCONSUMER',
+    runPart: (args, entries) => deleteConsumer(args, entries, partEntries),
   },
   {
     syntax: 'xack key group id ...',
