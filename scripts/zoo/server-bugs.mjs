@@ -152,11 +152,10 @@ export const serverBugs = [
     edits: [['if (settled)\n                await settled;', 'settled?.catch(() => {});']],
   },
   {
-    name: 'ignores-receipts',
-    story: 'a node runs a script again although the log has its result',
-    file: 'redis/dist/execution/sent-jobs.js',
-    simulation: 'scripts',
-    edits: [['this.#requests.size === 0 ||', 'true ||']],
+    name: 'ignores-watch',
+    story: 'the leader runs a transaction although a watched key has changed',
+    file: 'redis/dist/execution/job-batch.js',
+    edits: [['of step.watched)', 'of [])']],
   },
   {
     name: 'overtakes-a-failed-write',

@@ -15,9 +15,11 @@ import { type Update, UpdateType } from './update.js';
  * client gets the error. Throws a `DcacheError` with the code `too-large` or `bad-argument`.
  */
 export function checkCommand(command: Command, limits: Limits): void {
+  const isLong = command.type === CommandType.transaction && command.writes.length > 4;
   try {
     rehearsal.reset();
-    writeCommand(rehearsal, command);
+    if (!isLong || !encodable.has(command)) writeCommand(rehearsal, command);
+    if (isLong) encodable.add(command);
   } catch (cause) {
     throw new DcacheError('bad-argument', `the write is invalid: ${(cause as Error).message}; nothing was done`, {
       cause,
@@ -35,6 +37,8 @@ class Rehearsal extends ByteWriter {
 }
 
 const rehearsal = new Rehearsal();
+/** A transaction is checked at each stage of its way, but encoded only at the first. */
+const encodable = new WeakSet<Command>();
 
 function checkSizes(command: Command, limits: Limits): void {
   switch (command.type) {

@@ -10,7 +10,7 @@ import {
   RespTooLargeError,
 } from '@dcache/protocol/commands';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from '../command/command.js';
-import { Step, type StepOwner } from '../execution/step.js';
+import { type Moment, momentOf, Step, type StepOwner } from '../execution/step.js';
 import { StepQueue } from '../execution/step-queue.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { isUnavailable, toError } from '../syntax/errors.js';
@@ -50,6 +50,8 @@ export class RespConnection implements QuickConnection {
   readonly #owner: StepOwner;
   readonly #quick: QuickGets;
   #failed: FailedPipeline | undefined;
+  /** Set while commands are admitted. */
+  #moment: Moment | undefined;
   #receivedBytes = 0;
   #givesWay = false;
   #hasHeard = false;
@@ -96,7 +98,12 @@ export class RespConnection implements QuickConnection {
         replies: this.#output.waitingBytes + this.#writer.length,
       }),
     });
-    this.#owner = { client: this.client, openRoom: () => this.#memory.openRoom(), ended: (step) => this.#ended(step) };
+    this.#owner = {
+      client: this.client,
+      openRoom: () => this.#memory.openRoom(),
+      moment: () => this.#moment ?? momentOf(server),
+      ended: (step) => this.#ended(step),
+    };
     this.#quick = new QuickGets(this);
     socket.on('data', (chunk) => this.#take(chunk));
     socket.on('drain', () => {
@@ -258,6 +265,8 @@ export class RespConnection implements QuickConnection {
     } catch (error) {
       if (!(error instanceof RespProtocolError)) throw error;
       this.#refuse(new RespError(`ERR ${error.message}`));
+    } finally {
+      this.#moment = undefined;
     }
   }
 
@@ -332,7 +341,8 @@ export class RespConnection implements QuickConnection {
     if (command?.kind === 'session') this.#replies.write();
     server.commands++;
     client.lastCommand = asked ? fullName(asked, args) : '';
-    client.lastMs = server.clock.monotonicMs();
+    if (!this.#moment || !this.#steps.first) this.#moment = momentOf(server);
+    client.lastMs = this.#moment.monotonicMs;
     const opened = this.#replies.open();
     const slot = this.#run(asked, command, args, opened);
     if (slot !== opened) this.#replies.replace(opened, slot);
@@ -349,7 +359,7 @@ export class RespConnection implements QuickConnection {
   #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
     const { accounting, faults } = this.client.server;
     const isRefused = this.#failed?.has(this.#receivedBytes - this.#reader.heldBytes) ?? false;
-    const startMs = performance.now();
+    const { startMs } = this.#moment!;
     let reply: RespReply | Promise<RespReply> | Step;
     this.#running = slot;
     try {

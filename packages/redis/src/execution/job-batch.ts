@@ -202,6 +202,7 @@ export class JobBatch {
 
   /** Serves the jobs that wait for changed keys. They can change further keys. */
   #serveWaiting(): void {
+    if (this.unserved.size === 0) return;
     for (const name of this.unserved) {
       const key = Buffer.from(name, 'latin1');
       /** Groups of waiting jobs for which there is nothing. */
@@ -233,7 +234,9 @@ export class JobBatch {
     if (this.#undone?.queued === queued && this.#undone.at === at) return this.#leaveOut(run, this.#undone);
     const { written } = this.#entries;
     const overlay = this.#overlay;
-    const [changes, writtenBefore, effects] = [overlay.entries.changes, written.bytes, this.effects.length];
+    const { changes } = overlay.entries;
+    const writtenBefore = written.bytes;
+    const effects = this.effects.length;
     const { names } = overlay.begin();
     let undone: Undone;
     try {

@@ -46,13 +46,17 @@ export class RunPlan {
     if (kind === 'read' && !this.#takesRead(step)) return false;
     if (kind === 'job') this.#isJob = true;
     if (kind === 'write') {
-      const all = members ?? [step];
-      if (all.some(isLong)) {
+      if (members ? members.some(isLong) : isLong(step)) {
         if (this.count > 0) return false;
         this.#isClosed = true;
       }
-      for (const one of all) this.#add(one, members !== undefined);
-      for (const { write } of all) if (write) this.#noteFilled(write);
+      if (members) {
+        for (const one of members) this.#add(one, true);
+        for (const one of members) this.#noteFilled(one);
+      } else {
+        this.#add(step, false);
+        this.#noteFilled(step);
+      }
       this.#needsOwn ||= members ? !evictsAll(step) : mayNeedJob(step);
       this.#isClosed ||= this.#resultBytes > maxKeptBytes;
     }
@@ -85,8 +89,8 @@ export class RunPlan {
     this.#isJob ||= this.#filled.length > 0 && this.#empties(write);
   }
 
-  #noteFilled(write: Command): void {
-    if (write.type !== CommandType.update) return;
+  #noteFilled({ write }: Step): void {
+    if (write?.type !== CommandType.update) return;
     const { update } = write;
     if (update.type === UpdateType.move) this.#filled.push(update.to);
     if (update.type !== UpdateType.items) return;

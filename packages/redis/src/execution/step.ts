@@ -1,22 +1,40 @@
 import { type Check, type Command, CommandType, RespError, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, Queued, RespClient, RespCommand } from '../command/command.js';
+import type { Arguments, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { failureOf, toError } from '../syntax/errors.js';
+import { checkWrite } from '../syntax/sizes.js';
 import type { Remember } from './run.js';
-import { isShareable, logCommandOf } from './single-write.js';
+import { isShareable } from './single-write.js';
 
 /** A write with more arguments runs alone. */
 export const maxAtOnce = 10_000;
+
+/** The readings of the clocks. They take as long as a simple command, so the commands that arrive together share them. */
+export interface Moment {
+  /** Of `performance.now()`. */
+  readonly startMs: number;
+  /** Of the node's clock. */
+  readonly monotonicMs: number;
+  /** Log time. */
+  readonly nowMs: number;
+}
+
+export function momentOf({ clock, data }: RespServer): Moment {
+  return { startMs: performance.now(), monotonicMs: clock.monotonicMs(), nowMs: data.nowMs() };
+}
 
 /** The connection of a step. */
 export interface StepOwner {
   readonly client: RespClient;
   /** Returns new memory for a reply. */
-  openRoom(): ReplyRoom;
+  readonly openRoom: () => ReplyRoom;
+  /** The time at which the commands that have arrived are admitted. */
+  readonly moment: () => Moment;
   /** Called when a step has its reply. */
-  ended(step: Step): void;
+  readonly ended: (step: Step) => void;
 }
 
+const ignore = (): void => {};
 const noChecks: readonly Check[] = [];
 
 /** A command or a transaction, from its admission until its reply is sent. */
@@ -29,7 +47,7 @@ export class Step {
   readonly args: Arguments;
   readonly database: number;
   readonly remember: Remember | undefined;
-  readonly startMs: number = performance.now();
+  readonly startMs: number;
   /**
    * A `read` needs no log. A `write` is known before anything is read. A `job` reads before it writes. A step that runs `alone`
    * shares nothing with its neighbours. Those of an `engine` are sent together.
@@ -54,6 +72,7 @@ export class Step {
 
   constructor(owner: StepOwner, asked: RespCommand, args: Arguments, database: number, remember?: Remember) {
     this.owner = owner;
+    this.startMs = owner.moment().startMs;
     this.asked = asked;
     this.command = asked;
     this.args = args;
@@ -93,8 +112,9 @@ export function classify(step: Step): Step {
   }
   // A command that removes more than 99 items may need steps for its reply.
   if (args.length > maxAtOnce || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
-  const { cache, limits } = owner.client.server;
-  const write = logCommandOf(command, args, cache.nowMs(), limits, database);
+  const { limits } = owner.client.server;
+  // The node checks the write with its run. If one is invalid, they run one by one.
+  const write = command.toCommand(args, { nowMs: owner.moment().nowMs, maxValueBytes: limits.maxValueBytes }, database);
   step.write = write;
   if (!write) step.end(command.toReply(undefined, args));
   else if (isShareable(write)) step.kind = 'write';
@@ -117,17 +137,18 @@ function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): 
 /** Makes `step` the transaction of these commands. The caller runs the session commands among them. */
 export function classifyTransaction(step: Step, queue: readonly Queued[], watched: readonly Check[]): Step {
   const { owner, remember } = step;
-  const inside: StepOwner = { client: owner.client, openRoom: () => step.openRoom(), ended: () => {} };
+  const inside: StepOwner = { client: owner.client, openRoom: owner.openRoom, moment: owner.moment, ended: ignore };
   const members = queue.map(({ command, args, database }) => new Step(inside, command, args, database, remember));
   step.members = members;
   step.watched = watched;
+  const { limits } = owner.client.server;
   let isJob = watched.length > 0;
   let hasWrite = false;
   let hasRead = false;
   for (const member of members) {
     try {
       if (member.asked.kind === 'session') member.end(undefined);
-      else classify(member);
+      else if (classify(member).write) checkWrite(member.write!, limits);
     } catch (error) {
       member.end(failureOf(error));
     }

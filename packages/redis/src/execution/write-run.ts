@@ -23,7 +23,6 @@ import { checkRefused } from '../syntax/arguments.js';
 import { isOfOneWrite } from '../syntax/errors.js';
 import { encodedRemoval } from './listing.js';
 import { countedEntries, readBetween } from './reads.js';
-import { logCommandOf } from './single-write.js';
 import { maxAtOnce, mayNeedJob, type Step } from './step.js';
 
 /** The replies to the reads of a run need reserved memory beyond this size, in bytes. */
@@ -77,7 +76,7 @@ export class WriteRun implements WriteReceiver {
       const { write } = step;
       step.place = writes.length;
       if (step.isDone) return;
-      if (step.members) step.members.forEach(add);
+      if (step.members) for (const one of step.members) add(one);
       else if (!write) this.#reads.push(step);
       else if (write.type === CommandType.transaction) for (const one of write.writes) writes.push(one);
       else if (write.type !== CommandType.setMany) writes.push(write as TransactionWrite);
@@ -198,7 +197,8 @@ export async function writeAlone(step: Step, args: Arguments = step.args): Promi
     throw new RespError(
       `ERR the command has ${step.bytes} bytes, and at most ${maxBytes} are written at once; divide it, or raise --max-value-bytes`,
     );
-  const write = step.write ?? logCommandOf(command, args, cache.nowMs(), limits, step.database);
+  const write =
+    step.write ?? command.toCommand(args, { nowMs: cache.nowMs(), maxValueBytes: limits.maxValueBytes }, step.database);
   if (!write) return command.toReply(undefined, args);
   const endTracking = tracking.beginWrite(client);
   let reply: Reply | undefined;

@@ -1,4 +1,4 @@
-import { type Command, earlierForm, levelOf } from '@dcache/protocol/commands';
+import { type Command, earlierForm, latestLevel, levelOf } from '@dcache/protocol/commands';
 import type { ConfState } from '@dcache/raft';
 
 /** What the members of the cluster can read. */
@@ -25,8 +25,9 @@ export class FeatureGate {
 
   /** The command in a form that all members can read. Call it on the leader, before it appends the command. */
   forMembers(command: Command): Command {
-    const level = levelOf(command);
     const { appliedLevel, confState, isSelf } = this.#members;
+    if (appliedLevel() >= latestLevel) return command;
+    const level = levelOf(command);
     if (level <= appliedLevel()) return command;
     const { voters, learners, votersOutgoing, learnersNext } = confState();
     const members = [...voters, ...learners, ...votersOutgoing, ...learnersNext];
@@ -40,6 +41,7 @@ export class FeatureGate {
 
   /** Whether a member can read the command as it is. */
   isReadBy(id: number, command: Command): boolean {
+    if (this.#members.appliedLevel() >= latestLevel) return true;
     const level = levelOf(command);
     return level <= this.#members.appliedLevel() || this.#reads(id, level);
   }

@@ -58,6 +58,5 @@ function mutatedCommand(command: Command, mutation: DriverMutation): Command {
   if (mutation === 'forget-idempotency' && 'idempotency' in command) return { ...command, idempotency: undefined };
   if (mutation === 'forget-receipts' && 'checks' in command && command.atomic)
     return { ...command, atomic: { ...command.atomic, receipts: [] } };
-  if (mutation === 'ignore-condition' && 'checks' in command) return { ...command, checks: command.checks.slice(1) };
   return command;
 }

@@ -14,8 +14,6 @@ export const driverMutations = [
   'apply-retries-twice',
   /** `Idempotency-Key`s are ignored, so that a write that a client repeats takes effect twice. */
   'forget-idempotency',
-  /** The first condition of a transaction is ignored. */
-  'ignore-condition',
   /** Receipts are ignored: a script whose answer from the leader was lost takes effect twice. */
   'forget-receipts',
   /** A message that waited for a connection is sent again with the next connection. */

@@ -55,10 +55,6 @@ test('a write that takes effect twice after a repetition is detected (pitfall 19
   await isFound('forget-receipts', 60, ['linearizability'], { faults });
 });
 
-test('a transaction that ignores one of its conditions is detected', async () => {
-  await isFound('ignore-condition', 60, ['linearizability'], {});
-});
-
 test('a published message that is sent twice is detected', async () => {
   await isFound('publish-again', 20, ['messages'], {});
 });
