@@ -15,6 +15,7 @@ import {
   consumerItem,
   consumerKey,
   deliveredMsOf,
+  earliestMsOf,
   entryItem,
   entryKey,
   firstEntryKey,
@@ -23,6 +24,7 @@ import {
   groupItem,
   groupKey,
   Key,
+  ownedItem,
   ownerKey,
   type Pending,
   pendingItem,
@@ -169,8 +171,9 @@ export class Stream {
     const isOld = (one: Item): boolean => untilMs === undefined || deliveredMsOf(one) <= untilMs;
     if (consumer && from <= indexed) {
       const owner = ownerKey(number, consumer);
-      const toPending = ({ member }: Item): Item | undefined => {
-        const found = this.#collection!.find(pendingKey(number, readId(member, owner.length)));
+      const toPending = (one: Item): Item | undefined => {
+        if (untilMs !== undefined && earliestMsOf(one) > untilMs) return undefined;
+        const found = this.#collection!.find(pendingKey(number, readId(one.member, owner.length)));
         return found && isOld(found) ? found : undefined;
       };
       for (const one of this.#search(withId(owner, from), withId(owner, to), toPending)) yield readPending(one);
@@ -231,9 +234,10 @@ export class Stream {
     const { id, consumer } = pending;
     const isIndexed = id <= this.#extendIndex(group);
     this.#puts.push(pendingItem(number, pending));
-    if (!isIndexed || (old && Buffer.compare(old.consumer, consumer) === 0)) return;
-    this.#puts.push(item(withId(ownerKey(number, consumer), id)));
-    if (old) this.#removed.push(withId(ownerKey(number, old.consumer), id));
+    if (!isIndexed) return;
+    const isOwn = old !== undefined && Buffer.compare(old.consumer, consumer) === 0;
+    if (!isOwn || pending.deliveredMs < old.deliveredMs) this.#puts.push(ownedItem(number, pending));
+    if (old && !isOwn) this.#removed.push(withId(ownerKey(number, old.consumer), id));
   }
 
   removeEntry(id: StreamId): void {
@@ -294,7 +298,7 @@ export class Stream {
     end = this.#indexEnd(number);
     if (end < lastId && this.#mayIndex) {
       const some = this.pending(group, end + 1n, lastId, indexedItems);
-      for (const { id, consumer } of some) this.#puts.push(item(withId(ownerKey(number, consumer), id)));
+      for (const one of some) this.#puts.push(ownedItem(number, one));
       end = some.length < indexedItems ? lastId : some.at(-1)!.id;
       this.#puts.push(item(groupKey(Key.owned, number), withId(new Uint8Array(), end)));
     }

@@ -105,6 +105,7 @@ test('the replies are the same without an index, with one, and while it grows af
       () => `XREADGROUP GROUP g ${name()} COUNT 3 STREAMS s ${id()}`,
       () => `XCLAIM s g ${name()} 0 ${id()} ${id()} FORCE`,
       () => `XAUTOCLAIM s g ${name()} 0 ${id()} COUNT 9 JUSTID`,
+      () => `XCLAIM s g ${name()} 0 ${id()} ${id()} ${id()} IDLE ${random.below(3_000)}`,
       () => `XGROUP SETID s g ${id()}`,
       () => `XACK s g ${id()} ${id()}`,
       () => `XACKDEL s g IDS 1 ${id()}`,
@@ -119,9 +120,11 @@ test('the replies are the same without an index, with one, and while it grows af
     for (let count = 0; count < 65; count++) same(`XREADGROUP GROUP g ${name()} COUNT 100 STREAMS s >`);
     upgraded.data.level = 8;
     for (let count = 0; count < 60; count++) {
+      for (const bench of benches) bench.nowMs += 10;
       same(lines[random.below(lines.length)]!());
       same(count % 2 === 0 ? 'XPENDING s g' : `XPENDING s g ${id()} + 300 ${name()}`);
     }
+    for (const one of names) for (const idleMs of [300, 700]) same(`XPENDING s g IDLE ${idleMs} - + 9999 ${one}`);
     same('XGROUP DELCONSUMER s g a');
     same('XINFO STREAM s FULL COUNT 0');
     for (const bench of benches) {

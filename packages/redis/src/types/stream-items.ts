@@ -11,7 +11,8 @@ import { readId, type StreamId, writeId, writeWord } from './stream-ids.js';
  *   3 | group:u32 | name                   a consumer: last seen:u64 | last success: nothing if it is the same, 0:u8 for never, or u64
  *   4 | group:u32 | id:16 bytes            a pending entry: consumer:bytes | delivered:u64 | deliveries:varint
  *   5 | group:u32                          the id up to which the pending entries of the group are in the following index
- *   5 | group:u32 | owner | id:16 bytes    a pending entry of a consumer: nothing. The owner is length:u8 | name, or 255 | SHA-256
+ *   5 | group:u32 | owner | id:16 bytes    a pending entry of a consumer: the earliest time that its delivery can have:varint, or nothing
+ *                                          The owner is length:u8 | name, or 255 | SHA-256
  *
  * So ranges of entries and of pending entries are ranges of keys, and the number of entries is a difference of two ranks. Streams
  * of version 0.2.0 have no index. It grows with each delivery, and until it is complete, the rest is searched. (ADR 118)
@@ -140,6 +141,16 @@ export function pendingItem(group: number, { id, consumer, deliveredMs, deliveri
   spend(consumer.length + objectBytes);
   const value = new ByteWriter(64).bytes(consumer).u64(deliveredMs).varint(counter(deliveries)).copy();
   return item(pendingKey(group, id), value);
+}
+
+export function ownedItem(group: number, { id, consumer, deliveredMs }: Pending): Item {
+  emptyScratch().varint(deliveredMs);
+  return item(withId(ownerKey(group, consumer), id), takeScratch());
+}
+
+/** The entry of an `ownedItem` was not delivered before this time. */
+export function earliestMsOf({ value }: Item): number {
+  return value.length === 0 ? 0 : new ByteReader(value).varint();
 }
 
 export function readConsumer({ member, value }: Item): Consumer {

@@ -255,10 +255,12 @@ function planOfRead(asked: Asked): Pick<WaitPlan, 'serve' | 'fix'> {
   };
 }
 
+const lost = new RespError('UNBLOCKED the stream key no longer exists');
+
 function planOfGroup(asked: Asked): Pick<WaitPlan, 'serve' | 'group' | 'lost'> {
   return {
     group: nameOf(asked.group!),
-    lost: new RespError('UNBLOCKED the stream key no longer exists'),
+    lost,
     serve: (entries, key) => {
       const [stream, group] = groupIn(entries, key, asked.group!, inReading);
       const hasNew = group.lastId !== lastId && stream.entries(group.lastId + 1n, lastId, { most: 1 }).length > 0;
