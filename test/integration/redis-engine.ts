@@ -15,6 +15,7 @@ export const noRedis: string | false =
 const sync = ['--repl-diskless-sync-delay', '0'];
 
 interface RedisNode {
+  readonly program: string;
   readonly port: number;
   readonly busPort: number;
   flags: readonly string[];
@@ -34,7 +35,7 @@ export class RedisEngine {
   }
 
   /** `extra` contains additional flags for each server. */
-  static async start(primaries: number, extra: readonly string[] = []): Promise<RedisEngine> {
+  static async start(primaries: number, extra: readonly string[] = [], program = 'redis-server'): Promise<RedisEngine> {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-engine-'));
     const nodes: RedisNode[] = [];
     for (let i = 0; i < (primaries === 1 ? 1 : 2 * primaries); i++) {
@@ -49,7 +50,7 @@ export class RedisEngine {
         `nodes-${i}`,
       ];
       const flags = primaries === 1 ? common : [...common, ...member, '--cluster-node-timeout', '2000'];
-      nodes.push({ port, busPort, flags, ...(await launch(port, flags)) });
+      nodes.push({ program, port, busPort, flags, ...(await launch(program, port, flags)) });
     }
     const engine = new RedisEngine(folder, nodes);
     if (primaries > 1) await engine.#join(primaries);
@@ -60,7 +61,12 @@ export class RedisEngine {
   async restart(at: number): Promise<void> {
     const node = this.nodes[at]!;
     node.wire.close();
-    Object.assign(node, await launch(node.port, node.flags));
+    Object.assign(node, await launch(node.program, node.port, node.flags));
+  }
+
+  /** The file that `SAVE` writes. */
+  get file(): string {
+    return join(this.#folder, 'dump.rdb');
   }
 
   /** The value for `--engine`. */
@@ -101,8 +107,12 @@ export class RedisEngine {
   }
 }
 
-async function launch(port: number, flags: readonly string[]): Promise<Pick<RedisNode, 'child' | 'wire'>> {
-  const child = spawn('redis-server', flags, { stdio: ['ignore', 'pipe', 'ignore'] });
+async function launch(
+  program: string,
+  port: number,
+  flags: readonly string[],
+): Promise<Pick<RedisNode, 'child' | 'wire'>> {
+  const child = spawn(program, flags, { stdio: ['ignore', 'pipe', 'ignore'] });
   // Waits until this process reports that it listens, because another program could have taken the port.
   await new Promise<void>((resolve, reject) => {
     let said = '';

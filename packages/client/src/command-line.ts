@@ -1,23 +1,20 @@
 import { type CompletedCommand, completionScript, completionShells } from '@dcache/base';
 import { ReadLevel } from '@dcache/protocol';
 import { Command, Option } from 'commander';
+import { addImportCommand, type ImportAction, type TlsFiles } from './command-import.js';
 import { addKeyCommands, type KeyAction } from './command-keys.js';
 import { count, durationOption, levelOption, revision, timeToLive } from './command-values.js';
 import { similar } from './similar.js';
 import type { ConditionOptions } from './write-options.js';
 
 /** The options of every command. */
-export interface Connection {
+export interface Connection extends TlsFiles {
   readonly addresses: readonly string[];
   readonly timeoutMs: number;
   readonly isJson: boolean;
   readonly token: string | undefined;
   readonly tokenFile: string | undefined;
   readonly isTls: boolean;
-  readonly caFile: string | undefined;
-  readonly certFile: string | undefined;
-  readonly keyFile: string | undefined;
-  readonly serverName: string | undefined;
 }
 
 /** The requested action of `dcache-client`. */
@@ -35,6 +32,7 @@ export type Action =
     }
   | { readonly kind: 'delete'; readonly key: string; readonly ifRevision: number | undefined }
   | KeyAction
+  | ImportAction
   | { readonly kind: 'servers' }
   | { readonly kind: 'status' }
   | { readonly kind: 'transfer-leadership'; readonly to: string | undefined }
@@ -75,6 +73,8 @@ export const ExitCode = {
   unavailable: 5,
   /** The write may or may not have been applied. */
   unknownOutcome: 6,
+  /** An import has left something out, or its sides differ. */
+  incomplete: 7,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
@@ -88,6 +88,7 @@ Long flags also work with one dash, such as -addr. A time without a unit is in m
 Environment variables. Flags have priority:
   DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
   DCACHE_TOKEN        same as --token
+  DCACHE_SOURCE_PASSWORD  the password for import, if its URL has none
 
 Exit codes:
   0  success
@@ -99,6 +100,7 @@ Exit codes:
   5  no server could be reached, or none responded in time; nothing was done. From status: there is no leader, or no
      majority of the voters responds
   6  the write may or may not have been applied
+  7  import: something was left out, or the two sides differ; standard output has the list
   130, 143  ended by SIGINT or SIGTERM
 
 Examples:
@@ -108,6 +110,7 @@ Examples:
   dcache-client scan user: && dcache-client delete-prefix user:
   dcache-client --key K < path/to/file
   dcache-client status --json
+  dcache-client import dump.rdb --dry-run && dcache-client import redis://old-host:6379 --follow
   dcache-client snapshot-save backup.dcache && dcache-client snapshot-restore backup.dcache --replace`;
 
 /** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
@@ -144,7 +147,8 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       outputError: (text, write) => write(text.replace(/^error: /, 'dcache-client: ').replace('\n(', ' (')),
     })
     .hook('preAction', (_, command) => {
-      const excess = command.args[command.registeredArguments.length];
+      const { args: given, registeredArguments: known } = command;
+      const excess = known.at(-1)?.variadic ? undefined : given[known.length];
       if (command !== program && excess !== undefined)
         program.error(
           `error: '${excess}' is one argument too many; usage: dcache-client ${command.name()} ${command.usage()}`,
@@ -235,6 +239,9 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .action((file: string, { replace }: { replace?: boolean }) => {
       action = { kind: 'snapshot-restore', file, replace: replace ?? false };
     });
+  addImportCommand(command, (asked) => {
+    action = asked;
+  });
   command('bench', 'measure throughput and latency; writes keys with the prefix dcache-bench-, which expire')
     .addOption(durationOption('--duration <time>', 'duration, at least 100ms', minBenchMs).default(5_000, '5s'))
     .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)

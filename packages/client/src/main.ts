@@ -2,15 +2,18 @@ import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
 import { secretText, tokenMistake } from '@dcache/base';
 import { CommanderError } from 'commander';
+import { checkAddress } from './address.js';
 import { explain } from './cli/advice.js';
 import { EndSignals } from './cli/end-signals.js';
 import { reportError } from './cli/error-report.js';
 import { FileError, isOfDisk } from './cli/file-error.js';
 import { run } from './cli/run.js';
 import { Client } from './client.js';
+import type { ImportAction, TlsFiles } from './command-import.js';
 import { type Connection, ExitCode, parseCommandLine } from './command-line.js';
 import { ClientError, type ClientErrorCode } from './errors.js';
-import type { TlsOptions } from './tls.js';
+import { type ImportSettings, runImport } from './import/run-import.js';
+import { checkTls, type TlsOptions } from './tls.js';
 import { version } from './version.js';
 
 const exitCodes: Partial<Record<ClientErrorCode, ExitCode>> = {
@@ -30,6 +33,8 @@ export async function main(args: readonly string[]): Promise<number> {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? 0 : 1));
   using endings = new EndSignals();
   let isJson = false;
+  /** The errors of an import have their own advice. */
+  let isImport = false;
   let timeoutMs = Number.POSITIVE_INFINITY;
   const fail = (code: string, error: Error, exitCode: ExitCode, text = error.message): ExitCode => {
     reportError(isJson, text, { code, reason: (error as Partial<ClientError>).reason, message: error.message });
@@ -39,8 +44,11 @@ export async function main(args: readonly string[]): Promise<number> {
     await checkEncoding(args);
     const { connection, action } = parseCommandLine(args, version);
     ({ isJson, timeoutMs } = connection);
-    await using client = await connect(connection);
     const { signal } = endings;
+    // The signal is the usual end of an import that follows a server.
+    isImport = action.kind === 'import';
+    if (action.kind === 'import') return await runImport(action, await importSettings(connection, action, signal));
+    await using client = await connect(connection);
     const code = await run(client, action, {
       addresses: connection.addresses,
       isJson: connection.isJson,
@@ -62,7 +70,7 @@ export async function main(args: readonly string[]): Promise<number> {
         error.code,
         error,
         exitCodes[error.code] ?? ExitCode.error,
-        explain(error, timeoutMs) + strayAddress(error),
+        isImport ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + strayAddress(error),
       );
     if (error instanceof FileError || isOfDisk(error)) return fail('file', error, ExitCode.error);
     throw error;
@@ -84,26 +92,42 @@ async function checkEncoding(args: readonly string[]): Promise<void> {
 }
 
 async function connect(connection: Connection): Promise<Client> {
-  const { addresses, timeoutMs, tokenFile } = connection;
-  const token = tokenFile === undefined ? connection.token : await tokenIn(tokenFile);
-  const tls = connection.isTls ? await readTls(connection) : undefined;
-  try {
-    return new Client({
-      address: addresses,
-      timeoutMs,
-      ...(token === undefined ? {} : { token }),
-      ...(tls ? { tls } : {}),
-    });
-  } catch (error) {
-    throw error instanceof TypeError ? new TypeError(inFlags(error.message, connection), { cause: error }) : error;
-  }
+  const { addresses, timeoutMs } = connection;
+  const { token, tls } = await readSecrets(connection);
+  const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
+  return withFlags(connection, 'tls', () => new Client(options));
 }
 
-async function readTls({ caFile, certFile, keyFile, serverName }: Connection): Promise<TlsOptions> {
+async function importSettings(
+  connection: Connection,
+  { url, sourceTls: files }: ImportAction,
+  signal: AbortSignal,
+): Promise<ImportSettings> {
+  const { addresses, timeoutMs, isJson } = connection;
+  const { token, tls } = await readSecrets(connection);
+  const sourceTls = url?.isTls ? await readTls(files, 'source') : undefined;
+  withFlags(connection, 'tls', () => {
+    for (const address of addresses.length > 0 ? addresses : ['']) checkAddress(address);
+    if (tls) checkTls(tls);
+  });
+  if (sourceTls) withFlags(files, 'source', () => checkTls(sourceTls));
+  return { addresses, timeoutMs, isJson, token, tls, sourceTls, signal };
+}
+
+async function readSecrets(connection: Connection): Promise<Pick<ImportSettings, 'token' | 'tls'>> {
+  const { token, tokenFile, isTls } = connection;
   return {
-    ca: await readFlag('--tls-ca-file', caFile),
-    cert: await readFlag('--tls-cert-file', certFile),
-    key: await readFlag('--tls-key-file', keyFile),
+    token: tokenFile === undefined ? token : await tokenIn(tokenFile),
+    tls: isTls ? await readTls(connection, 'tls') : undefined,
+  };
+}
+
+/** `side` begins the names of the flags. */
+async function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): Promise<TlsOptions> {
+  return {
+    ca: await readFlag(`--${side}-ca-file`, caFile),
+    cert: await readFlag(`--${side}-cert-file`, certFile),
+    key: await readFlag(`--${side}-key-file`, keyFile),
     serverName,
   };
 }
@@ -121,15 +145,21 @@ async function readBytes(flag: string, file: string, takes: string): Promise<Buf
   }
 }
 
-/** Replaces the option names of the library by flags and file names. */
-function inFlags(message: string, { caFile, certFile, keyFile }: Connection): string {
-  return message
-    .replace(/^address /, '--addr ')
-    .replace(/^token /, '--token ')
-    .replace(/^timeoutMs /, '--timeout in milliseconds ')
-    .replace(/^tls\.ca /, `--tls-ca-file ${caFile} `)
-    .replace(/^tls\.cert /, `--tls-cert-file ${certFile} `)
-    .replace(/^tls\.key /, `--tls-key-file ${keyFile} `);
+/** Replaces the option names of the library in the errors of `use` by flags and file names. */
+function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string, use: () => Result): Result {
+  try {
+    return use();
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    const message = error.message
+      .replace(/^address /, '--addr ')
+      .replace(/^token /, '--token ')
+      .replace(/^timeoutMs /, '--timeout in milliseconds ')
+      .replace(/^tls\.ca /, `--${side}-ca-file ${caFile} `)
+      .replace(/^tls\.cert /, `--${side}-cert-file ${certFile} `)
+      .replace(/^tls\.key /, `--${side}-key-file ${keyFile} `);
+    throw new TypeError(message, { cause: error });
+  }
 }
 
 /** The user may have set the server's variable instead of the client's. */

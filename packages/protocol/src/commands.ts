@@ -130,6 +130,14 @@ export {
   maxBatchBytes,
 } from './log-entry.js';
 export { atomicOf } from './marker-checks.js';
+export { crc64 } from './rdb/crc64.js';
+export { type Dumped, type DumpedStream, opened, readDump, visitDump } from './rdb/dump.js';
+export { FileMark, type FileVisitor, type KeyHead, RdbFileReader } from './rdb/file-reader.js';
+export { packed } from './rdb/packed-lists.js';
+export { PayloadError } from './rdb/payload-reader.js';
+export { doubleBytes, lengthBytes, sealed, stringParts, timeBytes } from './rdb/payload-writer.js';
+export { type DumpedEntry, type DumpedGroup, type StreamEnd, sameFields, streamTypes } from './rdb/stream-reader.js';
+export { type ValuePart, ValueType } from './rdb/value-reader.js';
 export { parseReadLevel } from './read-level.js';
 export { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from './relay-codec.js';
 export { readError, readReply, writeReply } from './reply-codec.js';
@@ -172,6 +180,7 @@ export {
   RespVerbatim,
   type RespVersion,
 } from './resp/reply.js';
+export { ReplyReader } from './resp/reply-reader.js';
 export {
   RespProtocolError,
   type RespRequestLimits,
@@ -179,6 +188,9 @@ export {
   RespTooLargeError,
   splitLine,
 } from './resp/request.js';
+export { requestBytes } from './resp/request-bytes.js';
+export { type RequestArguments, ServerError, type ServerReply, toReply } from './resp/server-reply.js';
+export { idOf, idText, lastSequence, msOf, type StreamId, sequenceOf } from './stream-id.js';
 export { ttlLeft } from './ttl.js';
 export {
   type ItemsUpdate,

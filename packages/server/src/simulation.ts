@@ -1,10 +1,10 @@
 /** Parts of a node without sockets, for the simulation in this repository. They can change in any version. */
 
+export { crc64, ReplyReader } from '@dcache/protocol/commands';
 export {
   type Argument,
   type Arguments,
   commands,
-  crc64,
   definitions,
   type Entries,
   parseSyntax,
@@ -23,7 +23,6 @@ export { nearCall, nearReads } from './api/grpc/near.js';
 export { watchCall } from './api/grpc/watch.js';
 export { withIdempotency } from './api/http/idempotency.js';
 export { toReply } from './engine/wire/reply.js';
-export { ReplyReader } from './engine/wire/reply-reader.js';
 export { Group, type Links } from './group/group.js';
 export { handlePeerFrame } from './group/peer-frames.js';
 export { memberTags } from './members/membership.js';

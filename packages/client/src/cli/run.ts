@@ -1,5 +1,6 @@
 import type { SavedMoment } from '@dcache/protocol';
 import type { Client } from '../client.js';
+import type { ImportAction } from '../command-import.js';
 import { type Action, ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { counted, formatBytes, formatSaved, formatServer, formatStatus, formatValue } from '../format.js';
@@ -26,7 +27,11 @@ export interface Surroundings {
 type Of<Kind extends Action['kind']> = Action & { readonly kind: Kind };
 
 /** Runs an action of the command line. Resolves with the exit code, and rejects with a `ClientError`. */
-export async function run(client: Client, action: Action, surroundings: Surroundings): Promise<ExitCode> {
+export async function run(
+  client: Client,
+  action: Exclude<Action, ImportAction>,
+  surroundings: Surroundings,
+): Promise<ExitCode> {
   const { isJson, signal } = surroundings;
   switch (action.kind) {
     case 'get':

@@ -2,11 +2,14 @@ import { finish } from '@dcache/base';
 import {
   atTime,
   CommandType,
+  type Dumped,
   ExpireOnly,
   keepExpiry,
   ok,
+  PayloadError,
   RespError,
   type RespReply,
+  readDump,
   restoring,
   UpdateType,
 } from '@dcache/protocol/commands';
@@ -17,8 +20,7 @@ import { define } from '../command/define.js';
 import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
 import { Stream } from '../types/stream-data.js';
 import { updateCommand } from '../types/strings.js';
-import { type Dumped, dumpCollection, dumpString, readDump } from './payload.js';
-import { PayloadError } from './payload-reader.js';
+import { dumpCollection, dumpString } from './payload.js';
 import { fill } from './streams.js';
 
 interface RestoreOptions {
@@ -93,7 +95,6 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
     return;
   }
   const { collection, items } = dumped;
-  if (items.length === 0) throw new RespError('ERR Bad data format: an empty collection');
   checkRefused(entries.apply(changeOf(key, collection, 'restore', restoring(collection, items))));
   if (expiresAtMs !== 0) expire(entries, key, expiresAtMs);
 }

@@ -1,10 +1,18 @@
 import { concatBytes, utf8 } from '@dcache/base';
-import { databaseOf, hasTypePrefix, isLibrariesKey, keyWithoutDatabase, splitTyped } from '@dcache/protocol/commands';
+import {
+  crc64,
+  databaseOf,
+  FileMark,
+  hasTypePrefix,
+  isLibrariesKey,
+  keyWithoutDatabase,
+  lengthBytes,
+  splitTyped,
+  stringParts,
+} from '@dcache/protocol/commands';
 import { type FrozenEntry, hasExpired } from '@dcache/store';
 import { redisVersion } from '../syntax/version.js';
-import { crc64 } from './crc64.js';
-import { collectionParts, fieldsVersion, latest, libraryType, typeByte } from './payload.js';
-import { lengthBytes, stringParts } from './payload-writer.js';
+import { collectionParts, fieldsVersion, latest, typeByte } from './payload.js';
 
 /*
  * The RDB file of Redis 7.0, or of 7.4 if fields expire. Types and values are those of DUMP, and numbers are little-endian.
@@ -12,7 +20,6 @@ import { lengthBytes, stringParts } from './payload-writer.js';
  *   file    "REDIS" | version:4 digits | (0xfa | name | text)* | (0xf5 | library)* | entry* | 0xff | crc64:u64
  *   entry   [0xfe | database] | [0xfc | expiry in milliseconds:u64] | type:u8 | key | value
  */
-const Mark = { about: 0xfa, expiry: 0xfc, database: 0xfe, end: 0xff } as const;
 
 /** A chunk ends after this number of bytes, or of parts. */
 const chunkBytes = 65_536;
@@ -55,8 +62,8 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
 
 function* stepsOf({ libraries, entries, nowMs }: FileContent): Generator<readonly Uint8Array[], void> {
   yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : latest).padStart(4, '0')}`)];
-  yield [Uint8Array.of(Mark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
-  for (const code of libraries) yield [Uint8Array.of(libraryType), ...stringParts(code)];
+  yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
+  for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
   let selected: number | undefined;
   for (const { key, value, flags, expiresAtMs, collection } of entries) {
     if (isLibrariesKey(key) || hasExpired(expiresAtMs, nowMs) || collection?.size === 0) {
@@ -64,14 +71,14 @@ function* stepsOf({ libraries, entries, nowMs }: FileContent): Generator<readonl
       continue;
     }
     const database = databaseOf(key);
-    const head = database === selected ? [] : [Uint8Array.of(Mark.database), lengthBytes(database)];
+    const head = database === selected ? [] : [Uint8Array.of(FileMark.database), lengthBytes(database)];
     selected = database;
-    if (expiresAtMs !== 0) head.push(Uint8Array.of(Mark.expiry), littleEndian(BigInt(expiresAtMs)));
+    if (expiresAtMs !== 0) head.push(Uint8Array.of(FileMark.expiry), littleEndian(BigInt(expiresAtMs)));
     yield [...head, typeByte(collection), ...stringParts(keyWithoutDatabase(key))];
     if (collection) yield* collectionParts(collection);
     else yield stringParts(hasTypePrefix(flags) ? splitTyped(value).value : value);
   }
-  yield [Uint8Array.of(Mark.end)];
+  yield [Uint8Array.of(FileMark.end)];
 }
 
 const number = new DataView(new ArrayBuffer(8));

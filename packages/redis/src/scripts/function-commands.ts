@@ -2,20 +2,23 @@ import type { LuaSource } from '@dcache/lua';
 import {
   CommandType,
   DcacheError,
+  FileMark,
   librariesKey,
   ok,
+  opened,
+  PayloadError,
   RespError,
   RespMap,
   type RespReply,
   RespSet,
   RespSimple,
+  sealed,
+  stringParts,
 } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { readsOnly } from '../command/rights.js';
-import { latest, libraryType, opened } from '../rdb/payload.js';
-import { PayloadError } from '../rdb/payload-reader.js';
-import { sealed, stringParts } from '../rdb/payload-writer.js';
+import { latest } from '../rdb/payload.js';
 import {
   type FunctionFlag,
   FunctionLibraries,
@@ -140,7 +143,7 @@ function restore(args: Arguments, entries: Entries, all: Table): RespReply {
   let restored = new FunctionLibraries([]);
   try {
     while (!reader.isAtEnd) {
-      if (reader.u8() !== libraryType) throw new RespError('ERR given type is not a function');
+      if (reader.u8() !== FileMark.library) throw new RespError('ERR given type is not a function');
       const code = new Uint8Array(reader.string());
       restored = restored.with([load(code, libraryName(code), entries, all)], false);
     }
@@ -216,7 +219,7 @@ function read(args: Arguments, entries: Read): RespReply {
       return stats(librariesOf(entries));
     case 'DUMP':
       return sealed(
-        librariesOf(entries).all.flatMap(({ code }) => [Uint8Array.of(libraryType), ...stringParts(code)]),
+        librariesOf(entries).all.flatMap(({ code }) => [Uint8Array.of(FileMark.library), ...stringParts(code)]),
         latest,
       );
     default:

@@ -1,13 +1,9 @@
 import { copyBytes } from '@dcache/base';
-import { RespError } from '@dcache/protocol/commands';
+import { idOf, lastSequence, msOf, RespError, type StreamId } from '@dcache/protocol/commands';
 import { stringOf, textOf } from '../syntax/arguments.js';
 
-/** The id of an entry in a stream: milliseconds and a sequence number, with 64 bits each. */
-export type StreamId = bigint;
+export { idOf, idText, lastSequence, msOf, type StreamId, sequenceOf } from '@dcache/protocol/commands';
 
-const half = 64n;
-const maxExact = BigInt(Number.MAX_SAFE_INTEGER);
-export const lastSequence: bigint = 2n ** half - 1n;
 /** The highest id. */
 export const lastId: StreamId = 2n ** 128n - 1n;
 
@@ -16,24 +12,6 @@ const maxIdBytes = 127;
 const idForm = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
 
 const invalidId = (): RespError => new RespError('ERR Invalid stream ID specified as stream command argument');
-
-export function idOf(ms: bigint, sequence: bigint): StreamId {
-  return (ms << half) | sequence;
-}
-
-export function msOf(id: StreamId): bigint {
-  return id >> half;
-}
-
-export function sequenceOf(id: StreamId): bigint {
-  return id & lastSequence;
-}
-
-export function idText(id: StreamId): string {
-  // Numbers become text faster than big integers.
-  const [ms, sequence] = [msOf(id), sequenceOf(id)];
-  return ms <= maxExact && sequence <= maxExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
-}
 
 /** An id as `ms-sequence`, or `ms` alone with the given sequence number. Throws a `RespError`. */
 export function parseId(argument: Uint8Array, missingSequence = 0n): StreamId {

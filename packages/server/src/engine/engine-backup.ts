@@ -1,14 +1,16 @@
 import { CollectionType, type Item, type Logger } from '@dcache/base';
 import {
   DcacheError,
+  type Dumped,
   databaseCount,
   defaultLimits,
   isKeyOf,
   keyIn,
   librariesKey,
+  readDump,
   typedValue,
 } from '@dcache/protocol/commands';
-import { type Dumped, type FunctionFlag, FunctionLibraries, fill, readDump, Stream } from '@dcache/redis';
+import { type FunctionFlag, FunctionLibraries, fill, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
 import { typeBeside } from './beside.js';
 import type { EngineLink } from './engine-link.js';
@@ -91,8 +93,7 @@ export class EngineBackup {
     let dumped: Dumped | undefined;
     try {
       if (payload instanceof EngineError) throw payload;
-      // Later versions add types, and leave the others as they are.
-      dumped = readDump(payload, Number.POSITIVE_INFINITY);
+      dumped = readDump(payload);
     } catch (error) {
       throw refusal((error as Error).message);
     }

@@ -5,14 +5,17 @@ import {
   DcacheError,
   databaseCount,
   databaseOf,
+  FileMark,
   hasTypePrefix,
   isLibrariesKey,
   keyWithoutDatabase,
   librariesKey,
   type Reply,
+  sealed,
   splitTyped,
+  stringParts,
 } from '@dcache/protocol/commands';
-import { dumpCollection, dumpString, FunctionLibraries, latest, libraryType, sealed, stringParts } from '@dcache/redis';
+import { dumpCollection, dumpString, FunctionLibraries, latest } from '@dcache/redis';
 import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import { TimeSlices } from '../api/time-slices.js';
@@ -105,7 +108,7 @@ export class EngineRestore {
     this.#saved.delete(librariesKey);
     if (all.length === 0) return;
     const payload = sealed(
-      all.flatMap(({ code }) => [Uint8Array.of(libraryType), ...stringParts(code)]),
+      all.flatMap(({ code }) => [Uint8Array.of(FileMark.library), ...stringParts(code)]),
       latest,
     );
     for (const { write } of this.#parts.link.primaries())

@@ -2,10 +2,9 @@ import { readFileSync } from 'node:fs';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions as TlsOptions } from 'node:tls';
 import { type Address, type Clock, formatAddress } from '@dcache/base';
-import type { RespVersion } from '@dcache/protocol/commands';
+import { ReplyReader, type RespVersion, requestBytes } from '@dcache/protocol/commands';
+import { maxReadBytes } from '@dcache/state';
 import { type EngineArguments, EngineError, EngineLostError, type EngineReply } from './reply.js';
-import { ReplyReader } from './reply-reader.js';
-import { requestBytes } from './request-bytes.js';
 
 /** What a connection is for. */
 export interface LaneKind {
@@ -70,7 +69,7 @@ export class EngineConnection {
   #fault: string | undefined;
 
   private constructor(socket: Socket, options: ConnectionOptions, isBulk: boolean) {
-    this.#reader = new ReplyReader(isBulk ? Number.POSITIVE_INFINITY : undefined);
+    this.#reader = new ReplyReader(isBulk ? Number.POSITIVE_INFINITY : maxReadBytes);
     this.#socket = socket;
     this.#options = options;
     this.#heardMs = options.clock.monotonicMs();

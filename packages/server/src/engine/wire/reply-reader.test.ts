@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeRespReply, nullArray } from '@dcache/protocol';
+import { ReplyReader, requestBytes } from '@dcache/protocol/commands';
 import { slotOf } from '@dcache/redis';
 import { EngineError, type EngineReply, toReply } from './reply.js';
-import { ReplyReader } from './reply-reader.js';
-import { requestBytes } from './request-bytes.js';
 
 test('replies do not depend on how their bytes were divided', () => {
   const text =

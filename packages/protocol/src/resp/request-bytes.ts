@@ -1,7 +1,7 @@
-import type { EngineArguments } from './reply.js';
+import type { RequestArguments } from './server-reply.js';
 
 /** Encodes a command as a RESP array of bulk strings. */
-export function requestBytes(args: EngineArguments): Buffer {
+export function requestBytes(args: RequestArguments): Buffer {
   let length = 16;
   for (const arg of args) length += 16 + (typeof arg === 'string' ? 3 * arg.length : arg.length);
   const bytes = Buffer.allocUnsafe(length);

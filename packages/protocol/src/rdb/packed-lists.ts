@@ -127,3 +127,17 @@ export function intset(reader: PayloadReader): Uint8Array[] {
   for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(decimal(reader.integer(size))));
   return elements;
 }
+
+/** A hash until Redis 2.4: count:u8 | (length | field | length | unused:u8 | value | unused bytes)* | ff */
+export function zipmap(reader: PayloadReader): Uint8Array[] {
+  reader.u8();
+  const lengthOf = (first: number): number => (first < 254 ? first : reader.unsigned(4));
+  const elements: Uint8Array[] = [];
+  for (let first = reader.u8(); first !== end; first = reader.u8()) {
+    const field = reader.take(lengthOf(first));
+    const [length, unused] = [lengthOf(reader.u8()), reader.u8()];
+    elements.push(counted(field), counted(reader.take(length)));
+    reader.take(unused);
+  }
+  return elements;
+}

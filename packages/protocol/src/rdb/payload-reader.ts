@@ -12,6 +12,9 @@ function exact(value: bigint): number {
 /** Three bytes of LZF expand to at most 264. */
 const maxExpansion = 88;
 
+/** Twice the longest string of a Redis with default settings. */
+export const maxStringBytes: number = 2 ** 30;
+
 /** Counts an element of a collection, which takes far more memory than its one or two bytes in a dump. */
 export function counted<Element>(element: Element): Element {
   spend(objectBytes);
@@ -25,6 +28,7 @@ export class PayloadReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   #at = 0;
+  #missingBytes = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
@@ -35,20 +39,32 @@ export class PayloadReader {
     return this.#at === this.#bytes.length;
   }
 
+  /** The number of bytes that were read. */
+  get position(): number {
+    return this.#at;
+  }
+
+  /** After an error: the number of further bytes that the read needed. 0 if the error has another cause. */
+  get missingBytes(): number {
+    return this.#missingBytes;
+  }
+
+  /** The bytes that were read from this position on. */
+  since(position: number): Uint8Array {
+    return this.#bytes.subarray(position, this.#at);
+  }
+
   take(count: number): Uint8Array {
-    if (this.#at + count > this.#bytes.length) throw ends();
-    this.#at += count;
-    return this.#bytes.subarray(this.#at - count, this.#at);
+    return this.since(this.#skip(count));
   }
 
   u8(): number {
-    return this.take(1)[0]!;
+    return this.#bytes[this.#skip(1)]!;
   }
 
   /** A signed integer of 1, 2, 3, 4 or 8 bytes, the lowest one first. */
   integer(size: number): bigint {
-    const start = this.#at;
-    this.take(size);
+    const start = this.#skip(size);
     if (size === 8) return this.#view.getBigInt64(start, true);
     let value = 0;
     for (let at = size - 1; at >= 0; at--) value = value * 256 + this.#bytes[start + at]!;
@@ -65,9 +81,13 @@ export class PayloadReader {
     return this.take(size).reduce((sum, byte) => sum * 256 + byte, 0);
   }
 
+  /** The same with 8 bytes. */
+  wide(): bigint {
+    return this.#view.getBigUint64(this.#skip(8));
+  }
+
   double(): number {
-    this.take(8);
-    return this.#view.getFloat64(this.#at - 8, true);
+    return this.#view.getFloat64(this.#skip(8), true);
   }
 
   /** A time in milliseconds. */
@@ -77,14 +97,14 @@ export class PayloadReader {
 
   /** A length. Its first byte can also announce an encoded string, which is an error here. */
   length(): number {
-    return exact(this.wideLength());
+    return this.#bytes[this.#at]! < 64 ? this.u8() : exact(this.wideLength());
   }
 
   /** A length that can have 64 bits, such as a part of an id. */
   wideLength(): bigint {
     if (this.#bytes[this.#at] === 0x81) {
       this.u8();
-      return this.#view.getBigUint64(this.#skip(8));
+      return this.wide();
     }
     const { length, encoding } = this.#head();
     if (encoding !== undefined) throw new PayloadError('an encoded string instead of a length');
@@ -97,7 +117,7 @@ export class PayloadReader {
     if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
     if (encoding > 3) throw new PayloadError(`the string encoding ${encoding}`);
     const [packedBytes, bytes] = [this.length(), this.length()];
-    if (bytes > packedBytes * maxExpansion) throw ends();
+    if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw ends();
     const packed = this.take(packedBytes);
     spend(bytes);
     return expand(packed, bytes);
@@ -117,7 +137,11 @@ export class PayloadReader {
 
   /** Returns the position before these bytes. */
   #skip(count: number): number {
-    this.take(count);
+    if (this.#at + count > this.#bytes.length) {
+      this.#missingBytes = this.#at + count - this.#bytes.length;
+      throw ends();
+    }
+    this.#at += count;
     return this.#at - count;
   }
 

@@ -17,9 +17,9 @@ for (let byte = 0; byte < 256; byte++) {
 
 /** `before` is the sum of the bytes before these. */
 export function crc64(bytes: Uint8Array, before = 0n): bigint {
-  let [high, low] = [Number(before >> 32n), Number(before & 0xffff_ffffn)];
-  for (const byte of bytes) {
-    const at = (low ^ byte) & 0xff;
+  let [high, low] = [Number(before >> 32n) | 0, Number(before & 0xffff_ffffn) | 0];
+  for (let next = 0; next < bytes.length; next++) {
+    const at = (low ^ bytes[next]!) & 0xff;
     low = ((low >>> 8) | (high << 24)) ^ lows[at]!;
     high = (high >>> 8) ^ highs[at]!;
   }

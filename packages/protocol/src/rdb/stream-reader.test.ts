@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8 } from '@dcache/base';
-import { readDump } from './payload.js';
+import { readDump } from './dump.js';
 
 test('a stream of Redis 8.8 keeps its entries and the pending ones that XNACK has released', () => {
   // XADD s 1-1 a b, a group g whose consumer c has read and released it, and XADD s IDMP prod iid1 * x y.
@@ -12,7 +12,7 @@ test('a stream of Redis 8.8 keeps its entries and the pending ones that XNACK ha
       '4b9c9d239d34',
     'hex',
   );
-  const dumped = readDump(payload, Number.POSITIVE_INFINITY);
+  const dumped = readDump(payload);
   assert.ok(dumped && 'stream' in dumped);
   const { entries, groups } = dumped.stream;
   assert.deepEqual(

@@ -1,6 +1,5 @@
-import { nullArray, RespBigNumber, RespDouble, RespMap, RespSet, RespVerbatim } from '@dcache/protocol/commands';
-import { maxReadBytes } from '@dcache/state';
-import { EngineError, type EngineReply, toReply } from './reply.js';
+import { nullArray, RespBigNumber, RespDouble, RespMap, RespSet, RespVerbatim } from './reply.js';
+import { ServerError, type ServerReply, toReply } from './server-reply.js';
 
 const lineFeed = 0x0a;
 const noBytes = Buffer.alloc(0);
@@ -13,7 +12,7 @@ const Kind = {
 /** An array whose elements have not all arrived. */
 interface Open {
   readonly kind: number;
-  readonly items: EngineReply[];
+  readonly items: ServerReply[];
   missing: number;
 }
 
@@ -22,7 +21,7 @@ const elementBytes = 32;
 
 /**
  * Reads replies of RESP2 and RESP3 from chunks of any size, in linear time. Bulk strings are views of the received chunks.
- * A reply above the limit is skipped, and an `EngineError` takes its place.
+ * A reply above the limit is skipped, and a `ServerError` takes its place.
  */
 export class ReplyReader {
   #bytes: Buffer = noBytes;
@@ -38,7 +37,7 @@ export class ReplyReader {
   /** The rest of a string that is skipped, in bytes. */
   #skippedBytes = 0;
 
-  constructor(maxBytes: number = maxReadBytes) {
+  constructor(maxBytes: number = Number.POSITIVE_INFINITY) {
     this.#maxBytes = maxBytes;
   }
 
@@ -58,7 +57,7 @@ export class ReplyReader {
   }
 
   /** The next complete reply; undefined if more bytes are needed. Throws for other bytes. */
-  next(): EngineReply | undefined {
+  next(): ServerReply | undefined {
     for (;;) {
       const item = this.#element();
       if (item === undefined) return undefined;
@@ -87,8 +86,8 @@ export class ReplyReader {
     return this.#replyBytes > this.#maxBytes;
   }
 
-  #tooLarge(): EngineError {
-    return new EngineError(
+  #tooLarge(): ServerError {
+    return new ServerError(
       `ERR the engine has run the command, but its reply takes more than ${this.#maxBytes} bytes; ask for fewer keys or items at once`,
     );
   }
@@ -101,7 +100,7 @@ export class ReplyReader {
     return this.#skippedBytes === 0 ? null : this.#wait(0);
   }
 
-  #element(): EngineReply | undefined {
+  #element(): ServerReply | undefined {
     if (this.#skippedBytes > 0) return this.#skip();
     const [bytes, at] = [this.#bytes, this.#at];
     const end = at < bytes.length ? bytes.indexOf(lineFeed, at) : -1;
@@ -131,7 +130,7 @@ export class ReplyReader {
       case Kind.simple:
         return bytes.toString('utf8', at + 1, end - 1);
       case Kind.error:
-        return new EngineError(bytes.toString('utf8', at + 1, end - 1));
+        return new ServerError(bytes.toString('utf8', at + 1, end - 1));
       case Kind.array:
       case Kind.map:
       case Kind.set: {
@@ -151,7 +150,7 @@ export class ReplyReader {
       case Kind.bigNumber:
         return new RespBigNumber(bytes.toString('latin1', at + 1, end - 1));
       default:
-        throw new Error(`the engine sent the byte ${kind}, which begins no reply`);
+        throw new Error(`the server sent the byte ${kind}, which begins no reply`);
     }
   }
 
@@ -169,7 +168,7 @@ export class ReplyReader {
 }
 
 /** The reply whose elements are complete. */
-function compound({ kind, items }: Open): EngineReply {
+function compound({ kind, items }: Open): ServerReply {
   if (kind === Kind.set) return new RespSet(items.map(toReply));
   if (kind !== Kind.map) return items;
   const replies = items.map(toReply);

@@ -1,0 +1,53 @@
+import { fromLatin1 } from '@dcache/base';
+
+/** Beyond this size of their names, keys are no longer listed. Each counts `keyBytes` more than its length. */
+const maxBytes = 128 * 1_048_576;
+const keyBytes = 64;
+
+/** The keys that may have changed in the source, in any of its databases. */
+export class Changes {
+  /** By the address of the server that has reported them. */
+  #keys = new Map<string, Set<string>>();
+  #bytes = 0;
+  /** Whether any key may have changed. */
+  needsPass = true;
+  needsLibraries = false;
+
+  add(address: string, key: Uint8Array): void {
+    if (this.#bytes > maxBytes) {
+      this.needsPass = true;
+      return;
+    }
+    const keys = this.#keys.get(address) ?? new Set();
+    const { size } = keys;
+    this.#keys.set(address, keys.add(fromLatin1(key)));
+    if (keys.size > size) this.#bytes += key.length + keyBytes;
+  }
+
+  /** Calls `copy` with the keys of each server, and forgets them. If it rejects, they stay. */
+  async take(copy: (address: string, keys: readonly Uint8Array[]) => Promise<void>): Promise<void> {
+    const taken = Array.from(this.#keys, ([address, names]) => ({
+      address,
+      keys: Array.from(names, (name) => Buffer.from(name, 'latin1')),
+    }));
+    [this.#keys, this.#bytes] = [new Map(), 0];
+    try {
+      for (const { address, keys } of taken) await copy(address, keys);
+    } catch (error) {
+      for (const { address, keys } of taken) for (const key of keys) this.add(address, key);
+      throw error;
+    }
+  }
+
+  /** For a server that is no longer asked. */
+  forget(): void {
+    [this.#keys, this.#bytes, this.needsPass] = [new Map(), 0, true];
+  }
+}
+
+/** Reports the changes of one server. */
+export interface Feed {
+  /** Resolves when all changes up to now were reported. Rejects with a `LostError`. */
+  catchUp(): Promise<void>;
+  close(): void;
+}

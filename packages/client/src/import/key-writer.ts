@@ -1,0 +1,262 @@
+import { CollectionType, fromLatin1, type Item } from '@dcache/base';
+import {
+  checkKey,
+  DcacheError,
+  type DumpedEntry,
+  databaseCount,
+  defaultLimits,
+  type FileVisitor,
+  type KeyHead,
+  keyIn,
+  keySizeFault,
+  type Limits,
+  lengthBytes,
+  PayloadError,
+  ServerError,
+  type StreamEnd,
+  sealed,
+  type ValuePart,
+  valueSizeFault,
+  visitDump,
+} from '@dcache/protocol';
+import { Batches, type Outgoing, type Write } from './batches.js';
+import { MemoryEstimate } from './memory-estimate.js';
+import type { KeyName, Report } from './report.js';
+import type { Target } from './target.js';
+import { entryWrite, itemWrites, streamEndWrites } from './value-writes.js';
+
+/** A collection is written in pieces of about this size. Each item counts `itemBytes` more than its content. */
+const pieceBytes = 262_144;
+const itemBytes = 64;
+/** A stream up to this size is one `RESTORE`, which also keeps the times of its consumers. */
+const wholeStreamBytes = 2 * 1_048_576;
+
+/** The key that is being read. */
+interface Current extends Outgoing {
+  /** The rest of it is ignored: it has expired, or cannot be imported. */
+  isDropped: boolean;
+  hasWrites: boolean;
+  readonly memory: MemoryEstimate;
+  type: CollectionType | undefined;
+  /** The number of items or entries that were written. */
+  written: number;
+  /** What was not written yet, and its size. */
+  items: Item[];
+  entries: DumpedEntry[];
+  nodes: Uint8Array[];
+  heldBytes: number;
+}
+
+/** Turns the content of a source into writes, and reports what cannot be imported. Without `isWriting`, it only reports. */
+export class KeyWriter implements FileVisitor {
+  readonly #report: Report;
+  readonly #target: Target | undefined;
+  readonly #batches: Batches | undefined;
+  readonly #limits: Limits;
+  /** The code of the libraries of functions that were not sent yet, by their names. */
+  readonly #libraries = new Map<string, Uint8Array>();
+  #current!: Current;
+
+  constructor(report: Report, target: Target | undefined, isWriting: boolean) {
+    this.#report = report;
+    this.#target = target;
+    this.#batches = target && isWriting ? new Batches(target, report) : undefined;
+    this.#limits = target?.limits ?? defaultLimits;
+  }
+
+  begin({ database, key, expiresAtMs }: KeyHead): void {
+    const fault = this.#nameFault({ database, key });
+    const hasExpired = expiresAtMs !== 0 && expiresAtMs <= (this.#target?.nowMs ?? Date.now());
+    this.#current = {
+      database,
+      key,
+      expiresAtMs,
+      isCounted: false,
+      hasFailed: false,
+      isDropped: hasExpired || fault !== undefined,
+      hasWrites: false,
+      memory: new MemoryEstimate(database, key),
+      type: undefined,
+      written: 0,
+      items: [],
+      entries: [],
+      nodes: [],
+      heldBytes: 0,
+    };
+    if (hasExpired) this.#report.expired++;
+    else if (fault) this.#report.skipped.add(this.#current, fault);
+  }
+
+  add(part: ValuePart): void {
+    const current = this.#current;
+    if (current.isDropped) return;
+    if ('value' in part) this.#addString(part.value);
+    else if ('items' in part) this.#addItems(part.collection, part.items);
+    else if ('entries' in part) this.#addEntries(part.entries, part.raw);
+    else if ('end' in part) this.#endStream(part.end, part.type, part.raw);
+    else this.#drop(`it is ${part.foreign}`);
+  }
+
+  end(): void {
+    const current = this.#current;
+    if (current.isDropped || current.hasFailed) return;
+    const { key, expiresAtMs, type, items } = current;
+    if (items.length > 0) this.#writeItems();
+    if (!current.hasWrites) return;
+    current.isCounted = true;
+    this.#report.keys++;
+    this.#report.neededBytes += current.memory.bytes;
+    if (type !== undefined && expiresAtMs !== 0) this.#write([{ args: ['PEXPIREAT', key, String(expiresAtMs)] }]);
+  }
+
+  /** Writes what `DUMP` has returned. Returns false if the key has expired or cannot be imported. */
+  restore(head: KeyHead, payload: Uint8Array): boolean {
+    this.begin(head);
+    try {
+      if (!visitDump(payload, (part) => this.add(part))) this.#drop('its checksum is wrong');
+    } catch (error) {
+      if (!(error instanceof PayloadError)) throw error;
+      this.#drop(error.message);
+    }
+    this.end();
+    return this.#current.isCounted;
+  }
+
+  delete(name: KeyName): void {
+    if (this.#nameFault(name) !== undefined) return;
+    const owner = { ...name, expiresAtMs: 0, isCounted: false, hasFailed: false };
+    this.#batches?.add(owner, [{ args: ['DEL', name.key] }]);
+  }
+
+  library(code: Uint8Array): void {
+    this.#libraries.set(/^#!.*?\bname=(\S+)/.exec(fromLatin1(code))?.[1] ?? '', code);
+    this.#report.neededBytes += code.length;
+  }
+
+  note(text: string): void {
+    this.#report.notes.add(text);
+  }
+
+  /** Waits until there is room for more. */
+  async advance(): Promise<void> {
+    await this.#batches?.advance();
+  }
+
+  /** Waits until all keys are written. */
+  async flush(): Promise<void> {
+    await this.#batches?.flush();
+  }
+
+  /** Loads the libraries of functions that have arrived since the last call. */
+  async loadLibraries(): Promise<void> {
+    for (const [name, code] of this.#libraries) {
+      const [reply] = this.#batches ? await this.#target!.send([['FUNCTION', 'LOAD', 'REPLACE', code]]) : [];
+      if (reply instanceof ServerError) this.#report.problems.add(`the library ${name} is left out: ${reply.message}`);
+      else this.#report.libraries++;
+    }
+    this.#libraries.clear();
+  }
+
+  #nameFault({ database, key }: KeyName): string | undefined {
+    if (database >= databaseCount) return `there are only the databases 0 to ${databaseCount - 1}`;
+    try {
+      if (key.length === 0) checkKey(key, this.#limits);
+      return keySizeFault(keyIn(database, key).length, this.#limits);
+    } catch (error) {
+      if (!(error instanceof DcacheError)) throw error;
+      return error.message;
+    }
+  }
+
+  #addString(value: Uint8Array): void {
+    const { key, expiresAtMs, memory } = this.#current;
+    if (!this.#fits(value.length)) return;
+    memory.addString(value.length);
+    this.#write([{ args: expiresAtMs === 0 ? ['SET', key, value] : ['SET', key, value, 'PXAT', String(expiresAtMs)] }]);
+  }
+
+  #addItems(type: CollectionType, items: readonly Item[]): void {
+    const current = this.#current;
+    current.type = type;
+    for (const one of items) {
+      const bytes = one.value.length + (type === CollectionType.list ? 0 : one.member.length);
+      if (!this.#fits(Math.max(one.member.length, one.value.length))) return;
+      current.memory.addItem(type, bytes, type === CollectionType.hash && one.score !== 0 ? one.member.length : -1);
+      if (current.items.length > 0 && current.heldBytes + bytes > pieceBytes) this.#writeItems();
+      current.items.push(one);
+      current.heldBytes += bytes + itemBytes;
+    }
+  }
+
+  #writeItems(): void {
+    const current = this.#current;
+    const { key, type, items, written } = current;
+    this.#write(itemWrites(key, type!, items, written));
+    [current.written, current.items, current.heldBytes] = [written + items.length, [], 0];
+  }
+
+  #addEntries(entries: readonly DumpedEntry[], raw: Uint8Array): void {
+    const current = this.#current;
+    current.type = CollectionType.stream;
+    for (const entry of entries) {
+      const bytes = entry.fields.reduce((sum, field) => sum + field.length, 0);
+      if (!this.#fits(bytes)) return;
+      current.memory.addEntry(bytes + entry.fields.length);
+      current.entries.push(entry);
+      current.heldBytes += bytes + itemBytes;
+    }
+    if (!this.#isWhole(raw)) this.#writeEntries();
+    else current.nodes.push(raw);
+  }
+
+  /** Whether the stream, with these bytes, is still small enough for one command. */
+  #isWhole(raw: Uint8Array): boolean {
+    const current = this.#current;
+    current.heldBytes += raw.length;
+    return current.heldBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
+  }
+
+  #writeEntries(): void {
+    const current = this.#current;
+    for (const entry of current.entries) this.#write([entryWrite(current.key, entry)]);
+    [current.written, current.entries] = [current.written + current.entries.length, []];
+  }
+
+  #endStream(end: StreamEnd, type: number, raw: Uint8Array): void {
+    const current = this.#current;
+    const { key, nodes, memory } = current;
+    current.type = CollectionType.stream;
+    memory.addGroups(end.groups);
+    if (end.hasProducers) this.note('streams forget the ids that producers have given with XADD … IDMP');
+    if (this.#isWhole(raw)) {
+      const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
+      this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
+      return;
+    }
+    this.#writeEntries();
+    for (const write of streamEndWrites(key, end, current.written)) this.#write([write]);
+    if (end.groups.length > 0)
+      this.note('in large streams, consumers count as just seen, and deleted entries are no longer pending');
+  }
+
+  #write(writes: Write[]): void {
+    const current = this.#current;
+    if (!current.hasWrites && current.type !== undefined) writes.unshift({ args: ['DEL', current.key] });
+    current.hasWrites = true;
+    this.#batches?.add(current, writes);
+  }
+
+  #fits(bytes: number): boolean {
+    const fault = valueSizeFault(bytes, this.#limits);
+    if (fault) this.#drop(fault);
+    return fault === undefined;
+  }
+
+  #drop(reason: string): void {
+    const current = this.#current;
+    if (current.isDropped) return;
+    current.isDropped = true;
+    this.#report.skipped.add(current, reason);
+    if (current.hasWrites) this.delete({ database: current.database, key: current.key });
+  }
+}

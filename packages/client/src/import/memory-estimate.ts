@@ -1,0 +1,58 @@
+import { CollectionType } from '@dcache/base';
+import { type DumpedGroup, databasePrefixBytes } from '@dcache/protocol';
+
+/** What `--max-bytes` counts for an entry besides its key and value. */
+const entryBytes = 40;
+/** A collection up to these sizes is packed into its entry. A larger one is a tree, where an item takes more. */
+const packedItems = 128;
+const packedBytes = 4_096;
+const treeItemBytes = 16;
+
+/** Estimates what one key counts in `--max-bytes`. */
+export class MemoryEstimate {
+  #keyBytes: number;
+  #items = 0;
+  #packedBytes = 0;
+  /** What a tree needs for its second order. */
+  #indexBytes = 0;
+
+  constructor(database: number, key: Uint8Array) {
+    this.#keyBytes = entryBytes + key.length + (database === 0 ? 0 : databasePrefixBytes);
+  }
+
+  get bytes(): number {
+    const isPacked = this.#items <= packedItems && this.#packedBytes <= packedBytes;
+    return this.#keyBytes + this.#packedBytes + (isPacked ? 0 : this.#items * treeItemBytes + this.#indexBytes);
+  }
+
+  addString(bytes: number): void {
+    this.#keyBytes += bytes;
+  }
+
+  /** `timedBytes` is the length of the name of a field that expires, else -1. */
+  addItem(type: CollectionType, bytes: number, timedBytes: number): void {
+    const isSorted = type === CollectionType.sortedSet;
+    this.#add(bytes + (isSorted ? 9 : type === CollectionType.hash ? 2 : 1));
+    if (isSorted) this.#indexBytes += bytes + 8 + treeItemBytes;
+    if (timedBytes >= 0) this.addItem(CollectionType.sortedSet, timedBytes, -1);
+  }
+
+  addEntry(bytes: number): void {
+    this.#add(bytes + 20);
+  }
+
+  addGroups(groups: readonly DumpedGroup[]): void {
+    this.#add(48);
+    for (const { name, consumers, pending } of groups) {
+      this.#add(name.length + 48);
+      for (const consumer of consumers) this.#add(consumer.name.length + 16);
+      // A pending entry is also in the index of its consumer.
+      for (const { consumer } of pending) for (const bytes of [33, 24]) this.#add(consumer.length + bytes);
+    }
+  }
+
+  #add(bytes: number): void {
+    this.#items++;
+    this.#packedBytes += bytes;
+  }
+}

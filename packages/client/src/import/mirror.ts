@@ -1,0 +1,172 @@
+import { databaseCount, ServerError } from '@dcache/protocol';
+import { differences, toleranceMs } from './compare.js';
+import { CopiedKeys } from './copied-keys.js';
+import type { KeyWriter } from './key-writer.js';
+import type { Report } from './report.js';
+import type { Source, SourceKey } from './source.js';
+import type { Target } from './target.js';
+import { keyCounts, pagesOf } from './wire.js';
+
+export interface MirrorOptions {
+  readonly writer: KeyWriter;
+  readonly report: Report;
+  readonly target: Target | undefined;
+  /** The only database to copy. Undefined means all. */
+  readonly database: number | undefined;
+}
+
+export interface PassOptions {
+  /** Called after each portion, with the number of keys that were read and of all keys. It may reject, to end the pass. */
+  readonly between: (read: number, total: number) => Promise<void> | void;
+  readonly isComparing?: boolean;
+}
+
+/**
+ * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last copy. So it never
+ * undoes what clients have written to the cluster otherwise, and repeating any step does no harm. (ADR 125)
+ */
+export class Mirror {
+  readonly #options: MirrorOptions;
+  readonly #copied = new CopiedKeys();
+  /** The databases that have had keys. */
+  readonly #databases = new Set<number>();
+  #libraries = new Map<string, Uint8Array>();
+  /** The number of values that were written, and of keys that were deleted. */
+  writes = 0;
+  deletions = 0;
+
+  constructor(options: MirrorOptions) {
+    this.#options = options;
+  }
+
+  /** The number of keys that the source has, as far as it is known. */
+  get size(): number {
+    return this.#copied.size;
+  }
+
+  /** Reads all keys, and deletes those that are gone. */
+  async pass(source: Source, { between, isComparing = false }: PassOptions): Promise<void> {
+    const { report, writer } = this.#options;
+    const parts: { address: string; database: number }[] = [];
+    let [read, total] = [0, 0];
+    for (const address of source.primaries)
+      for (const [database, count] of await this.#countsOf(source, address)) {
+        parts.push({ address, database });
+        total += count;
+      }
+    this.#copied.beginPass();
+    if (isComparing) report.compared = 0;
+    for (const { address, database } of parts)
+      for await (const page of source.pages(address, database))
+        for await (const keys of source.read(address, database, page)) {
+          const fresh = isComparing ? keys.filter((one) => !this.#copied.has(one) || this.#copied.isUnseen(one)) : [];
+          await this.#copy(keys, source.hasExactTimes ? 0 : toleranceMs / 2);
+          if (isComparing) await this.#compare(source, address, fresh);
+          read += keys.length;
+          await between(read, total);
+        }
+    await writer.flush();
+    if (this.#copied.hasUnseen) await this.#deleteGone(source);
+    await this.copyLibraries(source);
+  }
+
+  /** Copies these keys of all databases. */
+  async refresh(source: Source, address: string, names: readonly Uint8Array[]): Promise<void> {
+    await this.#countsOf(source, address);
+    for (const database of this.#databases)
+      for await (const keys of source.read(address, database, names)) await this.#copy(keys, 0);
+    await this.#options.writer.flush();
+  }
+
+  async copyLibraries(source: Source): Promise<void> {
+    const { writer, report, target } = this.#options;
+    const now = await source.libraries();
+    if (now instanceof ServerError) return writer.note(`functions cannot be read, if there are any: ${now.message}`);
+    for (const [name, before] of this.#libraries) {
+      const code = now.get(name);
+      if (code && Buffer.compare(code, before) === 0) continue;
+      this.#libraries.delete(name);
+      const [reply] = await target!.send([['FUNCTION', 'DELETE', name]]);
+      if (!(reply instanceof ServerError)) report.libraries--;
+    }
+    for (const [name, code] of now) if (!this.#libraries.has(name)) writer.library(code);
+    this.#libraries = now;
+    await writer.loadLibraries();
+  }
+
+  /** Reports the keys that only the cluster has. */
+  async reportOwnKeys(): Promise<void> {
+    for await (const { database, page } of this.#targetPages())
+      for (const key of page)
+        if (!this.#copied.has({ database, key }))
+          this.#options.report.different.add({ database, key }, 'only dcache has it');
+  }
+
+  /** The databases of a server that are copied, with the numbers of their keys. */
+  async #countsOf(source: Source, address: string): Promise<Map<number, number>> {
+    const { database: only, writer } = this.#options;
+    const counts = await source.keyCounts(address);
+    for (const database of counts.keys())
+      if ((only ?? database) === database) this.#databases.add(database);
+      else if (counts.delete(database))
+        writer.note(`database ${database} is not imported, because the URL ends with /${only}`);
+    return counts;
+  }
+
+  async #copy(keys: readonly SourceKey[], expiryToleranceMs: number): Promise<void> {
+    const { writer, report } = this.#options;
+    for (const one of keys) {
+      const { payload, database, key } = one;
+      if (payload instanceof ServerError) report.skipped.add(one, payload.message);
+      else if (payload === null) {
+        report.skipped.delete(one);
+        if (!this.#copied.remove(one)) continue;
+        writer.delete({ database, key });
+        this.deletions++;
+      } else {
+        const wasCopied = this.#copied.has(one);
+        // A payload ends with its checksum.
+        const sum = payload.subarray(-4).reduce((word, byte) => (word << 8) | byte, 0);
+        if (!this.#copied.note(one, sum, one.expiresAtMs, expiryToleranceMs)) continue;
+        report.skipped.delete(one);
+        if (!writer.restore(one, payload) && wasCopied) writer.delete({ database, key });
+        this.writes++;
+      }
+    }
+    await writer.advance();
+  }
+
+  async #compare(source: Source, address: string, keys: readonly SourceKey[]): Promise<void> {
+    const { writer, report, target } = this.#options;
+    const differing = async (some: readonly SourceKey[]): Promise<(readonly [SourceKey, string])[]> => {
+      await writer.flush();
+      const present = some.filter((one) => one.payload instanceof Uint8Array && !report.skipped.has(one));
+      const comparable = present.filter(({ database }) => database < databaseCount);
+      const faults = await differences(target!, comparable);
+      return comparable.flatMap((one, at) => (faults[at] ? [[one, faults[at]] as const] : []));
+    };
+    const doubtful = (await differing(keys)).map(([{ key }]) => key);
+    report.compared! += keys.filter((one) => one.payload && !report.skipped.has(one)).length;
+    // A key can have changed between the reads of the two sides.
+    for await (const again of source.read(address, keys[0]?.database ?? 0, doubtful)) {
+      await this.#copy(again, toleranceMs / 2);
+      for (const [one, fault] of await differing(again)) report.different.add(one, fault);
+    }
+  }
+
+  /** The names of keys that a pass has not seen are known only to the cluster. */
+  async #deleteGone(source: Source): Promise<void> {
+    for await (const { database, page } of this.#targetPages()) {
+      const unseen = page.filter((key) => this.#copied.isUnseen({ database, key }));
+      for await (const keys of source.read(source.primaries[0]!, database, unseen)) await this.#copy(keys, 0);
+      await this.#options.writer.flush();
+    }
+    this.#copied.removeUnseen();
+  }
+
+  async *#targetPages(): AsyncGenerator<{ readonly database: number; readonly page: readonly Uint8Array[] }> {
+    const target = this.#options.target!;
+    for (const database of keyCounts(await target.info()).keys())
+      for await (const page of pagesOf((args) => target.call(args, database))) yield { database, page };
+  }
+}

@@ -1,0 +1,105 @@
+import { fromLatin1 } from '@dcache/base';
+import { formatBytes, formatKey } from '../format.js';
+
+export interface KeyName {
+  readonly database: number;
+  readonly key: Uint8Array;
+}
+
+/** The memory of a list is bounded. Further keys are only counted. */
+const maxListed = 200_000;
+const maxNameBytes = 1_024;
+
+const idOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(key)}`;
+
+/** Keys, each with what is wrong with it. */
+export class KeyList {
+  readonly #rows = new Map<string, { readonly database: number; readonly key: string; readonly reason: string }>();
+  #unlisted = 0;
+
+  get size(): number {
+    return this.#rows.size + this.#unlisted;
+  }
+
+  add(name: KeyName, reason: string): void {
+    const key = String(formatKey(name.key.subarray(0, maxNameBytes), true));
+    if (this.#rows.size < maxListed) this.#rows.set(idOf(name), { database: name.database, key, reason });
+    else this.#unlisted++;
+  }
+
+  has(name: KeyName): boolean {
+    return this.#rows.size > 0 && this.#rows.has(idOf(name));
+  }
+
+  delete(name: KeyName): void {
+    if (this.#rows.size > 0) this.#rows.delete(idOf(name));
+  }
+
+  toJSON(): object {
+    return { count: this.size, keys: [...this.#rows.values()] };
+  }
+
+  lines(title: string): string[] {
+    if (this.size === 0) return [];
+    const rows = Array.from(this.#rows.values(), ({ database, key, reason }) => `  db ${database} ${key}: ${reason}`);
+    return [
+      `${title}: ${amount(this.size, 'key')}`,
+      ...rows,
+      ...(this.#unlisted ? [`  and ${this.#unlisted} more`] : []),
+    ];
+  }
+}
+
+export function amount(count: number, noun: string, plural = `${noun}s`): string {
+  return `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
+}
+
+/** The result of an import. */
+export class Report {
+  readonly isDryRun: boolean;
+  keys = 0;
+  expired = 0;
+  libraries = 0;
+  /** The estimate for `--max-bytes`. */
+  neededBytes = 0;
+  /** The number of keys that were compared. Undefined without a comparison. */
+  compared: number | undefined;
+  readonly skipped: KeyList = new KeyList();
+  readonly different: KeyList = new KeyList();
+  /** Losses that concern no single key. */
+  readonly problems: Set<string> = new Set();
+  /** What the user should know, although no key is missing. */
+  readonly notes: Set<string> = new Set();
+
+  constructor(isDryRun: boolean) {
+    this.isDryRun = isDryRun;
+  }
+
+  get isComplete(): boolean {
+    return this.skipped.size + this.different.size + this.problems.size === 0;
+  }
+
+  toJSON(): object {
+    const { isDryRun, isComplete, keys, expired, libraries, compared, skipped, different } = this;
+    return {
+      ...{ isDryRun, isComplete, keys, expired, libraries, neededBytes: isDryRun ? this.neededBytes : undefined },
+      ...{ compared, skipped, different, problems: [...this.problems], notes: [...this.notes] },
+    };
+  }
+
+  lines(): string[] {
+    const { isDryRun, compared, different, neededBytes } = this;
+    const content = `${amount(this.keys, 'key')} and ${amount(this.libraries, 'library', 'libraries')} of functions`;
+    const expired = this.expired > 0 ? `; ${amount(this.expired, 'key')} had expired` : '';
+    const outcome = different.size === 0 ? 'both sides are equal' : 'the sides differ';
+    return [
+      `${isDryRun ? 'would import' : 'imported'} ${content}${expired}`,
+      ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),
+      ...(compared === undefined ? [] : [`compared ${amount(compared, 'key')}: ${outcome}`]),
+      ...Array.from(this.notes, (text) => `note: ${text}`),
+      ...this.skipped.lines(isDryRun ? 'would leave out' : 'left out'),
+      ...different.lines('different'),
+      ...Array.from(this.problems, (text) => `problem: ${text}`),
+    ];
+  }
+}

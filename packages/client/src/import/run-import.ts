@@ -1,0 +1,182 @@
+import { stat } from 'node:fs/promises';
+import { json, write } from '../cli/output.js';
+import type { ImportAction } from '../command-import.js';
+import { ExitCode } from '../command-line.js';
+import { ClientError } from '../errors.js';
+import { formatBytes } from '../format.js';
+import type { TlsOptions } from '../tls.js';
+import { Display } from './display.js';
+import { Follower } from './follow.js';
+import { KeyWriter } from './key-writer.js';
+import { Mirror } from './mirror.js';
+import { readFile } from './read-file.js';
+import { amount, Report } from './report.js';
+import { Source } from './source.js';
+import type { SourceUrl } from './source-url.js';
+import { Target } from './target.js';
+import { type Info, keyCounts } from './wire.js';
+
+export interface ImportSettings {
+  readonly addresses: readonly string[];
+  readonly token: string | undefined;
+  readonly tls: TlsOptions | undefined;
+  readonly sourceTls: TlsOptions | undefined;
+  readonly timeoutMs: number;
+  readonly isJson: boolean;
+  /** Aborts when the user interrupts the program. */
+  readonly signal: AbortSignal;
+}
+
+/** A wrapper such as `npx` passes on a signal that the terminal has sent already. Within this time, they count as one. */
+const repeatedSignalMs = 500;
+
+/** Runs `dcache-client import`. Rejects with a `ClientError` or a `FileError`. */
+export async function runImport(action: ImportAction, settings: ImportSettings): Promise<ExitCode> {
+  const { isJson, signal } = settings;
+  const report = new Report(action.isDryRun);
+  ignoreRepetition(signal);
+  try {
+    using display = new Display(process.stderr, isJson);
+    using target = await openTarget(action, settings, report, display);
+    await new Import(action, settings, report, display, target).run();
+  } catch (error) {
+    if (!signal.aborted || (error !== signal.reason && (error as Error).name !== 'AbortError')) throw error;
+    throw new ClientError('aborted', action.isDryRun ? 'nothing was written' : 'the import is incomplete');
+  }
+  if (isJson) json(report);
+  else await write(process.stdout, Buffer.from(`${report.lines().join('\n')}\n`), new AbortController().signal);
+  return report.isComplete ? ExitCode.ok : ExitCode.incomplete;
+}
+
+function ignoreRepetition(signal: AbortSignal): void {
+  const ignore = (): void => {};
+  for (const name of ['SIGINT', 'SIGTERM'] as const) {
+    process.on(name, ignore);
+    signal.addEventListener('abort', () => setTimeout(() => process.off(name, ignore), repeatedSignalMs).unref());
+  }
+}
+
+/** A dry run needs no cluster. */
+async function openTarget(
+  { isDryRun }: ImportAction,
+  { addresses, token, tls, timeoutMs }: ImportSettings,
+  report: Report,
+  display: Display,
+): Promise<Target | undefined> {
+  const credentials = token === undefined ? [] : [token];
+  const access = { tls, timeoutMs, credentials, passwordAdvice: 'give a valid token with --token or --token-file' };
+  try {
+    return await Target.open(addresses, access, (text) => display.tell(text));
+  } catch (error) {
+    if (!isDryRun || !(error instanceof ClientError) || error.code !== 'unavailable') throw error;
+    report.notes.add(`no node serves Redis clients at ${addresses.join()}, so the default limits are assumed`);
+    return undefined;
+  }
+}
+
+class Import {
+  readonly #action: ImportAction;
+  readonly #settings: ImportSettings;
+  readonly #report: Report;
+  readonly #display: Display;
+  readonly #target: Target | undefined;
+  readonly #writer: KeyWriter;
+
+  constructor(action: ImportAction, settings: ImportSettings, report: Report, display: Display, target?: Target) {
+    this.#action = action;
+    this.#settings = settings;
+    this.#report = report;
+    this.#display = display;
+    this.#target = target;
+    this.#writer = new KeyWriter(report, target, !action.isDryRun);
+    // With --follow, the signal asks for the comparison, which needs the cluster.
+    if (target && !action.isFollowing) target.signal = settings.signal;
+  }
+
+  async run(): Promise<void> {
+    const { url, files, isDryRun, existing } = this.#action;
+    const before = await this.#target?.info();
+    const keys = before ? [...keyCounts(before).values()].reduce((sum, count) => sum + count, 0) : 0;
+    if (keys > 0 && existing === 'refuse') {
+      const message = `the cluster has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
+      if (!isDryRun) throw new ClientError('precondition-failed', message);
+      this.#report.notes.add(message);
+    }
+    if (url) await this.#fromServer(url);
+    else await this.#fromFiles(files);
+    if (before) await this.#checkMemory(before);
+  }
+
+  async #fromFiles(files: readonly string[]): Promise<void> {
+    const [display, writer, { signal }] = [this.#display, this.#writer, this.#settings];
+    // A damaged file changes nothing. A pipe can be read only once.
+    for (const file of this.#action.isDryRun ? [] : files)
+      if (file !== '-' && !(await stat(file).catch(() => undefined))?.isFIFO())
+        await readFile(file, new KeyWriter(new Report(true), undefined, false), { display, verb: 'checked', signal });
+      else if (this.#action.existing === 'replace')
+        throw new ClientError(
+          'bad-argument',
+          '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
+        );
+    await this.#clear();
+    for (const file of files) await readFile(file, writer, { display, verb: 'read', signal });
+    await writer.flush();
+    await writer.loadLibraries();
+  }
+
+  async #fromServer({ address, user, password: inUrl, database }: SourceUrl): Promise<void> {
+    const [display, report, writer, target] = [this.#display, this.#report, this.#writer, this.#target];
+    const { sourceTls: tls, timeoutMs, signal } = this.#settings;
+    const { isFollowing, isDryRun, maySync, existing } = this.#action;
+    const password = inUrl || (process.env['DCACHE_SOURCE_PASSWORD'] ?? '');
+    // With a name alone, as in redis://secret@host, clients take it for the password.
+    const credentials = [user, password].filter((word) => word !== '');
+    const passwordAdvice = 'give the password as in redis://user:password@host, or in DCACHE_SOURCE_PASSWORD';
+    const reconnect = (known: readonly string[]): Promise<Source> =>
+      Source.open([...new Set([address, ...known])], { tls, timeoutMs, credentials, passwordAdvice }, signal);
+    using source = await reconnect([]);
+    if (source.info.has('dcache_version') && existing === 'replace')
+      throw new ClientError('bad-argument', `${address} is a node of dcache, so --replace might delete the source`);
+    // A source that refuses to be read does so before anything is deleted.
+    for (const primary of source.primaries) {
+      await source.pages(primary, 0).next();
+      await source.read(primary, 0, [Buffer.from('dcache-import')]).next();
+    }
+    await this.#clear();
+    const mirror = new Mirror({ writer, report, target, database });
+    if (isFollowing) {
+      await new Follower({ mirror, report, display, reconnect, maySync, isMerging: existing === 'merge', signal }).run(
+        source,
+      );
+      [report.keys, report.expired] = [report.compared!, 0];
+      return;
+    }
+    const between = (read: number, total: number): void => {
+      signal.throwIfAborted();
+      display.progress(`read ${amount(read, 'key')}`, read / total);
+    };
+    await mirror.pass(source, { between });
+    if (!isDryRun)
+      report.notes.add('what clients have written to the source meanwhile may be missing; --follow copies it');
+  }
+
+  async #clear(): Promise<void> {
+    if (this.#action.isDryRun || this.#action.existing !== 'replace') return;
+    await this.#target!.call(['FLUSHALL']);
+    await this.#target!.call(['FUNCTION', 'FLUSH']);
+  }
+
+  async #checkMemory(before: Info): Promise<void> {
+    const { problems, neededBytes, isDryRun } = this.#report;
+    const maxBytes = Number(before.get('maxmemory'));
+    const freeBytes = maxBytes - (this.#action.existing === 'merge' ? Number(before.get('used_memory')) : 0);
+    if (isDryRun && maxBytes > 0 && neededBytes > freeBytes)
+      problems.add(`the cluster has room for only ${formatBytes(freeBytes)}; raise --max-bytes`);
+    if (isDryRun) return;
+    const evicted = Number((await this.#target!.info()).get('evicted_keys')) - Number(before.get('evicted_keys'));
+    if (evicted > 0)
+      problems.add(
+        `the cluster has evicted ${amount(evicted, 'key')} meanwhile; --dry-run tells how much memory it needs`,
+      );
+  }
+}

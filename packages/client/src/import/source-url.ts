@@ -1,0 +1,36 @@
+import { formatAddress, parseAddress } from '@dcache/base';
+
+/** A running Redis or Valkey. */
+export interface SourceUrl {
+  readonly address: string;
+  readonly isTls: boolean;
+  readonly user: string;
+  readonly password: string;
+  /** The only database to import. Undefined means all. */
+  readonly database: number | undefined;
+}
+
+export function isUrl(source: string): boolean {
+  return /^[a-z]+:\/\//i.test(source);
+}
+
+/** Throws a `TypeError`, whose message does not contain the password. */
+export function parseSourceUrl(text: string): SourceUrl {
+  try {
+    const { protocol, hostname, port, username, password, pathname, search, hash } = new URL(text);
+    const [, secure] = /^(?:redis|valkey)(s?):$/.exec(protocol)!;
+    const [, database] = /^(?:\/(\d{1,9})?)?$/.exec(pathname + search + hash)!;
+    const address = parseAddress(`${hostname}:${port || 6379}`)!;
+    return {
+      address: formatAddress(address.host, address.port),
+      isTls: secure === 's',
+      user: decodeURIComponent(username),
+      password: decodeURIComponent(password),
+      database: database === undefined ? undefined : Number(database),
+    };
+  } catch {
+    throw new TypeError(
+      'the source is not a valid URL; it takes redis://[[user]:password@]host[:port][/database], or rediss:// for TLS, with percent-encoding in the password',
+    );
+  }
+}

@@ -1,0 +1,35 @@
+import { ServerError } from '@dcache/protocol';
+import type { Changes, Feed } from './changes.js';
+import type { Source } from './source.js';
+import { listOf, textOf } from './wire.js';
+
+/** Learns of changed keys as a cache of a client does. This needs Redis 6, and no right of an administrator. Returns a refusal. */
+export async function trackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
+  const wire = await source.connect(address);
+  wire.takeMessage = (reply) => {
+    const [kind, , keys] = listOf(reply);
+    if (textOf(kind) !== 'message') return false;
+    // A message without keys follows FLUSHALL and FLUSHDB.
+    if (!Array.isArray(keys)) changes.needsPass = true;
+    for (const key of listOf(keys)) changes.add(address, key as Uint8Array);
+    return true;
+  };
+  let [reply] = await wire.send([['CLIENT', 'ID']]);
+  for (const args of [
+    ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'REDIRECT', textOf(reply)],
+    ['SUBSCRIBE', '__redis__:invalidate'],
+  ])
+    if (!(reply instanceof ServerError)) [reply] = await wire.send([args]);
+  if (reply instanceof ServerError) {
+    wire.close();
+    return reply;
+  }
+  // What has changed without a connection is unknown.
+  changes.needsPass = true;
+  return {
+    catchUp: async () => {
+      await wire.call('PING');
+    },
+    close: () => wire.close(),
+  };
+}

@@ -1,0 +1,50 @@
+import { CollectionType, type Item } from '@dcache/base';
+import { type DumpedEntry, idText, type StreamEnd } from '@dcache/protocol';
+import type { Write } from './batches.js';
+
+/*
+ * The commands that create a collection piece by piece. Each piece has the same effect if it is sent twice.
+ */
+
+/** `before` is the number of items in earlier pieces. */
+export function itemWrites(key: Uint8Array, type: CollectionType, items: readonly Item[], before: number): Write[] {
+  const args: (string | Uint8Array)[] = [commandOf(type), key];
+  const writes: Write[] = [type === CollectionType.list ? { args, expects: before + items.length } : { args }];
+  if (type === CollectionType.list && before > 0) writes.unshift({ args: ['LTRIM', key, '0', String(before - 1)] });
+  for (const { member, value, score } of items) {
+    if (type === CollectionType.sortedSet) args.push(String(score).replace('Infinity', 'inf'));
+    if (type !== CollectionType.list) args.push(member);
+    if (type === CollectionType.list || type === CollectionType.hash) args.push(value);
+    if (type === CollectionType.hash && score !== 0)
+      writes.push({ args: ['HPEXPIREAT', key, String(score), 'FIELDS', '1', member] });
+  }
+  return writes;
+}
+
+function commandOf(type: CollectionType): string {
+  if (type === CollectionType.list) return 'RPUSH';
+  if (type === CollectionType.hash) return 'HSET';
+  return type === CollectionType.set ? 'SADD' : 'ZADD';
+}
+
+export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write {
+  return { args: ['XADD', key, idText(id), ...fields], repeated: /equal or smaller/ };
+}
+
+/** The groups and counters of a stream that has `length` entries. */
+export function* streamEndWrites(key: Uint8Array, { about, groups }: StreamEnd, length: number): Generator<Write> {
+  // Creates a stream without entries.
+  if (length === 0) yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], repeated: /equal or smaller/ };
+  yield { args: ['XLEN', key], expects: length };
+  const counters = ['ENTRIESADDED', String(about.added), 'MAXDELETEDID', idText(about.highestDeletedId)];
+  yield { args: ['XSETID', key, idText(about.lastId), ...counters] };
+  for (const { name, lastId, read, consumers, pending } of groups) {
+    const position = [idText(lastId), 'ENTRIESREAD', String(read ?? -1)];
+    yield { args: ['XGROUP', 'CREATE', key, name, ...position], repeated: /^BUSYGROUP/ };
+    for (const consumer of consumers) yield { args: ['XGROUP', 'CREATECONSUMER', key, name, consumer.name] };
+    for (const { id, consumer, deliveredMs, deliveries } of pending) {
+      const delivery = ['TIME', String(deliveredMs), 'RETRYCOUNT', String(deliveries)];
+      yield { args: ['XCLAIM', key, name, consumer, '0', idText(id), ...delivery, 'FORCE', 'JUSTID'] };
+    }
+  }
+}

@@ -1,0 +1,74 @@
+import { CollectionType, fromLatin1, type Item } from '@dcache/base';
+import { crc64 } from './crc64.js';
+import { FileMark } from './file-reader.js';
+import { skipKeyMetadata } from './foreign-values.js';
+import { counted, PayloadError, PayloadReader } from './payload-reader.js';
+import type { DumpedEntry, StreamEnd } from './stream-reader.js';
+import { openValue, type ValuePart, valkeyVersion } from './value-reader.js';
+
+/*
+ * The format of DUMP: the type and the value as in the files of Redis, the version of the format, and a checksum.
+ *
+ *   type:u8 | value | version:u16 | crc64:u64
+ *
+ * Later versions add types, and leave the others as they are. So every version is accepted, and the type decides.
+ */
+
+export interface DumpedStream extends StreamEnd {
+  readonly entries: readonly DumpedEntry[];
+}
+
+/** A whole value. See `ValuePart`. */
+export type Dumped =
+  | { readonly value: Uint8Array }
+  | { readonly stream: DumpedStream }
+  | { readonly collection: CollectionType; readonly items: readonly Item[] };
+
+const templates = new Map<number, never>();
+
+/** Opens what `sealed` or Redis has returned. Undefined if the checksum is wrong. */
+export function opened(payload: Uint8Array): PayloadReader | undefined {
+  if (payload.length < 11) return undefined;
+  const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.length);
+  const sum = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(bytes.length - 8, true);
+  return sum === crc64(bytes.subarray(0, -8)) ? new PayloadReader(bytes.subarray(0, -10)) : undefined;
+}
+
+/** Calls `visit` with each part of a dumped value. Returns false if the checksum is wrong. Throws a `PayloadError`. */
+export function visitDump(payload: Uint8Array, visit: (part: ValuePart) => void): boolean {
+  const reader = opened(payload);
+  if (!reader) return false;
+  const isValkey = payload.at(-10)! + 256 * payload.at(-9)! >= valkeyVersion;
+  let type = reader.u8();
+  if (type === FileMark.keyMetadata && !isValkey) {
+    skipKeyMetadata(reader);
+    type = reader.u8();
+  }
+  const steps = openValue(reader, type, { isValkey, templates });
+  for (let step = 0; step < steps.count; step++) visit(counted(steps.read(reader, step)));
+  if (!reader.isAtEnd) throw new PayloadError('there are bytes after the value');
+  return true;
+}
+
+/** Reads what DUMP of this server, Redis or Valkey has returned. Undefined if the checksum is wrong. Throws a `PayloadError`. */
+export function readDump(payload: Uint8Array): Dumped | undefined {
+  const items: Item[] = [];
+  const entries: DumpedEntry[] = [];
+  let dumped = undefined as Dumped | undefined;
+  const isIntact = visitDump(payload, (part) => {
+    if ('foreign' in part) throw new PayloadError(`${part.foreign} is not supported`);
+    if ('value' in part) dumped = part;
+    else if ('end' in part) dumped = { stream: { ...part.end, entries } };
+    else if ('entries' in part) for (const entry of part.entries) entries.push(entry);
+    else {
+      dumped ??= { collection: part.collection, items };
+      for (const one of part.items) items.push(one);
+    }
+  });
+  if (!isIntact) return undefined;
+  if (!dumped || ('items' in dumped && items.length === 0)) throw new PayloadError('an empty collection');
+  const hasMembers = 'items' in dumped && dumped.collection !== CollectionType.list;
+  if (hasMembers && new Set(items.map(({ member }) => fromLatin1(member))).size < items.length)
+    throw new PayloadError('a member occurs twice');
+  return dumped;
+}

@@ -1,0 +1,185 @@
+import { concatBytes, fromLatin1 } from '@dcache/base';
+import { crc64 } from './crc64.js';
+import { skipKeyMetadata, skipModule } from './foreign-values.js';
+import { maxStringBytes, PayloadError, PayloadReader } from './payload-reader.js';
+import { expiryOf, openValue, type ValuePart, type ValueSteps } from './value-reader.js';
+
+/*
+ * An RDB file. Types and values are those of DUMP.
+ *
+ *   file     ("REDIS" | version:4 digits, or "VALKEY" | version:3 digits) | record* | 0xff | crc64:u64, since version 5
+ *   record   type:u8 | key:string | value, or one of the following marks and its data
+ */
+export const FileMark = {
+  template: 0xf2,
+  /** In Valkey: the slots that a node is receiving. */
+  keyMetadata: 0xf3,
+  slotSizes: 0xf4,
+  library: 0xf5,
+  module: 0xf7,
+  idleTime: 0xf8,
+  frequency: 0xf9,
+  about: 0xfa,
+  sizes: 0xfb,
+  expiry: 0xfc,
+  expirySeconds: 0xfd,
+  database: 0xfe,
+  end: 0xff,
+} as const;
+
+export interface KeyHead {
+  readonly database: number;
+  readonly key: Uint8Array;
+  /** 0 means never. */
+  readonly expiresAtMs: number;
+}
+
+/** Receives the content of a file. The bytes that it gets stay valid. */
+export interface FileVisitor {
+  begin(head: KeyHead): void;
+  add(part: ValuePart): void;
+  end(): void;
+  library(code: Uint8Array): void;
+  /** Something that is no key and does not exist here. */
+  note(text: string): void;
+}
+
+/** `redis-cli --rdb -` leaves the end mark of replication behind the file. */
+const replicationMark = /^[0-9a-f]{0,40}$/;
+
+/** Reads an RDB file from chunks of any size. It holds one step of a value at a time, such as a field of a hash. */
+export class RdbFileReader {
+  readonly #visitor: FileVisitor;
+  readonly #context = { isValkey: false, templates: new Map<number, readonly Uint8Array[]>() };
+  readonly #run = this.#file();
+  #bytes: Uint8Array = new Uint8Array();
+  #reader = new PayloadReader(this.#bytes);
+  /** Chunks that wait until `#neededBytes` have arrived. */
+  #later: Uint8Array[] = [];
+  #neededBytes = 0;
+  /** The length and the checksum of all that precedes `#bytes`. */
+  #offset = 0;
+  #sum = 0n;
+  #isComplete = false;
+  #database = 0;
+  #expiresAtMs = 0;
+
+  constructor(visitor: FileVisitor) {
+    this.#visitor = visitor;
+  }
+
+  /** The number of bytes that were understood. */
+  get position(): number {
+    return this.#offset + this.#reader.position;
+  }
+
+  /** Throws a `PayloadError`. */
+  push(chunk: Uint8Array): void {
+    this.#later.push(chunk);
+    this.#neededBytes -= chunk.length;
+    if (this.#neededBytes <= 0) this.#resume();
+  }
+
+  /** Throws a `PayloadError` unless the file is complete. */
+  finish(): void {
+    this.#resume();
+    if (!this.#isComplete) throw new PayloadError(this.position === 0 ? 'it is no RDB file' : 'it ends too early');
+  }
+
+  #resume(): void {
+    const { position } = this.#reader;
+    this.#sum = crc64(this.#bytes.subarray(0, position), this.#sum);
+    this.#offset += position;
+    const all = concatBytes([this.#bytes.subarray(position), ...this.#later]);
+    this.#bytes = new Uint8Array(all.buffer, all.byteOffset, all.length);
+    this.#reader = new PayloadReader(this.#bytes);
+    this.#later = [];
+    this.#run.next();
+  }
+
+  /** Calls `read` until it has enough bytes. So `read` must read everything before it has an effect. */
+  *#step<Result>(read: (reader: PayloadReader) => Result): Generator<undefined, Result> {
+    for (;;) {
+      const reader = this.#reader;
+      const { position } = reader;
+      try {
+        return read(reader);
+      } catch (error) {
+        if (reader.missingBytes === 0) throw error;
+      }
+      const heldBytes = this.#bytes.length - position;
+      if (heldBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value has more than 1 GiB');
+      // The bytes at least double, so that the repetitions take linear time.
+      this.#neededBytes = Math.max(reader.missingBytes, heldBytes);
+      this.#reader = new PayloadReader(this.#bytes);
+      this.#reader.take(position);
+      yield;
+    }
+  }
+
+  *#file(): Generator<undefined, void> {
+    const version = yield* this.#step((reader) => this.#header(reader));
+    const record = (reader: PayloadReader): ValueSteps | boolean => this.#record(reader);
+    for (let steps = yield* this.#step(record); steps; steps = yield* this.#step(record)) {
+      if (steps === true) continue;
+      const { count, read } = steps;
+      for (let at = 0; at < count; at++) this.#visitor.add(yield* this.#step((reader) => read(reader, at)));
+      this.#visitor.end();
+    }
+    const sum = crc64(this.#reader.since(0), this.#sum);
+    const stored = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
+    // With `rdbchecksum no`, it is 0.
+    if (stored !== 0n && stored !== sum) throw new PayloadError('its checksum is wrong');
+    this.#isComplete = true;
+    for (; replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41))); ) yield;
+    throw new PayloadError('more follows its end, as in an append-only file; save an RDB file with BGSAVE');
+  }
+
+  #header(reader: PayloadReader): number {
+    const [, redis, valkey] = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(fromLatin1(reader.take(9))) ?? [];
+    if (redis === undefined && valkey === undefined) throw new PayloadError('it is no RDB file');
+    this.#context.isValkey = valkey !== undefined;
+    return Number(redis ?? valkey);
+  }
+
+  /** Returns the steps of a key's value, true after another record, and false at the end. */
+  #record(reader: PayloadReader): ValueSteps | boolean {
+    const type = reader.u8();
+    if (type === FileMark.end) return false;
+    if (type >= 0xf0) {
+      this.#mark(reader, type);
+      return true;
+    }
+    const key = reader.string();
+    const steps = openValue(reader, type, this.#context);
+    this.#visitor.begin({ database: this.#database, key, expiresAtMs: this.#expiresAtMs });
+    this.#expiresAtMs = 0;
+    return steps;
+  }
+
+  #mark(reader: PayloadReader, mark: number): void {
+    const { isValkey, templates } = this.#context;
+    if (mark === FileMark.expiry) this.#expiresAtMs = expiryOf(reader.integer(8));
+    else if (mark === FileMark.expirySeconds) this.#expiresAtMs = expiryOf(1_000 * reader.unsigned(4));
+    else if (mark === FileMark.database) this.#database = reader.length();
+    else if (mark === FileMark.library) this.#visitor.library(reader.string());
+    else if (mark === FileMark.frequency) reader.u8();
+    else if (mark === FileMark.idleTime) reader.wideLength();
+    else if (mark === FileMark.about) for (let left = 2; left > 0; left--) reader.string();
+    else if (mark === FileMark.sizes || mark === FileMark.slotSizes)
+      for (let left = mark === FileMark.sizes ? 2 : 3; left > 0; left--) reader.wideLength();
+    else if (mark === FileMark.module)
+      this.#visitor.note(`the state of the module type ${skipModule(reader)}, such as indexes, is not imported`);
+    else if (mark === FileMark.template && !isValkey)
+      templates.set(
+        reader.length(),
+        reader.many(() => reader.string().slice()),
+      );
+    else if (mark !== FileMark.keyMetadata) throw new PayloadError(`records of the kind ${mark} are not supported`);
+    else if (isValkey) throw new PayloadError('it was saved while slots were moving; save it again afterwards');
+    else {
+      skipKeyMetadata(reader);
+      this.#visitor.note('what modules have attached to keys is not imported');
+    }
+  }
+}

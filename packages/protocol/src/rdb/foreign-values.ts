@@ -1,0 +1,37 @@
+import { PayloadError, type PayloadReader } from './payload-reader.js';
+
+/*
+ * Values that do not exist here. They are read only to find their end and to name them.
+ */
+
+const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+
+/** Skips the data of a module, and returns the name of its type. The id has nine letters of 6 bits, and a version of 10. */
+export function skipModule(reader: PayloadReader): string {
+  const id = reader.wideLength();
+  skipFields(reader);
+  return Array.from({ length: 9 }, (_, at) => letters[Number((id >> BigInt(58 - 6 * at)) & 63n)]).join('');
+}
+
+/** Each field follows its kind: 1 and 2 for integers, 3 for a float, 4 for a double and 5 for a string. 0 ends them. */
+function skipFields(reader: PayloadReader): void {
+  for (let kind = reader.length(); kind !== 0; kind = reader.length()) {
+    if (kind <= 2) reader.wideLength();
+    else if (kind <= 4) reader.take(kind === 3 ? 4 : 8);
+    else if (kind === 5) reader.string();
+    else throw new PayloadError(`a field of a module with the kind ${kind}`);
+  }
+}
+
+/** What modules attach to a key, since Redis 8.6: count | count x (class:4 bytes | fields) */
+export function skipKeyMetadata(reader: PayloadReader): void {
+  reader.many(() => [reader.take(4), skipFields(reader)]);
+}
+
+/** An element of an array of Redis 8.8: index | kind | 8 bytes for the kinds 1 and 2, else a string */
+export function skipArrayElement(reader: PayloadReader): void {
+  reader.wideLength();
+  const kind = reader.length();
+  if (kind === 1 || kind === 2) reader.take(8);
+  else reader.string();
+}

@@ -1,0 +1,195 @@
+import { fromLatin1 } from '@dcache/base';
+import { idOf, msOf, type StreamId, sequenceOf } from '../stream-id.js';
+import { listpack } from './packed-lists.js';
+import { PayloadError, PayloadReader } from './payload-reader.js';
+
+/*
+ * A dumped stream. Numbers are lengths (see `payload-writer.ts`), and ids are two of them, unless something else is given:
+ *
+ *   count | count x (first id:string of 16 bytes | entries:string)
+ *   entries | last id | first id | highest deleted id | entries added
+ *   count | count x group
+ *   group      name:string | last id | entries read | count | count x pending | count x consumer
+ *   pending    id:16 bytes | delivered:u64 | deliveries
+ *   consumer   name:string | last seen:u64 | count | count x id:16 bytes
+ *
+ * Before Redis 7.0, the first id, the highest deleted id, and the entries added and read are missing. The entries of a node are a
+ * listpack. It begins with their fields, which entries with the same ones do not repeat:
+ *
+ *   entries | deleted entries | count | count x field | 0
+ *   flags | difference of the id:2 x integer | count | count x (field | value) | number of elements
+ *   flags | difference of the id:2 x integer | count x value | number of elements                    with `sameFields`
+ */
+
+/**
+ * The types in Redis 5 to 6.2, in 7.0, and in 7.2, where a consumer also has the time of its last success. Redis 8.6 appends the ids
+ * that producers have used, and 8.8 appends to each group its pending entries without a consumer: `count | count x id:16 bytes`.
+ */
+export const streamTypes = { old: 15, current: 19, withActivity: 21, withProducers: 26, withReleased: 27 } as const;
+const deleted = 1;
+export const sameFields = 2;
+
+export interface DumpedEntry {
+  readonly id: StreamId;
+  /** Fields and values in turns. */
+  readonly fields: readonly Uint8Array[];
+}
+
+type Pending = Readonly<{ id: StreamId; consumer: Uint8Array; deliveredMs: number; deliveries: number }>;
+type Consumer = Readonly<{ name: Uint8Array; seenMs: number; activeMs: number | undefined }>;
+
+export interface DumpedGroup {
+  readonly name: Uint8Array;
+  readonly lastId: StreamId;
+  /** The number of entries that it has read. Undefined if this is unknown. */
+  readonly read: number | undefined;
+  readonly pending: readonly Pending[];
+  readonly consumers: readonly Consumer[];
+}
+
+/** What follows the entries. */
+export interface StreamEnd {
+  readonly about: { readonly lastId: StreamId; readonly highestDeletedId: StreamId; readonly added: number };
+  readonly groups: readonly DumpedGroup[];
+  /** Whether the stream remembers ids of `XADD … IDMP`, which do not exist here. */
+  readonly hasProducers: boolean;
+}
+
+/** `raw` contains the bytes that were read for it. */
+export type StreamPart =
+  | { readonly entries: readonly DumpedEntry[]; readonly raw: Uint8Array }
+  | { readonly end: StreamEnd; readonly type: number; readonly raw: Uint8Array };
+
+/** Reads the nodes of a stream, then its end. A call that throws a `PayloadError` can be repeated with more bytes. */
+export class StreamReader {
+  readonly #type: number;
+  #length = 0;
+  #firstId = 0n;
+  #topId = -1n;
+
+  constructor(type: number) {
+    this.#type = type;
+  }
+
+  node(reader: PayloadReader): StreamPart {
+    const start = reader.position;
+    const entries = readNode(reader);
+    for (const { id } of entries) {
+      if (id <= this.#topId) throw new PayloadError('ids without order');
+      if (this.#length++ === 0) this.#firstId = id;
+      this.#topId = id;
+    }
+    return { entries, raw: reader.since(start) };
+  }
+
+  end(reader: PayloadReader): StreamPart {
+    const [start, type] = [reader.position, this.#type];
+    const isOld = type === streamTypes.old;
+    if (reader.length() !== this.#length) throw new PayloadError('another number of entries');
+    const lastId = readId(reader);
+    if (this.#topId > lastId) throw new PayloadError('an entry behind the last id');
+    if (!isOld) readId(reader);
+    const highestDeletedId = isOld ? 0n : readId(reader);
+    const about = { lastId, highestDeletedId, added: isOld ? this.#length : reader.length() };
+    const groups = reader.many((): DumpedGroup => {
+      const [name, last] = [reader.string(), readId(reader)];
+      const read = isOld ? this.#estimated(lastId, last) : knownOf(reader.wideLength());
+      return { name, lastId: last, read, ...readConsumers(reader, type) };
+    });
+    if (new Set(groups.map(({ name }) => fromLatin1(name))).size < groups.length)
+      throw new PayloadError('a group twice');
+    const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
+    return { end: { about, groups, hasProducers }, type, raw: reader.since(start) };
+  }
+
+  /**
+   * How many entries a group has read if the id `start` was the last one. Undefined if this is unknown: entries may have been deleted,
+   * so the number is certain only at the beginning and at the end of the stream.
+   */
+  #estimated(last: StreamId, start: StreamId): number | undefined {
+    if (this.#length === 0 || start < this.#firstId) return 0;
+    if (start === last) return this.#length;
+    return start === this.#firstId ? 1 : undefined;
+  }
+}
+
+const readId = (reader: PayloadReader): StreamId => idOf(reader.wideLength(), reader.wideLength());
+const readRawId = (reader: PayloadReader): StreamId => idOf(reader.wide(), reader.wide());
+
+/** `duration | size | count | count x (producer:string | count | count x (its id:string | id)) | added | duplicates` */
+function countProducers(reader: PayloadReader): number {
+  // These have the form of an id: two lengths.
+  readId(reader);
+  const { length } = reader.many(() => [reader.string(), reader.many(() => [reader.string(), readId(reader)])]);
+  readId(reader);
+  return length;
+}
+
+function readNode(reader: PayloadReader): readonly DumpedEntry[] {
+  const key = reader.string();
+  if (key.length !== 16) throw new PayloadError('an id with a wrong length');
+  const first = readRawId(new PayloadReader(key));
+  const elements = listpack(reader.part()).values();
+  const next = (): Uint8Array => {
+    const { done, value } = elements.next();
+    if (done) throw new PayloadError('an entry ends too early');
+    return value;
+  };
+  const integer = (): bigint => {
+    const text = fromLatin1(next());
+    if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('a string instead of a number');
+    return BigInt(text);
+  };
+  const some = (count: bigint): Uint8Array[] => {
+    const found: Uint8Array[] = [];
+    for (let left = count; left > 0n; left--) found.push(next());
+    return found;
+  };
+  const count = integer() + integer();
+  const names = some(integer());
+  integer();
+  const entries: DumpedEntry[] = [];
+  for (let left = count; left > 0n; left--) {
+    const flags = Number(integer());
+    const [ms, sequence] = [msOf(first) + integer(), sequenceOf(first) + integer()];
+    const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
+    const fields = (flags & sameFields) === 0 ? some(2n * integer()) : names.flatMap((name) => [name, next()]);
+    integer();
+    if ((flags & deleted) === 0) entries.push({ id, fields });
+  }
+  if (!elements.next().done) throw new PayloadError('there are elements after the entries');
+  return entries;
+}
+
+function readConsumers(reader: PayloadReader, type: number): Pick<DumpedGroup, 'pending' | 'consumers'> {
+  const times = new Map(
+    reader.many(() => [readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }] as const),
+  );
+  const pending: Pending[] = [];
+  const readOwned = (consumer: Uint8Array): number =>
+    reader.many(() => {
+      const id = readRawId(reader);
+      const time = times.get(id);
+      if (!time) throw new PayloadError('a consumer with an entry that is not pending');
+      times.delete(id);
+      pending.push({ id, consumer, ...time });
+    }).length;
+  const consumers = reader.many((): Consumer => {
+    const [name, seenMs] = [reader.string(), reader.time()];
+    // -1 means never.
+    const active = type >= streamTypes.withActivity ? Number(reader.integer(8)) : seenMs;
+    readOwned(name);
+    return { name, seenMs, activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined };
+  });
+  // A consumer without a name gets these. Others can claim them at once, because their time is 0.
+  const nobody = new Uint8Array();
+  const hasReleased = type >= streamTypes.withReleased && readOwned(nobody) > 0;
+  if (hasReleased && consumers.every((one) => one.name.length > 0))
+    consumers.push({ name: nobody, seenMs: 0, activeMs: undefined });
+  if (times.size > 0) throw new PayloadError('a pending entry without a consumer');
+  return { pending, consumers };
+}
+
+function knownOf(read: bigint): number | undefined {
+  return read > Number.MAX_SAFE_INTEGER ? undefined : Number(read);
+}

@@ -1,0 +1,207 @@
+import { CollectionType, fromLatin1, type Item, item } from '@dcache/base';
+import { parseDouble } from '../resp/double.js';
+import { skipArrayElement, skipModule } from './foreign-values.js';
+import { intset, listpack, ziplist, zipmap } from './packed-lists.js';
+import { PayloadError, type PayloadReader } from './payload-reader.js';
+import { type StreamPart, StreamReader, streamTypes } from './stream-reader.js';
+
+/** The types that this server writes. Redis reads them, although it packs small collections itself. */
+export const ValueType = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, timedHash: 24 } as const;
+
+/**
+ * A value, or a piece of it. The elements of a list are the values of its items. The score of a field is its expiry time, or 0.
+ * `foreign` describes a value that does not exist here.
+ */
+export type ValuePart =
+  | { readonly value: Uint8Array }
+  | { readonly collection: CollectionType; readonly items: readonly Item[] }
+  | StreamPart
+  | { readonly foreign: string };
+
+/** A value is read in steps, so that a large one needs little memory. A step that throws can be repeated with more bytes. */
+export interface ValueSteps {
+  readonly count: number;
+  read(reader: PayloadReader, step: number): ValuePart;
+}
+
+/** What a value needs of the file or payload around it. */
+export interface ValueContext {
+  /** Valkey 9 and Redis give the types from 22 on different meanings. */
+  readonly isValkey: boolean;
+  /** Since Redis 8.10, hashes of a file can share the names of their fields. */
+  readonly templates: ReadonlyMap<number, readonly Uint8Array[]>;
+}
+
+/** The first version of the format that belongs to Valkey. */
+export const valkeyVersion = 80;
+
+type Read = (reader: PayloadReader) => ValuePart;
+
+const once = (read: Read): ValueSteps => ({ count: 1, read });
+const aString = once((reader) => ({ value: reader.string() }));
+
+/** Values that begin with the number of their steps. */
+const repeated: Readonly<Record<number, Read>> = {
+  [ValueType.list]: (reader) => listOf([reader.string()]),
+  [ValueType.set]: (reader) => setOf([reader.string()]),
+  3: (reader) => sortedSetOf([item(reader.string(), undefined, oldScore(reader))]),
+  [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
+  [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
+  14: (reader) => listOf(ziplist(reader.part())),
+  // Each node is one long element, or several that are packed.
+  18: (reader) => listOf(reader.length() === 1 ? [reader.string()] : listpack(reader.part())),
+};
+
+/** Values of one step. */
+const whole: Readonly<Record<number, Read>> = {
+  7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
+  9: (reader) => hashOf(paired(zipmap(reader.part()))),
+  10: (reader) => listOf(ziplist(reader.part())),
+  11: (reader) => setOf(intset(reader.part())),
+  12: (reader) => sortedSetOf(scored(ziplist(reader.part()))),
+  13: (reader) => hashOf(paired(ziplist(reader.part()))),
+  16: (reader) => hashOf(paired(listpack(reader.part()))),
+  17: (reader) => sortedSetOf(scored(listpack(reader.part()))),
+  20: (reader) => setOf(listpack(reader.part())),
+};
+
+/** Reads the beginning of a value of this type. Throws a `PayloadError`. */
+export function openValue(reader: PayloadReader, type: number, context: ValueContext): ValueSteps {
+  if (type === ValueType.string) return aString;
+  if (repeated[type]) return { count: reader.length(), read: repeated[type] };
+  if (whole[type]) return once(whole[type]);
+  const steps = context.isValkey && type >= 22 ? ofValkey(reader, type) : ofRedis(reader, type, context);
+  if (!steps) throw new PayloadError(`values of the type ${type} are not supported`);
+  return steps;
+}
+
+function ofValkey(header: PayloadReader, type: number): ValueSteps | undefined {
+  if (type !== 22) return undefined;
+  // -1 means never.
+  const timeOf = (time: bigint): number => (time === -1n ? 0 : expiryOf(time));
+  return {
+    count: header.length(),
+    read: (reader) => hashOf([item(reader.string(), reader.string(), timeOf(reader.integer(8)))]),
+  };
+}
+
+function ofRedis(header: PayloadReader, type: number, { templates }: ValueContext): ValueSteps | undefined {
+  const template = (id: number): readonly Uint8Array[] => {
+    const fields = templates.get(id);
+    if (!fields) throw new PayloadError(`a hash with the unknown template ${id}`);
+    return fields;
+  };
+  switch (type) {
+    case streamTypes.old:
+    case streamTypes.current:
+    case streamTypes.withActivity:
+    case streamTypes.withProducers:
+    case streamTypes.withReleased: {
+      const [stream, nodes] = [new StreamReader(type), header.length()];
+      return { count: nodes + 1, read: (reader, step) => (step < nodes ? stream.node(reader) : stream.end(reader)) };
+    }
+    // 22 and 23 are from previews of Redis 7.4, which do not begin with the earliest time.
+    case 22:
+    case ValueType.timedHash: {
+      const firstMs = type === 22 ? 1 : header.time();
+      const read: Read = (reader) => {
+        const offset = reader.length();
+        return hashOf([item(reader.string(), reader.string(), offset === 0 ? 0 : expiryOf(firstMs + offset - 1))]);
+      };
+      return { count: header.length(), read };
+    }
+    case 23:
+    case 25:
+      if (type === 25) header.take(8);
+      return once((reader) => hashOf(timed(listpack(reader.part()))));
+    case 28: {
+      const count = header.length();
+      // The place of the next insertion.
+      if (header.length() === 1) header.wideLength();
+      const read: Read = (reader) => {
+        skipArrayElement(reader);
+        return { foreign: 'an array' };
+      };
+      return { count, read };
+    }
+    // Hashes with a template. 29 and 31 contain it, and the others have its id. A listpack of values begins with the id.
+    case 29:
+    case 30: {
+      const own = type === 29 ? ownTemplate(header) : undefined;
+      return once((reader) => {
+        const [id, ...values] = listpack(reader.part());
+        const fields = own ?? template(integerOf(id));
+        if (values.length !== fields.length) throw new PayloadError('a hash that does not fit its template');
+        return hashOf(fields.map((field, at) => item(field, values[at]!)));
+      });
+    }
+    case 31:
+    case 32: {
+      const fields = type === 31 ? ownTemplate(header) : template(header.length());
+      return { count: fields.length, read: (reader, step) => hashOf([item(fields[step]!, reader.string())]) };
+    }
+    default:
+      return undefined;
+  }
+}
+
+function ownTemplate(reader: PayloadReader): readonly Uint8Array[] {
+  return reader.length() === 0 ? listpack(reader.part()) : reader.many(() => reader.string());
+}
+
+/** An expiry time as it is stored here: exact, and never 0. */
+export function expiryOf(timeMs: bigint | number): number {
+  return Math.max(1, Math.min(Number(timeMs), Number.MAX_SAFE_INTEGER));
+}
+
+function listOf(elements: readonly Uint8Array[]): ValuePart {
+  return { collection: CollectionType.list, items: elements.map((element) => item(element, element)) };
+}
+
+function setOf(members: readonly Uint8Array[]): ValuePart {
+  return { collection: CollectionType.set, items: members.map((member) => item(member)) };
+}
+
+function hashOf(items: readonly Item[]): ValuePart {
+  return { collection: CollectionType.hash, items };
+}
+
+function sortedSetOf(items: readonly Item[]): ValuePart {
+  if (items.some(({ score }) => Number.isNaN(score))) throw new PayloadError('a score that is no number');
+  return { collection: CollectionType.sortedSet, items };
+}
+
+function paired(elements: readonly Uint8Array[]): readonly Item[] {
+  if (elements.length % 2 !== 0) throw new PayloadError('a field without a value');
+  return Array.from({ length: elements.length / 2 }, (_, at) => item(elements[2 * at]!, elements[2 * at + 1]!));
+}
+
+/** Each field has its value and its time, which is 0 if it does not expire. */
+function timed(elements: readonly Uint8Array[]): readonly Item[] {
+  if (elements.length % 3 !== 0) throw new PayloadError('a field without a time');
+  return Array.from({ length: elements.length / 3 }, (_, at) =>
+    item(elements[3 * at]!, elements[3 * at + 1]!, integerOf(elements[3 * at + 2])),
+  );
+}
+
+function integerOf(element: Uint8Array | undefined): number {
+  const text = element ? fromLatin1(element) : '';
+  if (!/^\d{1,15}$/.test(text)) throw new PayloadError('a string instead of a number');
+  return Number(text);
+}
+
+function scored(elements: readonly Uint8Array[]): readonly Item[] {
+  return paired(elements).map(({ member, value }) => item(member, undefined, scoreOf(value)));
+}
+
+function scoreOf(text: Uint8Array): number {
+  return parseDouble(fromLatin1(text)) ?? Number.NaN;
+}
+
+/** Scores of Redis 3 and earlier: a text after its length, or one of three numbers for those without digits. */
+function oldScore(reader: PayloadReader): number {
+  const length = reader.u8();
+  if (length === 253) return Number.NaN;
+  if (length > 253) return length === 254 ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
+  return scoreOf(reader.take(length));
+}

@@ -1,0 +1,37 @@
+import {
+  type nullArray,
+  type RespBigNumber,
+  type RespDouble,
+  RespError,
+  type RespMap,
+  type RespReply,
+  type RespSet,
+  RespSimple,
+  type RespVerbatim,
+} from './reply.js';
+
+/** The types that only RESP3 has. Their elements are replies for clients already. */
+export type ServerReply3 = boolean | RespBigNumber | RespDouble | RespMap | RespSet | RespVerbatim;
+
+/** A reply of a server that speaks Redis. Bulk strings are bytes, simple strings are text. */
+export type ServerReply =
+  | Uint8Array
+  | string
+  | number
+  | bigint
+  | null
+  | typeof nullArray
+  | ServerError
+  | ServerReply3
+  | readonly ServerReply[];
+export type RequestArguments = readonly (string | Uint8Array)[];
+
+/** Converts such a reply to one for a client. */
+export function toReply(reply: ServerReply): RespReply {
+  if (reply === null) return undefined;
+  if (typeof reply === 'string') return new RespSimple(reply);
+  return Array.isArray(reply) ? reply.map(toReply) : (reply as RespReply);
+}
+
+/** An error reply, in the words of the server. Its first word is the code. */
+export class ServerError extends RespError {}

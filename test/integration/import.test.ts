@@ -1,0 +1,292 @@
+/** `dcache-client import` with real servers. `DCACHE_NEW_REDIS` and `DCACHE_VALKEY` name further programs to import from. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, beforeEach, describe, type TestContext, test } from 'node:test';
+import { eventually, freePort, TestCa } from '@dcache/testing';
+import { Redis } from 'ioredis';
+import { newRedis } from '../fuzz/newer.js';
+import { Cluster, clientBin, type Node, run } from './harness.js';
+import { contentOf, fill, Importer } from './import-sources.js';
+import { noRedis, RedisEngine } from './redis-engine.js';
+
+const programs = { 'the installed Redis': 'redis-server', 'Redis 8': newRedis(), Valkey: process.env['DCACHE_VALKEY'] };
+
+describe('an import', { skip: noRedis }, () => {
+  const folder = mkdtempSync(join(tmpdir(), 'dcache-import-'));
+  let cluster: Cluster;
+  let ours: Redis;
+
+  before(async () => {
+    cluster = await Cluster.start(1, ['--resp', '--max-value-bytes', '1mb', '--default-ttl', '1d']);
+    ours = new Redis(cluster.nodes[0]!.rpcPort);
+  });
+
+  beforeEach(() => Promise.all([ours.flushall(), ours.function('FLUSH'), ours.config('SET', 'maxmemory', '256mb')]));
+
+  after(async () => {
+    ours?.disconnect();
+    await cluster?.destroy();
+    rmSync(folder, { recursive: true });
+  });
+
+  function start(t: TestContext, ...args: string[]): Importer {
+    const importer = new Importer(['--addr', `127.0.0.1:${cluster.nodes[0]!.rpcPort}`, ...args]);
+    t.after(() => importer.signal('SIGKILL'));
+    return importer;
+  }
+
+  async function ends(importer: Importer, expected: number, signal?: NodeJS.Signals): Promise<string> {
+    const { code, text } = await importer.end(signal);
+    assert.equal(code, expected, text);
+    return text;
+  }
+
+  async function source(t: TestContext, flags: readonly string[] = [], program?: string) {
+    const engine = await RedisEngine.start(1, flags, program);
+    const theirs = new Redis(engine.nodes[0]!.port, { enableReadyCheck: false }).on('error', () => {});
+    t.after(() => [theirs.disconnect(), engine.stop()]);
+    return { engine, theirs };
+  }
+
+  const has = (key: string, value: string | null): Promise<unknown> =>
+    eventually(`${key} is ${value}`, async () => (await ours.get(key)) === value);
+
+  for (const [name, program] of Object.entries(programs))
+    test(`takes the file, the payloads and the running server of ${name}`, {
+      skip: !program && 'it is missing',
+    }, async (t) => {
+      const { engine, theirs } = await source(t, [], program);
+      await fill(theirs);
+      await theirs.save();
+      const content = await contentOf(theirs);
+      assert.equal(Object.keys(content).length, 22);
+
+      const plan = JSON.parse(await ends(start(t, engine.file, '--dry-run', '--json'), 0));
+      assert.deepEqual([plan.keys, plan.libraries, await ours.dbsize()], [22, 1, 0]);
+      assert.match(await ends(start(t, engine.file), 0), /^imported 22 keys and 1 library/);
+      assert.deepEqual(await contentOf(ours), content);
+      assert.equal(await ours.fcall('answer', 0), 42);
+      const share = plan.neededBytes / Number(/used_memory:(\d+)/.exec(await ours.info('memory'))![1]);
+      assert.ok(share > 0.8 && share < 1.3, `the estimate is ${share} times the memory`);
+
+      for (const key of await theirs.keysBuffer('*:[015]')) {
+        await ours.restore(
+          key,
+          Math.max(0, await theirs.pexpiretime(key)),
+          await theirs.dumpBuffer(key),
+          'REPLACE',
+          'ABSTTL',
+        );
+        if ((await theirs.pttl(key)) < 0) await ours.persist(key);
+      }
+      assert.deepEqual(await contentOf(ours), content);
+
+      const importer = start(t, engine.url, '--follow', '--replace');
+      await importer.says(/all keys are copied/);
+      await theirs.pipeline().xack('stream:5', 'group', '1-1').rename('set:1', 'renamed').set('number', 'next').exec();
+      await has('number', 'next');
+      assert.match(await ends(importer, 0, 'SIGINT'), /compared 22 keys: both sides are equal/);
+      assert.doesNotMatch(importer.stderr, /takes no replica/);
+      assert.deepEqual(await contentOf(ours), await contentOf(theirs));
+    });
+
+  test('lists what it leaves out, and imports the rest', async (t) => {
+    const { engine, theirs } = await source(t, ['--databases', '20'], newRedis());
+    const large = 'x'.repeat(1_048_577);
+    await theirs.mset('good', '1', '', 'empty', 'large\n', large);
+    await theirs.rpush('partly', ...Array.from({ length: 9_000 }, String), large);
+    await Promise.allSettled([
+      theirs.call('VADD', 'vectors', 'VALUES', 1, 1, 'a'),
+      theirs.call('ARSET', 'array', 3, 'x', 7),
+    ]);
+    const foreign = await theirs.exists('vectors', 'array');
+    await theirs.pipeline().select(16).set('beyond', '1').select(0).save().exec();
+    for (const args of [
+      [engine.file, '--dry-run'],
+      [engine.url, '--dry-run'],
+      [engine.file],
+      [engine.url, '--replace'],
+    ]) {
+      const text = await ends(start(t, ...args), 7);
+      assert.match(text, new RegExp(`import(ed)? 1 key .*(leave|left) out: ${4 + foreign} keys`, 's'));
+      assert.match(text, /db 0 "large\\n": the value has 1048577 bytes.*--max-value-bytes/);
+      for (const line of [/db 0 partly: /, /db 0 : the key is empty/, /db 16 beyond: there are only/])
+        assert.match(text, line);
+      if (foreign > 0) assert.match(text, /vectors: it is a value of the module type vectorset/);
+      assert.deepEqual(await ours.keys('*'), args.includes('--dry-run') ? [] : ['good']);
+    }
+  });
+
+  test('keeps the keys of the cluster unless it is told otherwise, also if a file is damaged', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.pipeline().set('a', 'theirs').save().exec();
+    await ours.mset('a', 'ours', 'b', 'ours');
+    assert.match(await ends(start(t, engine.file), 4), /has 2 keys: --replace/);
+    const damaged = join(folder, 'damaged.rdb');
+    writeFileSync(damaged, readFileSync(engine.file, 'latin1').replace('theirs', 'Theirs'), 'latin1');
+    assert.match(await ends(start(t, engine.file, damaged, '--replace'), 1), /damaged.rdb .*checksum is wrong/);
+    assert.match(await ends(start(t, join(folder, 'none'), '--replace'), 1), /none cannot be read/);
+    await ends(start(t, `redis://127.0.0.1:${await freePort()}`, '--replace'), 5);
+    assert.match(
+      await ends(start(t, `redis://127.0.0.1:${cluster.nodes[0]!.rpcPort}`, '--replace'), 1),
+      /delete the source/,
+    );
+    assert.match(await ends(start(t, engine.file, '--replace', '--addr', engine.url.slice(8)), 1), /no node of dcache/);
+    assert.doesNotMatch(await ends(start(t, 'redis://:secret@/x'), 2), /secret/);
+    assert.deepEqual(await ours.mget('a', 'b'), ['ours', 'ours']);
+
+    const args = [clientBin, 'import', '-', '--merge', '--addr', `127.0.0.1:${cluster.nodes[0]!.rpcPort}`];
+    assert.equal((await run(process.execPath, args, { input: readFileSync(engine.file) })).code, 0);
+    assert.deepEqual(await ours.mget('a', 'b'), ['theirs', 'ours']);
+  });
+
+  test('fails if the cluster has too little memory', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.eval("for at = 1, 600 do redis.call('SET', at, string.rep('x', 20000)) end", 0);
+    await theirs.save();
+    await ours.config('SET', 'maxmemory', '8mb');
+    assert.match(await ends(start(t, engine.file, '--dry-run'), 7), /about 11.5 MiB.*room for only 8.0 MiB/s);
+    assert.match(await ends(start(t, engine.file), 7), /has evicted \d+ keys/);
+  });
+
+  const forbidden = (...names: string[]): string[] => names.flatMap((name) => ['--rename-command', name, '']);
+  for (const [way, flags, told] of [
+    ['as a replica', ['--repl-diskless-sync', 'no'], /^(?!.*following with)/s],
+    ['with tracking', forbidden('PSYNC', 'SYNC', 'CONFIG', 'REPLCONF'), /does not report consumer groups/],
+    ['with SCAN', forbidden('PSYNC', 'SYNC', 'CONFIG', 'CLIENT', 'PEXPIRETIME'), /with SCAN alone/],
+  ] as const)
+    test(`follows ${way}, also through a restart of the source`, async (t) => {
+      const { engine, theirs } = await source(t, flags);
+      await theirs.pipeline().mset('a', '1', 'b', '1').set('c', '1', 'EX', 900).xadd('s', '1-1', 'f', 'v').exec();
+      const importer = start(t, engine.url, '--follow');
+      await importer.says(/lag \d+\.\d s, 4 keys/);
+      assert.match(importer.stderr, told);
+      await theirs.pipeline().del('b').set('a', '2').exec();
+      await Promise.all([has('a', '2'), has('b', null)]);
+
+      // These changes happen while the import does not listen.
+      importer.signal('SIGSTOP');
+      await theirs.save();
+      engine.nodes[0]!.child.kill('SIGKILL');
+      await eventually('it has ended', () => engine.nodes[0]!.child.signalCode !== null);
+      await engine.restart(0);
+      await theirs.pipeline().del('a').set('d', '1').exec();
+      importer.signal('SIGCONT');
+      await Promise.all([has('a', null), has('d', '1')]);
+
+      await theirs.pipeline().flushdb().set('e', '1', 'EX', 900).xadd('s', '2-1', 'f', 'v').exec();
+      await Promise.all([has('d', null), has('e', '1')]);
+      await theirs.pipeline().xgroup('CREATE', 's', 'g', '0').xreadgroup('GROUP', 'g', 'c', 'STREAMS', 's', '>').exec();
+      assert.match(await ends(importer, 0, 'SIGINT'), /compared 2 keys: both sides are equal/);
+      assert.equal((await ours.xpending('s', 'g'))[0], 1);
+    });
+
+  test('continues as a replica without a new file, and keeps what clients write to the cluster', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.mset('changed', '1', 'deleted', '1', 'later', '1');
+    const importer = start(t, engine.url, '--follow');
+    await importer.says(/all keys are copied/);
+    await ours.pipeline().set('changed', '2').del('deleted').set('new', '1').expire('later', 900).exec();
+    await theirs.pipeline().client('KILL', 'TYPE', 'replica').set('next', '1').exec();
+    await has('next', '1');
+    assert.match(await theirs.info('stats'), /sync_full:1\r\nsync_partial_ok:1/);
+    const text = await ends(importer, 7, 'SIGTERM');
+    for (const line of [
+      'changed: its value differs',
+      'deleted: it is missing',
+      'new: only dcache',
+      'later: its expiry',
+    ])
+      assert.ok(text.includes(line), text);
+    assert.deepEqual(await ours.mget('changed', 'deleted', 'new'), ['2', null, '1']);
+  });
+
+  test('keeps the copy if the source restarts without its data', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.set('a', '1');
+    const importer = start(t, engine.url, '--follow', '--no-sync');
+    await importer.says(/all keys are copied/);
+    engine.nodes[0]!.child.kill('SIGKILL');
+    await importer.says(/trying the source again/);
+    await engine.restart(0);
+    assert.match(await ends(importer, 4), /restarted with 0 keys/);
+    assert.equal(await ours.get('a'), '1');
+  });
+
+  test('follows a cluster through a moving slot and a failover', async (t) => {
+    const engine = await RedisEngine.start(3);
+    const theirs = new Redis.Cluster([{ port: engine.nodes[2]!.port }]).on('error', () => {});
+    t.after(() => [theirs.disconnect(), engine.stop()]);
+    await Promise.all(Array.from({ length: 300 }, (_, at) => theirs.set(`key:${at}`, '1')));
+    await theirs.mset('{b}1', '1', '{b}2', '1');
+    const importer = start(t, `redis://127.0.0.1:${engine.nodes[4]!.port}`, '--follow');
+    await importer.says(/302 keys/);
+
+    // The first primary has the slot of the tag, 3300.
+    const [from, to] = [engine.nodes[0]!, engine.nodes[1]!];
+    const [fromId, toId] = await Promise.all(
+      [from, to].map(async ({ wire }) => (await wire.send('CLUSTER', 'MYID')).split('\r\n')[1]!),
+    );
+    await to.wire.send('CLUSTER', 'SETSLOT', '3300', 'IMPORTING', fromId!);
+    await from.wire.send('CLUSTER', 'SETSLOT', '3300', 'MIGRATING', toId!);
+    assert.equal(await from.wire.send('MIGRATE', '127.0.0.1', `${to.port}`, '{b}1', '0', '60000'), '+OK\r\n');
+    await theirs.set('{b}1', '2');
+    await has('{b}1', '2');
+    await from.wire.send('MIGRATE', '127.0.0.1', `${to.port}`, '{b}2', '0', '60000');
+    for (const { wire } of [to, from]) await wire.send('CLUSTER', 'SETSLOT', '3300', 'NODE', toId!);
+
+    await engine.nodes[5]!.wire.send('CLUSTER', 'FAILOVER');
+    await importer.says(/connected to the source again/);
+    await Promise.all(Array.from({ length: 300 }, (_, at) => theirs.del(`key:${at}`)));
+    await eventually('two keys are left', async () => (await ours.dbsize()) === 2);
+    assert.match(await ends(importer, 0, 'SIGINT'), /compared 2 keys: both sides are equal/);
+  });
+
+  test('reads a source with TLS, a user and a password', async (t) => {
+    const [ca, port] = [new TestCa(folder, 'ca'), await freePort()];
+    const [server, client] = [ca.issue('server'), ca.issue('client')];
+    const { theirs } = await source(t, [
+      ...[
+        '--tls-port',
+        `${port}`,
+        '--tls-cert-file',
+        server.cert,
+        '--tls-key-file',
+        server.key,
+        '--tls-ca-cert-file',
+        ca.cert,
+      ],
+    ]);
+    await theirs.set('a', '1');
+    await theirs.acl('SETUSER', 'mover', 'on', '>p@ss', '~*', '&*', '+@all', '-@admin');
+    const tls = ['--source-ca-file', ca.cert, '--source-cert-file', client.cert, '--source-key-file', client.key];
+    assert.match(await ends(start(t, `rediss://127.0.0.1:${port}`), 5), /certificate/);
+    assert.match(
+      await ends(start(t, `rediss://mover:wrong@127.0.0.1:${port}`, ...tls), 1),
+      /WRONGPASS.*DCACHE_SOURCE_PASSWORD/,
+    );
+    const importer = start(t, `rediss://mover:p%40ss@127.0.0.1:${port}`, '--follow', ...tls);
+    await importer.says(/takes no replica: NOPERM.*all keys are copied/s);
+    await ends(importer, 0, 'SIGINT');
+    assert.equal(await ours.get('a'), '1');
+  });
+
+  test('continues on another node when its node fails', async (t) => {
+    const three = await Cluster.start(3, ['--resp']);
+    t.after(() => three.destroy());
+    const { engine, theirs } = await source(t);
+    await theirs.eval("for at = 1, 200000 do redis.call('RPUSH', 'queue', at) end", 0);
+    await theirs.save();
+    const nodes: Node[] = [await three.leader(), ...(await three.followers())];
+    const survivor = new Redis(nodes[1]!.rpcPort).on('error', () => {});
+    t.after(() => survivor.disconnect());
+    const importer = start(t, engine.file, '--addr', nodes.map(({ rpcPort }) => `127.0.0.1:${rpcPort}`).join());
+    await eventually('the import has begun', async () => (await survivor.llen('queue')) > 0);
+    await nodes[0]!.kill();
+    await ends(importer, 0);
+    const list = await eventually('the list is read', () => survivor.lrange('queue', 0, -1));
+    assert.deepEqual(list, await theirs.lrange('queue', 0, -1));
+  });
+});
