@@ -14,12 +14,14 @@ const packages = [
   ...['@neshca/cache-handler@1', '@valkey/valkey-glide@2', 'node-resque@9', 'moleculer@0.14'],
   ...['@socket.io/redis-streams-adapter@0.3', 'socket.io@4', 'socket.io-client@4'],
   ...['redis-commander@0.9', '@bull-board/api@9', '@bull-board/express@9'],
+  ...['express-session@1', 'connect-redis@7'],
 ];
 const textOf = (name) => readFileSync(new URL(`../test/programs/${name}`, import.meta.url), 'utf8');
 const files = {
   'package.json': '{ "private": true, "type": "module" }',
   'programs.test.js': textOf('node-programs.test.mjs'),
   'dashboards.test.js': textOf('dashboards.test.mjs'),
+  'migration.test.js': textOf('migration.test.mjs'),
   'queue.test.js': textOf('queue-failover.test.mjs'),
 };
 const folder = installPacked('programs', files, packages);
@@ -47,12 +49,15 @@ const env = {
   PLAIN_PORT: String(nodes[0].plain),
   WEB_PORT: String(await freePort()),
   BIN: bin,
+  ROOT: fileURLToPath(new URL('..', import.meta.url)),
+  FREE_PORTS: (await Promise.all(Array.from({ length: 10 }, () => freePort()))).join(),
 };
 try {
   console.log(run(process.execPath, ['--test', '--test-timeout=60000', 'programs.test.js'], folder, env));
   console.log(run(process.execPath, ['--test', '--test-timeout=60000', 'dashboards.test.js'], folder, env));
   for (const { child } of nodes) child.kill('SIGKILL');
   console.log(run(process.execPath, ['--test', '--test-timeout=180000', 'queue.test.js'], folder, env));
+  console.log(run(process.execPath, ['--test', '--test-timeout=180000', 'migration.test.js'], folder, env));
 } catch (error) {
   console.error(error.message);
   process.exit(1);

@@ -5,18 +5,35 @@
 #     --from-literal=serf-key="$(head -c 32 /dev/urandom | base64)" \
 #     --from-literal=tokens="$(head -c 24 /dev/urandom | base64)"
 #
-# Clients reach any node at dcache:9200 with a token; the nodes find each other through the headless service, whose name
-# resolves to every pod. Sizing, upgrades and what to do when it fails: docs/operations.md.
+# Clients reach any node with a token: at dcache:6379 for Redis, and at dcache:9200. The nodes find each other through the headless
+# service, whose name resolves to every pod. Sizing, upgrades and what to do when it fails: docs/operations.md.
+#
+# `npm run manifests` writes this file from the chart in deploy/helm.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: dcache
+  labels:
+    app: dcache
+spec:
+  # One at a time: two of three are the quorum.
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: dcache
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: dcache-peers
-  labels: { app: dcache }
+  labels:
+    app: dcache
 spec:
   clusterIP: None
   # Nodes must find each other before they are ready: they become ready by that.
   publishNotReadyAddresses: true
-  selector: { app: dcache }
+  selector:
+    app: dcache
   ports:
     - { name: rpc, port: 9200 }
     - { name: serf, port: 9000 }
@@ -26,28 +43,22 @@ apiVersion: v1
 kind: Service
 metadata:
   name: dcache
-  labels: { app: dcache }
+  labels:
+    app: dcache
 spec:
-  selector: { app: dcache }
-  ports:
-    - { name: rpc, port: 9200, targetPort: rpc }
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: dcache
-  labels: { app: dcache }
-spec:
-  # One at a time: two of three are the quorum.
-  maxUnavailable: 1
+  # Every ready node takes reads and writes, so clients need not find the leader.
   selector:
-    matchLabels: { app: dcache }
+    app: dcache
+  ports:
+    - { name: redis, port: 6379, targetPort: redis }
+    - { name: rpc, port: 9200, targetPort: rpc }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: dcache
-  labels: { app: dcache }
+  labels:
+    app: dcache
 spec:
   serviceName: dcache-peers
   replicas: 3
@@ -56,10 +67,12 @@ spec:
   # down with `dcache-client leave` of the one that went.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app: dcache }
+    matchLabels:
+      app: dcache
   template:
     metadata:
-      labels: { app: dcache }
+      labels:
+        app: dcache
       annotations:
         prometheus.io/scrape: 'true'
         prometheus.io/port: '9200'
@@ -82,7 +95,8 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: { app: dcache }
+            matchLabels:
+              app: dcache
       containers:
         - name: dcache
           image: dcache:0.3.0
@@ -91,14 +105,14 @@ spec:
           command: [/bin/sh, -c]
           args:
             - |
-              # No cluster is bootstrapped before three pods with empty disks have met, however late the name resolves.
+              # No cluster is bootstrapped before enough pods with empty disks have met, however late the name resolves.
               # --bootstrap-expect must not be above the replicas of the first start.
               # In a cluster with IPv6 the pod binds to all addresses of both kinds.
               case "$POD_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               # Until the endpoints are updated everywhere, clients still come: --drain.
               exec dcache --id "$POD_NAME" --serf-addr "$any:9000" --advertise "$POD_IP" --rpc-port 9200 --drain 10s \
-                --http --grpc --resp --in-memory=false --data-dir /data --join dcache-peers:9000 \
-                --bootstrap-expect 3 --max-bytes 1gb --auth-token-file /etc/dcache/tokens
+                --http --grpc --resp --redis-port 6379 --join dcache-peers:9000 --bootstrap-expect 3 \
+                --in-memory=false --data-dir /data --max-bytes 1gb --auth-token-file /etc/dcache/tokens
           env:
             - name: POD_NAME
               valueFrom:
@@ -110,6 +124,7 @@ spec:
               valueFrom:
                 secretKeyRef: { name: dcache, key: serf-key }
           ports:
+            - { name: redis, containerPort: 6379 }
             - { name: rpc, containerPort: 9200 }
             - { name: serf, containerPort: 9000 }
             - { name: serf-udp, containerPort: 9000, protocol: UDP }
@@ -128,9 +143,11 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 2
           resources:
-            # --max-bytes 1gb takes 1.6 GiB, and as much again while a snapshot is sent or installed.
-            requests: { cpu: 500m, memory: 3Gi }
-            limits: { memory: 3Gi }
+            limits:
+              memory: 3Gi
+            requests:
+              cpu: 500m
+              memory: 3Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,4 +1,4 @@
-/** `dcache-client import` with real servers. `DCACHE_NEW_REDIS` and `DCACHE_VALKEY` name further programs to import from. */
+/** `dcache-client import` with real servers. `DCACHE_NEW_REDIS` and `VALKEY_SERVER` name further programs to import from. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { Cluster, clientBin, type Node, run } from './harness.js';
 import { contentOf, fill, Importer } from './import-sources.js';
 import { noRedis, RedisEngine } from './redis-engine.js';
 
-const programs = { 'the installed Redis': 'redis-server', 'Redis 8': newRedis(), Valkey: process.env['DCACHE_VALKEY'] };
+const programs = { 'the installed Redis': 'redis-server', 'Redis 8': newRedis(), Valkey: process.env['VALKEY_SERVER'] };
 
 describe('an import', { skip: noRedis }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-import-'));

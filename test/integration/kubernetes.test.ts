@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
+import { Redis } from 'ioredis';
 import { parseAllDocuments } from 'yaml';
 import { dcacheBin } from './harness.js';
+import { chart, helm, noHelm, objectsOf } from './helm.js';
 
 const manifest = fileURLToPath(new URL('../../../deploy/kubernetes/dcache.yaml', import.meta.url));
 const token = 'Zc8q1rX0nT5yQ2wE';
@@ -20,10 +22,11 @@ class StatefulSet {
   readonly #shell: string[];
   readonly #serfPort: number;
   readonly #rpcPort: number;
+  readonly redisPort: number;
   #pods: { readonly address: string; readonly child: ChildProcess; readonly gone: Promise<unknown> }[] = [];
 
-  constructor(serfPort: number, rpcPort: number) {
-    const documents = parseAllDocuments(readFileSync(manifest, 'utf8')).map((document) => document.toJS());
+  constructor(text: string, tokens: string, [serfPort, rpcPort, redisPort]: readonly [number, number, number]) {
+    const documents = parseAllDocuments(text).map((document) => document.toJS());
     const { spec } = documents.find(({ kind }) => kind === 'StatefulSet');
     const [container] = spec.template.spec.containers;
     this.#policy = spec.podManagementPolicy ?? 'OrderedReady';
@@ -31,10 +34,11 @@ class StatefulSet {
     this.#shell = [...container.command, ...container.args];
     this.#serfPort = serfPort;
     this.#rpcPort = rpcPort;
+    this.redisPort = redisPort;
     writeFileSync(join(this.folder, 'dcache'), `#!/bin/sh\nexec '${process.execPath}' '${dcacheBin}' "$@"\n`, {
       mode: 0o755,
     });
-    writeFileSync(join(this.folder, 'tokens'), `${token}\n`);
+    writeFileSync(join(this.folder, 'tokens'), tokens);
   }
 
   /**
@@ -59,8 +63,9 @@ class StatefulSet {
       .pop()!
       .replace('--data-dir /data', `--data-dir ${data}`)
       .replace('/etc/dcache/tokens', join(this.folder, 'tokens'))
-      .replace('dcache-peers:9000', peers.map((peer) => `${peer}:${this.#serfPort}`).join(','))
+      .replace(/[\w-]+-peers:9000/, peers.map((peer) => `${peer}:${this.#serfPort}`).join(','))
       .replace('"$any:9000"', `${address}:${this.#serfPort}`)
+      .replace('--redis-port 6379', `--redis-port ${this.redisPort}`)
       .replace('--drain 10s', '--drain 0')
       .replace('--rpc-port 9200', `--rpc-port ${this.#rpcPort}`);
     const env = {
@@ -74,14 +79,17 @@ class StatefulSet {
   }
 
   #isReady(address: string): Promise<unknown> {
-    return eventually(`${address} is ready`, async () => (await this.ask(address, '/-/ready')).status === 200);
+    return eventually(
+      `${address} is ready`,
+      async () => (await fetch(`http://${address}:${this.#rpcPort}/-/ready`)).status === 200,
+    );
   }
 
   /** Sends a request to a pod, with the token. */
-  ask(address: string, path: string, method = 'GET', body?: string): Promise<Response> {
+  ask(address: string, path: string, method = 'GET', body?: string, bearer = token): Promise<Response> {
     return fetch(`http://${address}:${this.#rpcPort}${path}`, {
       method,
-      headers: { authorization: `Bearer ${token}`, connection: 'close' },
+      headers: { authorization: `Bearer ${bearer}`, connection: 'close' },
       ...(body === undefined ? {} : { body }),
     });
   }
@@ -99,10 +107,13 @@ class StatefulSet {
   }
 }
 
+const freePorts = async () => [await freePort(), await freePort(), await freePort()] as const;
+const notLinux = process.platform !== 'linux' && 'only Linux has all of 127.0.0.0/8';
+
 test('the pods of the manifest found one cluster, and keep its data when all restart with other addresses', {
-  skip: process.platform === 'linux' ? false : 'only Linux has all of 127.0.0.0/8',
+  skip: notLinux,
 }, async () => {
-  const set = new StatefulSet(await freePort(), await freePort());
+  const set = new StatefulSet(readFileSync(manifest, 'utf8'), `${token}\n`, await freePorts());
   try {
     await set.start(41);
     const written = await set.ask('127.41.0.2', '/hello', 'POST', 'this is the value');
@@ -115,6 +126,30 @@ test('the pods of the manifest found one cluster, and keep its data when all res
     for (const address of ['127.42.0.1', '127.42.0.2', '127.42.0.3'])
       assert.equal(await (await set.ask(address, '/hello')).text(), 'this is the value');
   } finally {
+    await set.destroy();
+  }
+});
+
+test('the pods of the chart without disks serve Redis clients with the generated password', {
+  skip: notLinux || noHelm,
+}, async () => {
+  const text = helm('template', 'shop', chart, '--set', 'persistence.enabled=false');
+  const { data } = objectsOf(text).find(({ kind }) => kind === 'Secret')!;
+  const [tokens, password] = ['tokens', 'redis-password'].map((key) => atob(data[key]));
+  const set = new StatefulSet(text, tokens!, await freePorts());
+  const clients: Redis[] = [];
+  try {
+    await set.start(43);
+    for (const pod of [1, 2, 3]) clients.push(new Redis(set.redisPort, `127.43.0.${pod}`, { password: password! }));
+    for (const [at, client] of clients.entries()) assert.equal(await client.incr('visits'), at + 1);
+    assert.deepEqual(await clients[0]!.config('GET', 'eviction'), ['eviction', 'volatile']);
+    assert.equal((await set.ask('127.43.0.1', '/-/metrics')).status, 401);
+    assert.equal(
+      (await set.ask('127.43.0.1', '/-/metrics', 'GET', undefined, atob(data['metrics-token']))).status,
+      200,
+    );
+  } finally {
+    for (const client of clients) client.disconnect();
     await set.destroy();
   }
 });

@@ -1,0 +1,31 @@
+{{/* The name of the Service, which is the address for clients. A StatefulSet may have 52 characters. */}}
+{{- define "dcache.fullname" -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) (eq .Release.Name .Chart.Name) -}}
+{{- .Values.fullnameOverride | default $name | lower | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{/* The name of the secret. A generated one has the password under the key `redis-password`. */}}
+{{- define "dcache.secretName" -}}
+{{- .Values.auth.existingSecret | default (include "dcache.fullname" .) -}}
+{{- end -}}
+
+{{- define "dcache.selector" -}}
+app: {{ include "dcache.fullname" . | toYaml }}
+{{- end -}}
+
+{{- define "dcache.labels" -}}
+{{ include "dcache.selector" . }}
+{{- if .Values.standardLabels }}
+app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+{{- end -}}
+
+{{- define "dcache.metadata" -}}
+name: {{ include "dcache.fullname" . }}
+labels:
+  {{- include "dcache.labels" . | nindent 2 }}
+{{- end -}}

@@ -1,0 +1,19 @@
+{{- if not .Values.auth.existingSecret -}}
+{{- /* An upgrade keeps the values that the cluster has. */ -}}
+{{- $old := (lookup "v1" "Secret" .Release.Namespace (include "dcache.fullname" .)).data | default dict -}}
+{{- $password := .Values.auth.password | default (get $old "redis-password" | b64dec) | default (randAlphaNum 32) -}}
+{{- $reader := get $old "metrics-token" | b64dec | default (randAlphaNum 32) -}}
+{{- $tokens := concat (list $password (printf "read %s" $reader)) .Values.auth.extraTokens -}}
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "dcache.metadata" . | nindent 2 }}
+type: Opaque
+data:
+  serf-key: {{ get $old "serf-key" | default (randBytes 32 | b64enc) }}
+  {{- if .Values.auth.enabled }}
+  redis-password: {{ $password | b64enc }}
+  metrics-token: {{ $reader | b64enc }}
+  tokens: {{ printf "%s\n" (join "\n" $tokens) | b64enc }}
+  {{- end }}
+{{- end }}

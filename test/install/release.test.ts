@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { copyWorkspace } from '@dcache/testing';
+import { run } from '../integration/harness.js';
+import { helm, noHelm } from '../integration/helm.js';
+
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+
+test('the release command refuses an inconsistent commit, and prepares a consistent one once', {
+  skip: noHelm,
+}, async (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), 'dcache-release-'));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  copyWorkspace(root, cwd);
+  writeFileSync(join(cwd, '.gitignore'), `${readFileSync(join(root, '.gitignore'))}node_modules\n`);
+  const output = (command: string, ...args: string[]): string =>
+    execFileSync(command, args, { cwd, encoding: 'utf8', stdio: 'pipe' });
+  output('git', 'init');
+  for (const setting of [
+    'user.name=Test',
+    'user.email=test@example.invalid',
+    'commit.gpgSign=false',
+    'tag.gpgSign=false',
+  ])
+    output('git', 'config', ...setting.split('='));
+  output('git', 'add', '--all');
+  output('git', 'commit', '--quiet', '--message', 'All');
+  const { version } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8'));
+  const release = () => run(process.execPath, ['scripts/release.mjs', '--skip-tests'], { cwd });
+
+  const files = ['CHANGELOG.md', 'deploy/helm/dcache/Chart.yaml', 'packages/raft/package.json'];
+  for (const file of files)
+    writeFileSync(join(cwd, file), readFileSync(join(cwd, file), 'utf8').replace(version, '9.9.9'));
+  const refused = await release();
+  assert.equal(refused.code, 1);
+  for (const fault of [
+    /not committed/,
+    /CHANGELOG.md must begin/,
+    /Chart.yaml names the version 9.9.9/,
+    /raft.package.json names/,
+  ])
+    assert.match(refused.stderr, fault);
+  assert.equal(output('git', 'tag'), '');
+  output('git', 'checkout', '--', ...files);
+
+  const done = await release();
+  assert.equal(done.code, 0, done.stdout + done.stderr);
+  assert.ok(output('git', 'tag', '-n9').includes(`chart/dcache-${version}.tgz`));
+  assert.match(output('tar', '-tzf', `release/dcache-${version}.tgz`), /^package\/lib\/dcache-client-bin.js$/m);
+  assert.ok(
+    helm('template', 'a', join(cwd, `release/chart/dcache-${version}.tgz`)).includes(`image: dcache:${version}`),
+  );
+  assert.doesNotMatch(readFileSync(join(cwd, 'release/notes.md'), 'utf8'), /^## /m);
+  assert.match((await release()).stderr, /the tag v\S+ exists/);
+});
