@@ -14,9 +14,9 @@ export function withoutNewerOptions(syntax: string): string {
   return syntax.replace(options, '');
 }
 
-/** The program of Redis 8.4 or later: that of `DCACHE_NEW_REDIS`, or the one in the `PATH`. */
+/** The program of Redis 8.4 or later: that of `NEW_REDIS_SERVER`, or the one in the `PATH`. */
 export function newRedis(): string | undefined {
-  const program = process.env['DCACHE_NEW_REDIS'] || 'redis-server';
+  const program = process.env['NEW_REDIS_SERVER'] || 'redis-server';
   const [, major, minor] =
     /v=(\d+)\.(\d+)/.exec(spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout ?? '') ?? [];
   return Number(major) * 100 + Number(minor) >= 804 ? program : undefined;

@@ -1,4 +1,4 @@
-/** `dcache-client import` with real servers. `DCACHE_NEW_REDIS` and `VALKEY_SERVER` name further programs to import from. */
+/** `dcache-client import` with real servers. `NEW_REDIS_SERVER` and `VALKEY_SERVER` name further programs to import from. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

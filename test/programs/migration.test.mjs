@@ -1,5 +1,5 @@
 // Follows docs/migrate-from-redis.md: an application with BullMQ and sessions moves from Redis to three nodes. The commands come from
-// the document. ROOT is the repository, FREE_PORTS has ten ports, and DCACHE_NEW_REDIS names the newest Redis.
+// the document. ROOT is the repository, FREE_PORTS has ten ports, and NEW_REDIS_SERVER names the newest Redis.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ import express from 'express';
 import session from 'express-session';
 import { Redis } from 'ioredis';
 
-const { ROOT, FREE_PORTS, DCACHE_NEW_REDIS } = process.env;
+const { ROOT, FREE_PORTS, NEW_REDIS_SERVER } = process.env;
 const [oldPort, ...ports] = FREE_PORTS.split(',');
 const nodes = [0, 3, 6].map((at) => ({ redis: ports[at], rpc: ports[at + 1], serf: `127.0.0.1:${ports[at + 2]}` }));
 const manual = readFileSync(join(ROOT, 'docs/migrate-from-redis.md'), 'utf8');
@@ -111,7 +111,7 @@ test('an application moves from Redis to a cluster, and loses no job and no sess
   const client = (pattern) =>
     start(process.execPath, [join(ROOT, 'packages/client/bin/dcache-client.js'), ...documented(pattern)]);
 
-  const redis = start(DCACHE_NEW_REDIS || 'redis-server', ['--port', oldPort, '--bind', '127.0.0.1', '--save', '']);
+  const redis = start(NEW_REDIS_SERVER || 'redis-server', ['--port', oldPort, '--bind', '127.0.0.1', '--save', '']);
   await eventually('Redis runs', () => /Ready to accept/.test(redis.text));
   const before = await startApplication(oldPort, 100);
   await eventually('jobs have run', () => runs.size > 3);

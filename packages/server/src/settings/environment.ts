@@ -7,7 +7,7 @@ function variableName(name: string): string {
 }
 
 /** Variables of this project that are not settings. */
-const otherNames = new Set(['DCACHE_CONF', 'DCACHE_CI', 'DCACHE_NEW_REDIS', 'DCACHE_TOKEN', 'DCACHE_SOURCE_PASSWORD']);
+const otherNames = new Set(['DCACHE_CONF', 'DCACHE_CI', 'DCACHE_TOKEN', 'DCACHE_SOURCE_PASSWORD']);
 
 function isOfOthers(variable: string): boolean {
   return otherNames.has(variable) || variable.startsWith('DCACHE_CLIENT_');
