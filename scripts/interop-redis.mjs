@@ -74,24 +74,29 @@ function edit(sources, unit, change) {
   writeFileSync(file, change(readFileSync(file, 'latin1')), 'latin1');
 }
 
-async function startNode() {
+/** Starts a node, which bootstraps a cluster or joins another node. Returns its ports. */
+async function startNode(other) {
   const [rpc, serf] = [await freePort(), await freePort()];
   const bin = fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url));
-  // One test writes a value of four million bytes.
-  const args = ['--resp', '--http', '--bootstrap', '--id', 'suite', '--max-value-bytes', '8388608'];
-  const node = spawn(process.execPath, [bin, ...args, '--serf-addr', `127.0.0.1:${serf}`, '--rpc-port', `${rpc}`], {
-    stdio: 'ignore',
-  });
+  const args = ['--resp', '--http', '--id', `suite-${rpc}`, '--serf-addr', `127.0.0.1:${serf}`, '--rpc-port', `${rpc}`];
+  const joining = other ? ['--join', `127.0.0.1:${other.serf}`] : ['--bootstrap'];
+  const node = spawn(process.execPath, [bin, ...args, ...joining], { stdio: 'ignore' });
   process.on('exit', () => node.kill('SIGKILL'));
-  for (let tries = 0; tries < 300; tries++) {
+  for (let tries = 0; tries < 600; tries++) {
     const isReady = await fetch(`http://127.0.0.1:${rpc}/-/ready`).then(
       ({ ok }) => ok,
       () => false,
     );
-    if (isReady) return rpc;
+    if (isReady) return { rpc, serf };
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
   throw new Error('the node did not start');
+}
+
+/** Returns the port of a single node, or of a follower of three. */
+async function startServer(isFollower) {
+  const first = await startNode();
+  return (isFollower ? (await Promise.all([startNode(first), startNode(first)]))[1] : first).rpc;
 }
 
 let source;
@@ -132,13 +137,21 @@ for (const unit of newerUnits.slice(1))
   );
 
 /** Runs units on a node of their own, and prints the result. Returns whether all tests have passed. */
-async function passes(names, title, sources = source) {
+async function passes(names, title, { sources = source, isFollower = false } = {}) {
   // The suite empties its temporary folder, and uses the 32 ports below `--baseport`.
   const cwd = mkdtempSync(join(folder, 'suite-'));
   cpSync(sources, cwd, { recursive: true });
   const basePort = (await freePort({ count: 32 })) + 32;
   const args = [
-    ...['tests/test_helper.tcl', '--host', '127.0.0.1', '--port', `${await startNode()}`, '--baseport', `${basePort}`],
+    ...[
+      'tests/test_helper.tcl',
+      '--host',
+      '127.0.0.1',
+      '--port',
+      `${await startServer(isFollower)}`,
+      '--baseport',
+      `${basePort}`,
+    ],
     ...[
       '--durable',
       '--ignore-encoding',
@@ -166,13 +179,15 @@ async function passes(names, title, sources = source) {
   return code === 0 && failed.length === 0 && passed > 0;
 }
 
-const chosen = process.argv.slice(2);
+const isFollower = process.argv.includes('--follower');
+const chosen = process.argv.slice(2).filter((name) => name !== '--follower');
 const groups =
   chosen.length > 0
     ? [chosen.filter((name) => name !== 'newer')].filter(({ length }) => length > 0)
     : [units, longUnits];
 const results = await Promise.all(
-  groups.map((names) => passes(names, names === units ? 'most units' : names.join(', '))),
+  groups.map((names) => passes(names, names === units ? 'most units' : names.join(', '), { isFollower })),
 );
-if (chosen.length === 0 || chosen.includes('newer')) results.push(await passes(newerUnits, 'Redis 8.0', newerSource));
+if (chosen.length === 0 || chosen.includes('newer'))
+  results.push(await passes(newerUnits, 'Redis 8.0', { sources: newerSource }));
 process.exit(results.every(Boolean) ? 0 : 1);

@@ -31,6 +31,8 @@ const openResults: readonly RegExp[] = [
   /^X(ADD|TRIM) .* ~ |^X.* (ENTRIESADDED|ENTRIESREAD|RETRYCOUNT) \d{16}/,
   // Redis 7.4 has added the id `+`.
   /^XREAD .* \+( |$)/,
+  // Redis takes the highest id for `>`.
+  /^XREADGROUP .* 18446744073709551615-184467/,
   // In Redis, only a single star matches the empty text.
   /^(KEYS|.?SCAN .* MATCH) \*\*+( |$)/,
   // The sum of this TTL and the time overflows in Redis.
@@ -50,6 +52,8 @@ export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolea
   if (isRefusal(reply) || (reply.text?.startsWith('ERR bit offset') && words.some(isBeyondValues))) return nothing;
   // Redis 7.0 lacks WITHSCORE, so one more argument aborts its transaction.
   if (/^Z(REV)?RANK$/.test(name!) && words.length > 3) return nothing;
+  // Redis 7.0 cannot negate this rank, and later versions refuse it.
+  if (name === 'LPOS' && reply.text?.includes('out of range, value must')) return nothing;
   // Redis trusts a payload with a correct checksum, and can crash later.
   if (name === 'RESTORE' && !payloads.includes(words[3]!)) return reply.type === '-' ? nothing : 'unknown';
   if (reply.type === '-') return undefined;
@@ -127,6 +131,18 @@ export const differences: readonly Difference[] = [
     applies: ({ words, ours, theirs }) =>
       ours.type === theirs.type && /^P?EXPIRE( |AT \S* \d{13}).* [GL]T\b/.test(lineOf(words)),
     changesData: true,
+  },
+  {
+    reason:
+      'SORT without weights leaves a set in the order of its server, also one that was stored under the key of a list',
+    applies: ({ words, ours, theirs }) => {
+      const sorted = ({ items = [] }: Reply): string => JSON.stringify(items.map(({ text }) => text).sort());
+      return /^SORT.* BY [^* ]*( |$)/.test(lineOf(words)) && ours.type === '*' && sorted(ours) === sorted(theirs);
+    },
+  },
+  {
+    reason: 'Redis counts a key that has expired until it removes it',
+    applies: ({ words, ours, theirs }) => words[0] === 'DBSIZE' && Number(ours.text) === Number(theirs.text) - 1,
   },
   {
     reason: 'Redis compares texts in SORT only up to a zero byte',

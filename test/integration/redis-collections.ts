@@ -6,6 +6,8 @@ export const collections: readonly (readonly string[])[] = [
   ['RPUSH', 'l', 'a', 'b', 'a', 'c', 'a'],
   ['LPOS', 'l', 'a', 'RANK', '9223372036854775807'],
   ['LPOS', 'l', 'a', 'RANK', '-9223372036854775807'],
+  ['ZRANGE', 'missing', '0', '-1', 'LIMIT', '8', '-1'],
+  ['GEOSEARCH', 'missing', ...'FROMLONLAT 1 2 BYRADIUS 1 m FROMLONLAT 3 4 BYRADIUS 2 m'.split(' ')],
   ['LINDEX', 'l', '9223372036854775807'],
   ['LREM', 'l', '9223372036854775807', 'a'],
   ['RPUSH', 'l', 'a', 'b', 'a', 'c', 'a'],
@@ -43,6 +45,7 @@ export const collections: readonly (readonly string[])[] = [
   // The number of deliveries of entries that are claimed by force.
   ['XADD', 's', '1-1', 'a', 'b'],
   ['XADD', 's', '2-1', 'a', 'b'],
+  ['XGROUP', 'CREATE', 's', 'g', '-'],
   ['XGROUP', 'CREATE', 's', 'g', '0'],
   ['XCLAIM', 's', 'g', 'c', '0', '1-1', 'FORCE', 'TIME', '0', 'RETRYCOUNT', '7'],
   ['XCLAIM', 's', 'g', 'c', '0', '2-1', 'FORCE', 'JUSTID'],

@@ -75,8 +75,11 @@ export function readOptions(
   collection: Collection | undefined,
   { isSearch = false, canStore = false, isStoring = false }: OptionRules,
 ): void {
+  /** An option may be repeated, but excludes its alternative. */
+  const seen = new Set<string>();
   for (let at = first; at < args.length; at++) {
     const option = word(args[at]);
+    seen.add(option);
     const left = args.length - at - 1;
     if (option === 'WITHDIST' || option === 'WITHHASH' || option === 'WITHCOORD') search.shown.add(option);
     else if (option === 'ANY') search.isAny = true;
@@ -88,15 +91,15 @@ export function readOptions(
       search.target = args[++at]!;
       search.storesDistance = option === 'STOREDIST';
     } else if (isStoring && option === 'STOREDIST') search.storesDistance = true;
-    else if (isSearch && option === 'FROMMEMBER' && left >= 1 && !search.center)
+    else if (isSearch && option === 'FROMMEMBER' && left >= 1 && !seen.has('FROMLONLAT'))
       search.center = placeOfMember(collection, args[++at]!);
-    else if (isSearch && option === 'FROMLONLAT' && left >= 2 && !search.center) {
+    else if (isSearch && option === 'FROMLONLAT' && left >= 2 && !seen.has('FROMMEMBER')) {
       search.center = placeIn(args[at + 1]!, args[at + 2]!);
       at += 2;
-    } else if (isSearch && option === 'BYRADIUS' && left >= 2 && !search.radius && !search.box) {
+    } else if (isSearch && option === 'BYRADIUS' && left >= 2 && !seen.has('BYBOX')) {
       readRadius(search, args, at + 1);
       at += 2;
-    } else if (isSearch && option === 'BYBOX' && left >= 3 && !search.radius && !search.box) {
+    } else if (isSearch && option === 'BYBOX' && left >= 3 && !seen.has('BYRADIUS')) {
       const [width, height] = [
         scoreOf(args[at + 1], 'ERR need numeric width'),
         scoreOf(args[at + 2], 'ERR need numeric height'),

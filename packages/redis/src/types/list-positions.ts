@@ -42,6 +42,10 @@ export function positionsOf(args: Arguments, find: () => Collection | undefined)
     if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
     if (option === 'RANK') {
       rank = count(value);
+      if (parseInteger(value) === -(2n ** 63n))
+        throw new RespError(
+          'ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807',
+        );
       if (rank === 0)
         throw new RespError(
           "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",

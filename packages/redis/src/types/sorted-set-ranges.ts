@@ -36,12 +36,12 @@ const toRange = { rank: rankRange, score: scoreRange, member: memberRange };
 /** Reads the ends of a range from the argument `at` on, and the options behind them. Throws a `RespError`. */
 function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
   let { by, isReverse = false } = kind;
-  let [offset, most, hasLimit, withScores] = [0, -1, false, false];
+  let [offset, most, withScores] = [0, -1, false];
   for (let i = at + 2; i < args.length; i++) {
     const option = word(args[i]);
     if (option === 'WITHSCORES' && kind.canScore) withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
-      [offset, most, hasLimit] = [count(args[i + 1]), count(args[i + 2]), true];
+      [offset, most] = [count(args[i + 1]), count(args[i + 2])];
       i += 2;
     } else if (option === 'REV' && kind.by === undefined && !isReverse) isReverse = true;
     else if (option === 'BYLEX' && by === undefined) by = 'member';
@@ -49,7 +49,9 @@ function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
     else throw syntaxError();
   }
   by ??= 'rank';
-  if (hasLimit && by === 'rank')
+  // As in Redis, a range of ranks ignores a LIMIT with the count -1.
+  if (by === 'rank') offset = 0;
+  if (most !== -1 && by === 'rank')
     throw new RespError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
   if (withScores && by === 'member')
     throw new RespError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');

@@ -85,7 +85,7 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
     case 'CREATE':
     case 'SETID': {
       if (isCreating && group) throw new RespError('BUSYGROUP Consumer Group name already exists');
-      const id = textOf(argument!) === '$' ? stream.about.lastId : startOf(argument!);
+      const id = textOf(argument!) === '$' ? stream.about.lastId : (isCreating ? parseId : startOf)(argument!);
       const number = group?.number ?? stream.about.nextGroup;
       if (!group) stream.about = { ...stream.about, nextGroup: number + 1 };
       stream.putGroup({ name: name!, number, lastId: id, read: read === undefined || read < 0 ? undefined : read });
