@@ -58,8 +58,7 @@ const maxFolderFiles = 40;
  * only file that may call it.
  */
 const owners = {
-  KeyClaims: 'connection/pipeline.ts',
-  ReplyQueue: 'connection/pipeline.ts',
+  ReplyQueue: 'connection/connection.ts',
   RespRequestReader: 'syntax/sizes.ts',
   HttpGetFastPath: 'api/http/plain-path.ts',
   HttpSetFastPath: 'api/http/plain-path.ts',

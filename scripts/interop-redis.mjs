@@ -2,6 +2,7 @@
 // Downloads them in Debian's source package of redis to a temporary folder. `interop-redis.txt` lists the excluded
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
 // The commands that Redis 7.0 lacks get the tests of Redis 8.0. Arguments choose some units, such as `scripting`, or `newer`.
+// With `--follower`, the tests of Redis 7.0 use a follower of three nodes.
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,6 +47,11 @@ const units = [
 /** The units of Redis 8.0 for later commands. Of all but the first one, only these tests run. */
 const newerUnits = ['type/hash-field-expire', 'type/hash', 'type/zset', 'type/stream', 'scan'];
 const newerTests = /^ *test .*(HGETDEL|ZRANK\/ZREVRANK basics|XREAD last element|XREAD: read last|NOVALUES)/;
+/**
+ * These units also run through a follower of three nodes. Most others send too many single commands for that, and `tracking` fails
+ * on the additional invalidations of a follower.
+ */
+const followerUnits = ['multi', 'pubsub', 'type/stream-cgroups', 'scripting', 'functions'];
 /** Excludes tests that need another setup or test-only commands. */
 const withoutTags = '-needs:debug -needs:repl -needs:reset -needs:config-maxmemory -external:skip';
 /** On two cores, the units of each node take up to five minutes. */
@@ -190,4 +196,6 @@ const results = await Promise.all(
 );
 if (chosen.length === 0 || chosen.includes('newer'))
   results.push(await passes(newerUnits, 'Redis 8.0', { sources: newerSource }));
+if (chosen.length === 0 && !isFollower)
+  results.push(await passes(followerUnits, 'through a follower', { isFollower: true }));
 process.exit(results.every(Boolean) ? 0 : 1);

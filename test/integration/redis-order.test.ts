@@ -77,6 +77,23 @@ describe('on three nodes', ofCluster, () => {
     await writer.send('CONFIG', 'SET', 'notify-keyspace-events', '');
   });
 
+  test('a client of a follower has the invalidation for its own write before its next reply', async () => {
+    const wire = connect(followers[0]);
+    await wire.pipeline([
+      ['HELLO', '3'],
+      ['CLIENT', 'TRACKING', 'ON'],
+    ]);
+    for (let round = 0; round < 20; round++) {
+      await wire.send('GET', 'tracked');
+      const replies = [await wire.send('SET', 'tracked', '1'), await wire.send('PING'), await wire.next()];
+      assert.deepEqual(
+        replies.map((reply) => reply.slice(0, 2)),
+        ['+O', '>2', '+P'],
+      );
+    }
+    await wire.send('QUIT');
+  });
+
   test('of scripts that write only if KEYS, SCAN, DBSIZE or RANDOMKEY find nothing, one wins', async () => {
     const all = cluster.nodes.map(connect);
     for (const wire of all) await wire.send('SELECT', '5');

@@ -101,7 +101,15 @@ export class StepQueue {
     this.#resume();
   };
 
+  /** As in Redis, the clients of this node that track keys get their invalidations before a writer gets its reply. */
   readonly #resume = (): void => {
+    const { revision, server } = this.#steps[0]!.owner.client;
+    const isBehind = server.tracking.clients > 0 && server.hasCache && server.cache.revision < revision;
+    if (isBehind) server.cache.look({ level: 'linearizable' }, () => {}).then(this.#end, this.#end);
+    else this.#end();
+  };
+
+  readonly #end = (): void => {
     this.#dropEnded();
     this.#onPartEnd();
   };

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { encodeRespReply } from '@dcache/protocol/commands';
+import { encodeRespReply } from '@dcache/protocol';
 import { faultOfReplies, faultOfValues, type OrderedPipeline, orderedPipeline } from '../checker/pipeline-order.js';
 import { Violation } from '../violation.js';
 import { ask, type CacheNode } from './cache-node.js';
