@@ -178,18 +178,11 @@ export class Follower {
     await this.#copyChanges(source);
     const between = (read: number, total: number): void =>
       display.progress(`compared ${amount(read, 'key')}`, read / total);
-    const { writes: before } = mirror;
     await mirror.pass(source, { between, isComparing: true });
     if (!isMerging) await mirror.reportOwnKeys();
-    // What the pass has written may be older: a feed can miss changes.
-    const { writes: passed } = mirror;
-    let reported = 0;
-    for (const feed of this.#feeds) await feed.catchUp();
-    await this.#changes.take(async (address, keys) => {
-      reported += keys.length;
-      await mirror.refresh(source, address, keys);
-    });
-    if (mirror.writes > passed || (reported > 0 && passed > before))
+    const { writes } = mirror;
+    await this.#copyChanges(source);
+    if (mirror.writes > writes)
       report.problems.add('keys changed in the source during the comparison, so clients still write to it');
   }
 

@@ -97,7 +97,8 @@ export class PayloadReader {
 
   /** A length. Its first byte can also announce an encoded string, which is an error here. */
   length(): number {
-    return this.#bytes[this.#at]! < 64 ? this.u8() : exact(this.wideLength());
+    // Most lengths have one or two bytes.
+    return this.#bytes[this.#at]! < 0x80 ? this.#head().length : exact(this.wideLength());
   }
 
   /** A length that can have 64 bits, such as a part of an id. */
@@ -163,8 +164,11 @@ export class PayloadReader {
 
 /** Expands the LZF compression: literal bytes, and copies of earlier ones. */
 function expand(packed: Uint8Array, bytes: number): Uint8Array {
-  const result = new Uint8Array(bytes);
-  let [from, to] = [0, 0];
+  // Every byte is written below. Small results share a block, which costs the garbage collector far less.
+  const block = Buffer.allocUnsafe(bytes);
+  const result = new Uint8Array(block.buffer, block.byteOffset, bytes);
+  let from = 0;
+  let to = 0;
   const next = (): number => {
     if (from >= packed.length) throw ends();
     return packed[from++]!;
@@ -172,10 +176,8 @@ function expand(packed: Uint8Array, bytes: number): Uint8Array {
   while (from < packed.length) {
     const control = next();
     if (control < 32) {
-      const literal = packed.subarray(from, from + control + 1);
-      if (literal.length <= control || to + literal.length > bytes) throw ends();
-      result.set(literal, to);
-      [from, to] = [from + literal.length, to + literal.length];
+      if (from + control >= packed.length || to + control >= bytes) throw ends();
+      for (let count = 0; count <= control; count++) result[to++] = packed[from++]!;
       continue;
     }
     const length = (control >> 5 === 7 ? 7 + next() : control >> 5) + 2;
