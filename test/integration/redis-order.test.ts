@@ -151,6 +151,14 @@ describe('on three nodes', ofCluster, () => {
       await writer.pipeline([adds.split('|'), ['DEL', adds.split('|')[1]!]]);
       assert.match(await reply, /\r\nitem\r\n/);
     }
+    for (const expires of ['EXPIRE', 'PEXPIREAT']) {
+      const { reply } = await wait(followers[0], 'BLPOP', 'brief list', '0');
+      await writer.pipeline([
+        ['RPUSH', 'brief list', 'item'],
+        [expires, 'brief list', '0'],
+      ]);
+      assert.match(await reply, /\r\nitem\r\n/);
+    }
   });
 
   test('commands behind a waiting one do not run after their client has gone', async () => {

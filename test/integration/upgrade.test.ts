@@ -11,6 +11,7 @@ import { eventually } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
 import { Cluster, clientBin, dcacheBin, http, Node, run } from './harness.js';
 import { Load } from './load.js';
+import { RedisLoad } from './redis-load.js';
 import { buildReleased, type Released, released, whyNotReleased } from './released.js';
 import { RespWire } from './resp-wire.js';
 
@@ -67,6 +68,7 @@ test('a cluster of the released version can be upgraded node by node under load,
 }, async () => {
   const nodes: Node[] = [];
   const cluster = new Cluster(nodes);
+  let redisLoad: RedisLoad | undefined;
   try {
     const old = await builtRelease();
     for (const name of ['node1', 'node2', 'node3'])
@@ -81,6 +83,7 @@ test('a cluster of the released version can be upgraded node by node under load,
     assert.equal((await cli(old.client, first, 'set', 'before', 'kept')).code, 0);
 
     const load = new Load(nodes, 4);
+    redisLoad = await RedisLoad.start(nodes);
     await using near = new Client({ address: nodes.map(addressOf), near: { maxBytes: 1_000_000, level: 'lease' } });
     let count = 0;
     /** Scripts, transactions and exchanges of databases have another form in the log of the released version. */
@@ -106,11 +109,14 @@ test('a cluster of the released version can be upgraded node by node under load,
       node.start();
       await cluster.formed(3);
       await eventually('writes go on', () => load.acknowledged > before + 20);
+      // In the first round, the released version leads.
+      await redisLoad.progress();
       // Now a new version leads members with the old one. It must not write new commands to the log.
       await eventually('it leads', async () => {
         await cli(clientBin, node, 'transfer-leadership', node.name);
         return (await node.status()).role === 'leader';
       });
+      await redisLoad.progress();
       // What the released version cannot read is refused until the last node is upgraded. Values above its limit reach its nodes.
       const wire = new RespWire(first.rpcPort);
       const isDone = node === nodes.at(-1);
@@ -122,6 +128,8 @@ test('a cluster of the released version can be upgraded node by node under load,
     }
     await countOnAll();
     await load.stop();
+    await redisLoad.stop();
+    await redisLoad.check();
     await load.checkEveryRead(nodes);
     await cluster.converged();
     assert.equal((await cli(old.client, first, 'get', 'before')).stdout, 'kept', 'the released client goes on');
@@ -132,7 +140,7 @@ test('a cluster of the released version can be upgraded node by node under load,
     assert.notEqual(await first.exited(), 0);
     assert.match(first.output, /has the bits \d+; this version takes|unknown (event|operation)/);
   } finally {
-    await cluster.destroy();
+    await Promise.all([redisLoad?.stop(), cluster.destroy()]);
   }
 });
 

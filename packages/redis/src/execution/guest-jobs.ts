@@ -16,12 +16,13 @@ import { freeBytes } from './job-run.js';
 const maxEnded = 10_000;
 
 type Results = JobResults<JobForm>['results'];
+type End = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 
 interface Request {
   readonly from: number;
   readonly stops: readonly JobStop[];
-  /** Resolves with the results of all jobs. A result that is not known is missing. */
-  readonly settled: Promise<Results>;
+  /** That of the sender's last message, because the connection of an earlier one may have ended. */
+  end: End;
 }
 
 /** Receives the jobs of other nodes on the leader: see `SentJobs`. */
@@ -41,10 +42,10 @@ export class GuestJobs {
     // Copied, because the memory of the frame is reused.
     const { jobs, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
     const id = `${nonce}:${number}`;
-    const end = (results: Results, isEnd = true): void => answer(encodeJobResults({ nonce, number, isEnd, results }));
+    const end: End = (results, isEnd = true) => answer(encodeJobResults({ nonce, number, isEnd, results }));
     if (jobs.length === 0) return this.#end(id, end);
     if (this.#ended.has(id)) return;
-    if (this.#link.leader !== 'self' || this.#link.term !== term) return end([]);
+    if (this.#link.leader !== 'self' || this.#link.term !== term) return void end([]);
     const request = { nonce, number, term };
     const stops = jobs.map(() => new JobStop());
     const all = jobs.map((job, at) =>
@@ -57,10 +58,12 @@ export class GuestJobs {
         return code === 'unknown-outcome' ? [] : [[at, code === 'stopping' ? { outcomes: [] } : result, jobs[at]!]];
       }),
     );
-    this.#requests.set(id, { from, stops, settled });
-    void settled.then((results) => {
+    const known: Request = { from, stops, end };
+    this.#requests.set(id, known);
+    void settled.then(async (results) => {
+      // The request stays known while large results are sent. Otherwise the answer to its end would overtake them.
+      await known.end(results, results.length === jobs.length);
       this.#requests.delete(id);
-      end(results, results.length === jobs.length);
     });
   }
 
@@ -69,17 +72,16 @@ export class GuestJobs {
     for (const { from, stops } of this.#requests.values()) if (from === id) for (const one of stops) one.stop();
   }
 
-  #end(id: string, end: (results: Results) => void): void {
+  #end(id: string, end: End): void {
     const known = this.#requests.get(id);
     if (known) {
       for (const one of known.stops) one.stop();
-      // The first answer may use a connection that has ended.
-      void known.settled.then(end);
+      known.end = end;
       return;
     }
     this.#ended.add(id);
     for (const oldest of this.#ended) if (this.#ended.size > maxEnded) this.#ended.delete(oldest);
-    end([]);
+    void end([]);
   }
 }
 

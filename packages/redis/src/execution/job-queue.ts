@@ -134,7 +134,8 @@ export class JobQueue {
     const others = hasNotRun ? [...this.#jobs.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
     for (const queued of [...batch.jobs, ...batch.runs.map((run) => run.queued), ...others])
       this.#settle(queued, result);
-    this.#parked.markReady(batch.names);
+    // Otherwise the next batch would fail at once, again and again. The jobs that remain are those of a batch that is not over.
+    if (!hasNotRun) this.#parked.markReady(batch.names);
   }
 
   /** Nothing of the batch was done. Its jobs run next; the first `singles` steps in transactions of their own. */

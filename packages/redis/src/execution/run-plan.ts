@@ -1,5 +1,5 @@
 import { CollectionType } from '@dcache/base';
-import { type Command, CommandType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
+import { type Command, CommandType, ExpiryType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
 import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
 import { replyBytesNow } from './reads.js';
 import { mayNeedJob, type Step } from './step.js';
@@ -11,6 +11,8 @@ export const maxRunBytes = 262_144;
 const maxKeptBytes = 49_152;
 /** The size of the result of a write without its value. */
 const resultBytes = 32;
+/** A key with a shorter time to live can be gone before the next entry of the log, in milliseconds. */
+const minTtlMs = 1_000;
 
 /** Decides which consecutive steps go to the leader together, and whether they are a run or a job. */
 export class RunPlan {
@@ -86,7 +88,7 @@ export class RunPlan {
       this.#isJob ||= mayFail && isMember;
     }
     // Clients that wait get their items before the next command runs. Only the leader knows them.
-    this.#isJob ||= this.#filled.length > 0 && this.#empties(write);
+    this.#isJob ||= this.#filled.length > 0 && this.#empties(write, step);
   }
 
   #noteFilled({ write }: Step): void {
@@ -99,8 +101,8 @@ export class RunPlan {
   }
 
   /** Whether a write can remove items that earlier steps have added. */
-  #empties(write: Command): boolean {
-    if (adds(write) || (write.type === CommandType.update && write.update.type === UpdateType.expire)) return false;
+  #empties(write: Command, { owner }: Step): boolean {
+    if (adds(write) || expiresLater(write, owner.moment().nowMs)) return false;
     this.#filledNames ??= new Set();
     const names = this.#filledNames;
     // The first key stays, so that the list is not empty.
@@ -118,6 +120,13 @@ function adds(write: Command): boolean {
   if (write.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
   const { type } = write.update.operation;
   return type === ItemsOperationType.put || type === ItemsOperationType.insert;
+}
+
+/** Whether a write only sets a time to live, and leaves the leader time to serve waiting clients. */
+function expiresLater(write: Command, nowMs: number): boolean {
+  if (write.type !== CommandType.update || write.update.type !== UpdateType.expire) return false;
+  const { type, ms } = write.update.expiry;
+  return type === ExpiryType.after ? ms >= minTtlMs : type !== ExpiryType.at || ms - nowMs >= minTtlMs;
 }
 
 /** Whether the leader prepares a write before it appends it. Earlier writes of the same run would make that useless. */

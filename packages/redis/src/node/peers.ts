@@ -11,8 +11,8 @@ export interface RespRelay {
   onQuestion: (parts: readonly Uint8Array[]) => readonly Uint8Array[];
 }
 
-/** Sends frames with results back. */
-export type SendResults = (payload: Uint8Array) => void;
+/** Sends frames with results back. Returns a promise if that takes time. It never rejects. */
+export type SendResults = (payload: Uint8Array) => Promise<void> | undefined;
 
 /** The messages about jobs that nodes give to the leader, without their meaning. */
 export interface JobLink {

@@ -1,3 +1,4 @@
+import { fromLatin1, utf8 } from '@dcache/base';
 import type { LuaTyped, LuaWriter } from '@dcache/lua';
 import {
   formatDouble,
@@ -24,7 +25,7 @@ const oneLine = (text: string): string => text.replace(/[\r\n]/g, ' ');
 /** The replies for tables that a script returns, and that name their type. */
 export const typedReplies: LuaTyped<RespReply> = {
   err: (text) => new RespError(text),
-  ok: (text) => new RespSimple(oneLine(text)),
+  ok: (text) => new RespSimple(fromLatin1(utf8(oneLine(text)))),
   double: (value) => new RespDouble(value),
   map: (pairs) => new RespMap(pairs),
   set: (items) => new RespSet(items),

@@ -12,8 +12,6 @@ import { ForwardFrame, type FrameSender } from './forwarder.js';
 const pieceBytes = 1_048_576;
 /** Pause before each piece, in milliseconds. */
 const pieceMs = 2;
-/** Time after which the leader gives up if the connection takes no piece, in milliseconds. */
-const maxBusyMs = 10_000;
 
 export interface JobLinkParts {
   readonly sender: FrameSender;
@@ -33,6 +31,8 @@ export class JobLink implements RedisJobLink {
   readonly #parts: JobLinkParts;
   /** The results that are arriving, by their ids. */
   readonly #pieces = new Map<number, Uint8Array[]>();
+  /** The number of connections to each node that have ended. */
+  readonly #breaks = new Map<number, number>();
   #lastId = 0;
   readonly waitForLeader: (sinceMs: number) => Promise<void>;
   onRequest: (payload: Uint8Array, answer: SendResults, from: number) => void = () => {};
@@ -75,11 +75,12 @@ export class JobLink implements RedisJobLink {
 
   /** Handles a request of another node. */
   receive(from: number, payload: Uint8Array, answer: Answer): void {
-    const send = (results: Uint8Array): void => {
-      if (results.length <= pieceBytes && answer(ForwardFrame.jobResults, results)) return;
+    const breaks = this.#breaks.get(from);
+    const send: SendResults = (results) => {
+      if (results.length <= pieceBytes && answer(ForwardFrame.jobResults, results)) return undefined;
       // Version 0.2.0 knows no pieces.
-      if ((this.#parts.levelOf(from) ?? 0) >= atomicLevel) void this.#sendPieces(results, answer);
-      else answer(ForwardFrame.jobResults, results);
+      if ((this.#parts.levelOf(from) ?? 0) < atomicLevel) return void answer(ForwardFrame.jobResults, results);
+      return this.#sendPieces(results, answer, () => this.#breaks.get(from) !== breaks);
     };
     this.onRequest(payload, send, from);
   }
@@ -102,6 +103,7 @@ export class JobLink implements RedisJobLink {
 
   /** Call it when the connection to a node ends. */
   linkDown(id: number): void {
+    this.#breaks.set(id, (this.#breaks.get(id) ?? 0) + 1);
     this.onLeave(id);
     if (id === this.#parts.log.leader()) this.led();
   }
@@ -112,7 +114,8 @@ export class JobLink implements RedisJobLink {
     this.onBreak();
   }
 
-  async #sendPieces(results: Uint8Array, answer: Answer): Promise<void> {
+  /** Gives up only after a connection has ended. Until then, the other node waits for the results and does not ask again. */
+  async #sendPieces(results: Uint8Array, answer: Answer, isBroken: () => boolean): Promise<void> {
     const { clock } = this.#parts;
     const id = ++this.#lastId;
     for (let at = 0; at < results.length; at += pieceBytes) {
@@ -120,11 +123,10 @@ export class JobLink implements RedisJobLink {
       const isLast = at + pieceBytes >= results.length;
       const writer = new ByteWriter(bytes.length + 32).varint(id).varint(at / pieceBytes);
       const piece = writer.u8(Number(isLast)).bytes(bytes).finish();
-      const untilMs = clock.monotonicMs() + maxBusyMs;
       for (let waitMs = pieceMs; ; waitMs = Math.min(2 * waitMs, 100)) {
         await pause(clock, waitMs);
         if (answer(ForwardFrame.jobPiece, piece)) break;
-        if (clock.monotonicMs() > untilMs) return;
+        if (isBroken()) return;
       }
     }
   }

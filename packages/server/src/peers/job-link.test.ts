@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { atomicLevel } from '@dcache/protocol/commands';
+import { HandClock, turn } from '@dcache/testing';
+import { JobLink } from './job-link.js';
+
+test('large results wait for a full connection as long as it is open', async () => {
+  for (const isBroken of [false, true]) {
+    const clock = new HandClock();
+    const log = { id: 2, leader: () => 1, leaderTerm: 1 };
+    const link = new JobLink({ sender: {} as never, log, levelOf: () => atomicLevel, waitForLeader: turn, clock });
+    const results = Buffer.alloc(2_500_000, 'abc');
+    const received: Uint8Array[] = [];
+    let isFull = true;
+    link.onResults = (payload) => void received.push(payload);
+    link.onRequest = (_, answer) => void answer(results);
+    link.receive(3, new Uint8Array(), (_, piece) => {
+      if (!isFull) link.receivePiece(1, piece);
+      return !isFull;
+    });
+    if (isBroken) link.linkDown(3);
+    for (let round = 0; round < 20; round++) {
+      isFull = round < 10;
+      clock.pass(5_000);
+      await turn();
+    }
+    assert.equal(received.length, isBroken ? 0 : 1);
+    assert.ok(isBroken || results.equals(received[0]!));
+    assert.equal(clock.pendingTimers, 0);
+  }
+});
