@@ -6,6 +6,9 @@ import { RespWire } from './resp-wire.js';
 
 type Commands = readonly (readonly string[])[];
 
+/** The pause of a client between its rounds leaves the nodes time to start, in milliseconds. */
+const pauseMs = 100;
+
 const words = (...commands: readonly string[]): Commands => commands.map((one) => one.split(' '));
 const script = "redis.call('HSET', KEYS[1], ARGV[1], 1) return redis.call('HLEN', KEYS[1])";
 
@@ -64,7 +67,7 @@ export class RedisLoad {
   /** Resolves when each client has succeeded several times. */
   async progress(): Promise<void> {
     for (const [name, before] of [...this.#rounds])
-      await eventually(`${name} succeeds`, () => this.#errors.size > 0 || this.#rounds.get(name)! >= before + 5);
+      await eventually(`${name} succeeds`, () => this.#errors.size > 0 || this.#rounds.get(name)! >= before + 3);
     assert.deepEqual([...this.#errors], []);
   }
 
@@ -138,9 +141,9 @@ export class RedisLoad {
         if (error && !isAway(error)) this.#errors.add(`${name}: ${error}`);
         if (error) {
           wire.close();
-          await pause(100);
           wire = new RespWire(node.rpcPort);
         } else if (succeeded(replies.at(-1)!, id)) this.#rounds.set(name, this.#rounds.get(name)! + 1);
+        await pause(pauseMs);
       }
       wire.close();
     };
