@@ -1,4 +1,4 @@
-import type { Clock, Collection, CollectionType, Item, Logger } from '@dcache/base';
+import type { Clock, CollectionType, Logger } from '@dcache/base';
 import type {
   Check,
   Command,
@@ -9,7 +9,6 @@ import type {
   RespError,
   RespReply,
   RespReplyWriter,
-  RespShape,
   RespVersion,
   TransactionWrite,
 } from '@dcache/protocol';
@@ -38,6 +37,7 @@ import type { ClientTracking, TrackedClient, Tracking } from '../shared/tracking
 import type { Moved, Traffic } from '../shared/traffic.js';
 import type { UnknownCommands } from '../shared/unknown-commands.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+import type { Combination, Listing, Removal, Steps } from './item-replies.js';
 import type { Job } from './job.js';
 
 export type { Arguments };
@@ -114,38 +114,6 @@ export interface ReadCommand extends CommandSpec {
 export interface Reading extends Pick<ReadCommand, 'list' | 'combine'> {
   readonly read: ReadCommand['run'];
 }
-
-/** Items that a command returns. */
-export interface Listing {
-  /** Undefined if the key is missing. */
-  readonly collection: Collection | undefined;
-  readonly shape: RespShape;
-  /** The elements of the reply for an item: two for a map or pairs. */
-  readonly toElements: (item: Item) => readonly RespReply[];
-  /** The rank of the first item. */
-  readonly at: number;
-  readonly count: number;
-  readonly step: 1 | -1;
-  /** The rank of each item, for items that are no range. */
-  readonly rankOf?: (position: number) => number;
-}
-
-/** How items that a command removes are returned. */
-export interface Removal extends Pick<Listing, 'shape' | 'toElements'> {
-  readonly type: CollectionType;
-}
-
-/** Work on several collections, which has the same result for copies of them. */
-export interface Combination {
-  /** Undefined for a missing key. */
-  readonly collections: readonly (Collection | undefined)[];
-  /** The number of items to read. Default: all. */
-  readonly size?: number;
-  readonly toSteps: (collections: readonly (Collection | undefined)[], version: RespVersion) => Steps;
-}
-
-/** Yields when other clients may be served. */
-export type Steps = Generator<undefined, RespReply>;
 
 /** A write that is one command of the log, whatever its keys contain. */
 export interface WriteCommand extends CommandSpec {

@@ -21,8 +21,9 @@ import {
   type RespVersion,
 } from '@dcache/protocol/commands';
 import { maxReadBytes, randomRanks } from '@dcache/state';
-import type { Listing, ReadCommand, Removal } from '../command/command.js';
+import type { ReadCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
+import type { Listing, Removal } from '../command/item-replies.js';
 import { type Allowance, briefly } from '../node/allowance.js';
 
 /** More items are returned in steps of this size. */

@@ -1,7 +1,8 @@
 import { finish, type KeptCollection } from '@dcache/base';
 import { type RespReply, smallBytes } from '@dcache/protocol/commands';
 import { type Find, foundOf } from '@dcache/state';
-import type { Combination, Entries, ReadCommand, RespServer } from '../command/command.js';
+import type { Entries, ReadCommand, RespServer } from '../command/command.js';
+import type { Combination } from '../command/item-replies.js';
 import { Allowance, metered, replying } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { failureOf } from '../syntax/errors.js';

@@ -9,8 +9,9 @@ import {
 } from '@dcache/base';
 import { parseInteger, RespError, type RespReply, type RespVersion } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import type { Arguments, Combination, ReadCommand } from '../command/command.js';
+import type { Arguments, ReadCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
+import type { Combination } from '../command/item-replies.js';
 import { Allowance } from '../node/allowance.js';
 import { syntaxError, word } from '../syntax/arguments.js';
 

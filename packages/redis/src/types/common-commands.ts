@@ -1,8 +1,9 @@
 import type { Collection, CollectionType, Item } from '@dcache/base';
 import { type ItemsEvent, RespError, type RespReply } from '@dcache/protocol/commands';
 import { changeOf, collectionOf, collectionsOf, remove } from '../command/collections.js';
-import type { Arguments, Entries, Listing } from '../command/command.js';
+import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
+import type { Listing } from '../command/item-replies.js';
 import { randomListing, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, word } from '../syntax/arguments.js';
 import { randomCount } from '../syntax/pop-arguments.js';

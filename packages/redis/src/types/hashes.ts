@@ -10,8 +10,9 @@ import {
   restoring,
 } from '@dcache/protocol/commands';
 import { changeOf, collectionsOf, countOf, put } from '../command/collections.js';
-import type { Arguments, Entries, Listing, RespCommand } from '../command/command.js';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import type { Listing } from '../command/item-replies.js';
 import { listed, listing } from '../execution/listing.js';
 import { checkRefused, integer, textOf } from '../syntax/arguments.js';
 import { addDecimals, checkDecimal } from '../syntax/decimal.js';

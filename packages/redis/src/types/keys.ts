@@ -15,8 +15,9 @@ import {
 } from '@dcache/protocol/commands';
 import type { ScannedPage } from '@dcache/state';
 import { typeName } from '../command/collections.js';
-import type { Arguments, Entries, RespCommand, Steps } from '../command/command.js';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import type { Steps } from '../command/item-replies.js';
 import { inSteps } from '../command/steps.js';
 import { checkRefused, integer, textOf, word } from '../syntax/arguments.js';
 import { never, timeOf } from '../syntax/expiry-arguments.js';

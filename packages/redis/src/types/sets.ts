@@ -9,8 +9,9 @@ import {
   readItems,
 } from '@dcache/protocol/commands';
 import { bulks, changeOf, collectionsOf, cut, membersAsItems, put, randomRange } from '../command/collections.js';
-import type { Arguments, Combination, Entries, RespCommand } from '../command/command.js';
+import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import type { Combination } from '../command/item-replies.js';
 import { listed, listing } from '../execution/listing.js';
 import {
   type Combine,

@@ -10,8 +10,9 @@ import {
 } from '@dcache/protocol/commands';
 import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
 import { changeOf, countOf } from '../command/collections.js';
-import type { Arguments, Combination, Entries, Reading, WriteCommand } from '../command/command.js';
+import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
+import type { Combination } from '../command/item-replies.js';
 import { briefly } from '../node/allowance.js';
 import { overheadBytes } from '../node/reply-bytes.js';
 import { checkRefused, count, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';

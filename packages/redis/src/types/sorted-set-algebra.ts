@@ -2,8 +2,9 @@ import { type Collection, CollectionType, type Combining, compareBytes, type Ite
 import { type ItemsEvent, ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { changeOf } from '../command/collections.js';
-import type { Arguments, Combination, Entries } from '../command/command.js';
+import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
+import type { Combination } from '../command/item-replies.js';
 import {
   type Aggregate,
   type Combine,

@@ -2,7 +2,8 @@ import { type Collection, CollectionType, concatBytes, type Item, item, objectBy
 import { atomicLevel, type ItemsEvent, type ItemsOperation, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { changeOf, collectionOf, cut, put, remove } from '../command/collections.js';
-import type { Entries, Listing } from '../command/command.js';
+import type { Entries } from '../command/command.js';
+import type { Listing } from '../command/item-replies.js';
 import { listed } from '../execution/listing.js';
 import { briefly } from '../node/allowance.js';
 import { checkRefused } from '../syntax/arguments.js';

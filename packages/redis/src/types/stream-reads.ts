@@ -10,8 +10,9 @@ import {
   type RespVersion,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import type { Arguments, Combination, Entries, Listing, RespCommand, Steps, WaitPlan } from '../command/command.js';
+import type { Arguments, Entries, RespCommand, WaitPlan } from '../command/command.js';
 import { define } from '../command/define.js';
+import type { Combination, Listing, Steps } from '../command/item-replies.js';
 import { encodeStep, itemsOf, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
 import { maxDelivered, saveConsumer } from './stream-claims.js';

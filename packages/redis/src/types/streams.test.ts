@@ -4,7 +4,8 @@ import { fromUtf8, utf8 } from '@dcache/base';
 import { nullArray, RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import { Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
-import type { ChangeCommand, Entries, Listing, ReadCommand } from '../command/command.js';
+import type { ChangeCommand, Entries, ReadCommand } from '../command/command.js';
+import type { Listing } from '../command/item-replies.js';
 import { commands } from '../connection/table.js';
 import { isLarge, replyOf } from '../execution/listing.js';
 

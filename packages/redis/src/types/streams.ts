@@ -1,7 +1,8 @@
 import { concatBytes, utf8 } from '@dcache/base';
 import { nullArray, ok, RespError, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, Entries, Listing, Reading, RespCommand } from '../command/command.js';
+import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import type { Listing } from '../command/item-replies.js';
 import { listed, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { Stream } from './stream-data.js';

@@ -1,0 +1,36 @@
+import type { Collection, CollectionType, Item } from '@dcache/base';
+import type { RespReply, RespShape, RespVersion } from '@dcache/protocol';
+
+/* How commands describe replies with many items, so that these can be created in steps. */
+
+/** Items that a command returns. */
+export interface Listing {
+  /** Undefined if the key is missing. */
+  readonly collection: Collection | undefined;
+  readonly shape: RespShape;
+  /** The elements of the reply for an item: two for a map or pairs. */
+  readonly toElements: (item: Item) => readonly RespReply[];
+  /** The rank of the first item. */
+  readonly at: number;
+  readonly count: number;
+  readonly step: 1 | -1;
+  /** The rank of each item, for items that are no range. */
+  readonly rankOf?: (position: number) => number;
+}
+
+/** How items that a command removes are returned. */
+export interface Removal extends Pick<Listing, 'shape' | 'toElements'> {
+  readonly type: CollectionType;
+}
+
+/** Work on several collections, which has the same result for copies of them. */
+export interface Combination {
+  /** Undefined for a missing key. */
+  readonly collections: readonly (Collection | undefined)[];
+  /** The number of items to read. Default: all. */
+  readonly size?: number;
+  readonly toSteps: (collections: readonly (Collection | undefined)[], version: RespVersion) => Steps;
+}
+
+/** Yields when other clients may be served. */
+export type Steps = Generator<undefined, RespReply>;
