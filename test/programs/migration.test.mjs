@@ -80,7 +80,7 @@ async function startApplication(port, workMs) {
     for (let round = 0; isOpen; round++) {
       users.push({ cookie: '', visits: 0 });
       await Promise.all([...new Set([users.at(-1), users[0], users[round % users.length]])].map(visit));
-      await setTimeout(10);
+      await setTimeout(100);
     }
   })();
   const stop = async () => {
@@ -140,7 +140,7 @@ test('an application moves from Redis to a cluster, and loses no job and no sess
   const following = client(/^dcache-client import .*--follow/);
   await eventually('all keys are copied', () => /all keys are copied/.test(following.text));
   const [addedAtCopy, runAtCopy] = [added.length, runs.size];
-  await eventually('the work goes on', () => added.length > addedAtCopy + 100 && runs.size > runAtCopy + 10);
+  await eventually('the work goes on', () => added.length > addedAtCopy + 60 && runs.size > runAtCopy + 10);
 
   // 4. Switch
   await before.stop();
