@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '@dcache/testing';
-import type { Node } from './harness.js';
+import { dcacheBin, type Node } from './harness.js';
 import { RespWire } from './resp-wire.js';
 
 type Commands = readonly (readonly string[])[];
@@ -42,6 +42,8 @@ export class RedisLoad {
   readonly #counts = new Map<string, { acknowledged: number; sent: number }>();
   readonly #errors = new Set<string>();
   readonly #queues = { list: newQueue(), stream: newQueue() };
+  /** The elements that a node of version 0.2.0 has sent. When it stops, it can also return them to their list. */
+  readonly #mayReturn = new Set<string>();
   #lastId = 0;
   #isStopped = false;
 
@@ -88,9 +90,11 @@ export class RedisLoad {
       const { list, stream } = this.#queues;
       list.taken.push(...idsIn(await wire.send('LRANGE', 'load:list', '0', '-1')));
       stream.taken.push(...idsIn(await wire.send(...'XREADGROUP GROUP g c STREAMS load:queue >'.split(' '))));
-      for (const { added, taken } of [list, stream]) {
+      for (const [type, { added, taken }] of Object.entries(this.#queues)) {
         const unique = new Set(taken);
-        assert.deepEqual([taken.length - unique.size, added.filter((id) => !unique.has(id))], [0, []]);
+        const doubled = taken.toSorted().filter((id, at, all) => id === all[at - 1] && !this.#mayReturn.has(id));
+        const lost = added.filter((id) => !unique.has(id));
+        assert.deepEqual({ type, doubled, lost }, { type, doubled: [], lost: [] });
       }
     } finally {
       wire.close();
@@ -115,12 +119,17 @@ export class RedisLoad {
       (id) => words(add(id)),
       (_, id) => added.push(id) > 0,
     );
-    this.#repeat(
-      node,
-      take,
-      () => words(take),
-      (reply) => taken.length < taken.push(...idsIn(reply)),
-    );
+    let mayReturn = false;
+    const commands = (): Commands => {
+      mayReturn = type === 'list' && node.bin !== dcacheBin;
+      return words(take);
+    };
+    this.#repeat(node, take, commands, (reply) => {
+      const ids = idsIn(reply);
+      taken.push(...ids);
+      if (mayReturn) for (const id of ids) this.#mayReturn.add(id);
+      return ids.length > 0;
+    });
   }
 
   /** `succeeded` receives the last reply of a round without errors, and returns whether it counts as progress. */
