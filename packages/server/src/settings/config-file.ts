@@ -182,8 +182,9 @@ function written(value: unknown, key: string, path: string): Written {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   if (Array.isArray(value) && value.every((part) => typeof part === 'string')) return value;
+  const shown = settingOf(key)?.isSecret ? '(secret)' : JSON.stringify(value);
   throw new TypeError(
-    `--conf ${path} has ${key} = ${JSON.stringify(value)}; it takes text, a number, true or false, or a list of texts`,
+    `--conf ${path} has ${key} = ${shown}; it takes text, a number, true or false, or a list of texts`,
   );
 }
 
@@ -192,8 +193,9 @@ function checkAsTyped(text: string, key: string, value: unknown, path: string): 
   if (typeof value !== 'number' && typeof value !== 'bigint') return;
   const line = text.split(/\r?\n/).find((one) => one.replace(/^\s*"?/, '').startsWith(key));
   const typed = /=\s*([^\s,;#]+)/.exec(line ?? '')?.[1];
-  if (typed !== undefined && typed !== String(value))
-    throw new TypeError(`--conf ${path} has ${key} = ${typed}, which is read as ${value}; put it in quotes`);
+  if (typed === undefined || typed === String(value)) return;
+  const what = settingOf(key)?.isSecret ? 'as a number' : `= ${typed}, which is read as ${value}`;
+  throw new TypeError(`--conf ${path} has ${key} ${what}; put it in quotes`);
 }
 
 /** The INI parser accepts any line as a key. A line without `=` is a mistake, except in the sections of other programs. */
@@ -209,8 +211,9 @@ function checkedIni(text: string, parsed: Record<string, unknown>): Record<strin
   return parsed;
 }
 
-/** The dotenv parser ignores invalid lines. Here they are errors. A value in quotes can have several lines. */
+/** The dotenv parser ignores invalid lines. Here they are errors, except those of other programs. A value in quotes can have several lines. */
 function checkedDotenv(text: string, parsed: Record<string, string>): Record<string, string> {
+  const hasOthers = isShared(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
   let quote: string | undefined;
   const lines = text.split(/\r?\n/).map((line) => {
     if (quote !== undefined) {
@@ -219,18 +222,21 @@ function checkedDotenv(text: string, parsed: Record<string, string>): Record<str
     }
     const [, key = '', opened] = /^\s*(?:export\s+)?([\w.-]+)\s*=\s*(["'`])(?!.*\2)/.exec(line) ?? [];
     if (Object.hasOwn(parsed, key) && parsed[key]!.includes('\n')) quote = opened;
-    return line;
+    return hasOthers && !/^\W*(?:export\s+)?DCACHE_/i.test(line) ? '' : line;
   });
   checkLines(lines, /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/, 'key=value');
   return parsed;
 }
 
-/** Throws for a line that does not match `allowed` and for a setting that occurs twice. `allowed` captures the key. */
+/**
+ * Throws for a line that does not match `allowed` and for a setting that occurs twice. `allowed` captures the key. The error does not
+ * quote the line, because it can contain a secret.
+ */
 function checkLines(lines: readonly string[], allowed: RegExp, form: string): void {
   const keys = new Set<string>();
   lines.forEach((line, i) => {
     const found = allowed.exec(line);
-    if (!found) throw new TypeError(`line ${i + 1} is ${JSON.stringify(line)}, not ${form}`);
+    if (!found) throw new TypeError(`line ${i + 1} is not ${form}`);
     const key = found[1]?.trim();
     if (key === undefined || !settingOf(key)) return;
     if (keys.has(key)) throw new TypeError(`line ${i + 1}: the key ${JSON.stringify(key)} occurs twice`);

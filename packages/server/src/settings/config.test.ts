@@ -142,8 +142,8 @@ test('an invalid file of each format is reported in one line with its name and, 
     ['x.yaml', 'http: true\nhttp: false\n', /x\.yaml is broken: line 2, column 1: Map keys must be unique$/],
     ['x.hcl', 'http = \n', /x\.hcl is broken: line 1, column 8: Invalid expression/],
     ['x.hcl', 'http = true\nhttp = true\n', /x\.hcl is broken: line 2, column 1: Attribute redefined/],
-    ['x.ini', 'http = true\nnonsense\n', /x\.ini is broken: line 2 is "nonsense", not key=value/],
-    ['x.env', 'HTTP=true\nnonsense\n', /x\.env is broken: line 2 is "nonsense", not key=value/],
+    ['x.ini', 'http = true\nnonsense\n', /x\.ini is broken: line 2 is not key=value/],
+    ['x.env', 'HTTP=true\nnonsense\n', /x\.env is broken: line 2 is not key=value/],
     ['x.ini', 'id = a\nhttp=true\n id=b', /x\.ini is broken: line 3: the key "id" occurs twice/],
     ['x.env', 'ID=a\nexport ID=b\n', /x\.env is broken: line 2: the key "ID" occurs twice/],
     ['x.properties', 'id=a\nid : b\n', /x\.properties is broken: line 2: the key "id" occurs twice/],
@@ -171,7 +171,7 @@ test('an unknown key, flag or variable and an invalid value are refused, and the
     load(['--conf', await file('u.toml', 'rpcport = 1')]),
     /unknown key "rpcport"; it takes serf-addr, grpc/,
   );
-  await assert.rejects(load(['--conf', await file('s.ini', '[section]\nhttp=true')]), /line 1 is "\[section\]"/);
+  await assert.rejects(load(['--conf', await file('s.ini', '[section]\nhttp=true')]), /line 1 is not key=value/);
   await assert.rejects(
     load(['--conf', await file('n.json', '{"http": {"a": 1}}')]),
     /http = \{"a":"1"\}; it takes text/,

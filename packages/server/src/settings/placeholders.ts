@@ -8,6 +8,8 @@ const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
  * Replaces `${NAME}` and `${NAME:-default}` in the values of a file, and `~/` at the beginning of any path. No shell does this there.
  * Returns a warning for each placeholder that stays. A path that exists as it is written stays, too, because it may have the data of
  * this node.
+ *
+ * Throws a `TypeError` if a forgotten variable would turn a setting off, or would make its own name a secret.
  */
 export function withoutPlaceholders(
   effective: readonly Effective[],
@@ -27,6 +29,12 @@ export function withoutPlaceholders(
     );
     const missing = names.find((name) => known.get(name) === undefined);
     if (source !== 'file' && text.search(placeholder) >= 0) return warn('only configuration files can name variables');
+    const isOnlyVariables = names.length > 0 && text.replace(/\$\{\w+\}/g, '') === '';
+    const isBlank = isOnlyVariables && names.every((name) => !known.get(name)?.trim());
+    if (isBlank && (missing === undefined || setting.isSecret))
+      throw new TypeError(
+        `--${setting.name} (${place}) is a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`,
+      );
     if (missing !== undefined)
       return warn(`${setting.isSecret ? 'a variable in it' : `the variable ${missing}`} is not set`);
     if (!setting.isSecret && /\$[A-Z_]{2}/.test(text))

@@ -36,7 +36,7 @@ test('in a file of several programs, the section dcache has the settings', async
     /zone has no effect; move it into the section/,
   );
   await assert.rejects(read('c.ini', '[dcache]\nhtp = true\n'), /unknown key "htp"/);
-  await assert.rejects(read('d.ini', '[dcache]\nhttp\n'), /line 2 is "http"/);
+  await assert.rejects(read('d.ini', '[dcache]\nhttp\n'), /line 2 is not key=value/);
 });
 
 test('in the dotenv file of an application, the variables that begin with DCACHE_ are the settings', async () => {
@@ -74,4 +74,22 @@ test('a folder that is called ~ keeps its data', async (t) => {
   const [values, warnings] = await read('a.yaml', 'in-memory: false', {}, '--data-dir=~/dcache');
   assert.equal(values['data-dir'], '~/dcache');
   assert.match(warnings, /this path exists; move it/);
+});
+
+test('a forgotten variable neither turns a protection off nor becomes a secret', async () => {
+  for (const key of ['auth-token-file', 'encrypt', 'server-tls-ca-file'])
+    await assert.rejects(read('a.yaml', `${key}: \${A}`, { A: '' }), /is a variable without a value/, key);
+  await assert.rejects(read('a.yaml', 'serf-rpc-auth: ${A}'), /is a variable without a value/);
+  assert.deepEqual(await read('a.yaml', 'encrypt: ${A:-}', { A: '' }), [{ encrypt: '' }, '']);
+});
+
+test('errors quote no secret, and broken lines of other programs are ignored', async () => {
+  assert.deepEqual(await read('.env', 'KEY=-----BEGIN\nMIIEv/a\nDCACHE_ID=a\n'), [{ id: 'a' }, '']);
+  for (const [name, text] of Object.entries({
+    '.env': 'A=1\nDCACHE_ID=a\nDCACHE_ENCRYPT 4711\n',
+    'a.ini': 'encrypt 4711\n',
+    'a.yaml': 'encrypt: {a: 4711}\n',
+    'a.toml': 'serf-rpc-auth = 4711.0\n',
+  }))
+    await assert.rejects(read(name, text), ({ message }) => !message.replace(folder, '').includes('4711'), name);
 });
