@@ -6,6 +6,8 @@ import type { HttpClient } from '../http/exchange.js';
 
 /** Like a real socket, this one passes so many bytes at once. Other clients are served before the next ones. */
 const chunkBytes = 65_536;
+/** The JSON of a reply takes long to create, and has up to six times its size. So `onReplies` gets at most this many bytes at once. */
+const partBytes = 1_048_576;
 
 /**
  * The socket of the Redis connection that serves one HTTP request. `send` gives it commands, and `onReplies` gets what it writes.
@@ -54,20 +56,7 @@ export class InnerSocket extends Duplex {
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: (error?: Error) => void): void {
-    this.bytesWritten += chunk.length;
-    this.#share?.moved();
-    const answers = this.#resources.answersOf(this as unknown as Socket);
-    // The wait for time is not the fault of the client, so it must not be disconnected as one that does not read.
-    answers.isPaused = true;
-    const take = (): void => {
-      answers.isPaused = false;
-      const full = chunk.length > 0 && !this.destroyed ? this.onReplies(chunk) : undefined;
-      if (full) full.then(() => written(), written);
-      else written();
-    };
-    const { slices } = this.#resources;
-    if (this.bytesWritten >= chunkBytes && !slices.hasTime) slices.next().then(take).catch(written);
-    else take();
+    this.#deliver(chunk).then(() => written(), written);
   }
 
   override _final(done: () => void): void {
@@ -78,6 +67,25 @@ export class InnerSocket extends Duplex {
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#share?.close();
     done(error);
+  }
+
+  async #deliver(replies: Buffer): Promise<void> {
+    const answers = this.#resources.answersOf(this as unknown as Socket);
+    const { slices } = this.#resources;
+    for (let at = 0; at < replies.length && !this.destroyed; at += partBytes) {
+      const part = replies.subarray(at, at + partBytes);
+      this.bytesWritten += part.length;
+      this.#share?.moved();
+      if (this.bytesWritten >= chunkBytes && !slices.hasTime) {
+        // The wait for time is not the fault of the client, so it must not be disconnected as one that does not read.
+        answers.isPaused = true;
+        await slices.next();
+        answers.isPaused = false;
+      }
+      const full = this.destroyed ? undefined : this.onReplies(part);
+      if (full) await full;
+      answers.moved();
+    }
   }
 
   #pass(): void {

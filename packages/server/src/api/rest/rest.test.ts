@@ -5,7 +5,9 @@ import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import { eventually } from '@dcache/testing';
 import { startRedis, type TestRedis } from '../../solo/testing.js';
+import { ClientResources } from '../client-resources.js';
 import { JsonFormat } from './formats.js';
+import { InnerSocket } from './inner-socket.js';
 import { readCommands } from './json-commands.js';
 import { ReplyScanner } from './reply-scanner.js';
 import type { Words } from './request.js';
@@ -208,4 +210,19 @@ test('foreign web pages can run no command, not even by a link', async () => {
   const named = { host: 'cache.example', authorization: 'Bearer secret' };
   assert.match(await ask('', ['PING'], { to: locked, headers: { ...named, origin: 'https://cache.example' } }), /^200/);
   assert.match(await ask('', ['PING'], { to: locked, headers: { ...named, ...foreign } }), /^403/);
+});
+
+test('a large value becomes JSON in parts, and the next part waits until the client has read', async () => {
+  const socket = new InnerSocket({ address: undefined, port: undefined }, new ClientResources());
+  const sizes: number[] = [];
+  let read = (): void => {};
+  socket.onReplies = ({ length }) =>
+    sizes.push(length) === 1 ? new Promise<void>((done) => (read = done)) : undefined;
+  const written = new Promise((done) => socket.write(Buffer.alloc(8 * 2 ** 20), done));
+  await eventually('the first part', () => sizes.length > 0);
+  assert.deepEqual(sizes, [2 ** 20]);
+  read();
+  await written;
+  assert.deepEqual(sizes, Array(8).fill(2 ** 20));
+  socket.destroy();
 });
