@@ -1,6 +1,7 @@
 import type { Step } from './cases.js';
 import { ConnectionError, type Reply } from './connection.js';
 import {
+  additionsOf,
   type Difference,
   differences,
   equivalentOf,
@@ -69,9 +70,14 @@ export class Comparison {
       this.#hasDiverged = true;
       return this.#note('a result that Redis cannot be given');
     }
-    const all = await this.#run(step.database, requestsOf(step.mode, (sent as Words[]).map(equivalentOf)));
+    const groups = (sent as Words[]).map((words, at) => [
+      equivalentOf(words),
+      ...((ours?.[at]?.type ?? '-') === '-' ? [] : additionsOf(words)),
+    ]);
+    const all = await this.#run(step.database, requestsOf(step.mode, groups.flat()));
     if (!all) return;
-    const theirs = repliesOf(step.mode, all);
+    const isAdded = groups.flatMap((group) => group.map((_, at) => at > 0));
+    const theirs = repliesOf(step.mode, all)?.filter((_, at) => !isAdded[at]);
     if (!ours || !theirs || ours.length !== commands.length)
       return this.#compareOne([step.mode], replies.at(-1)!, all.at(-1)!, step.mode);
     for (const [at, words] of commands.entries())

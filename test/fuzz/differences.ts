@@ -85,6 +85,20 @@ export function equivalentOf(words: Words): Words {
   return words[0] === 'PFCOUNT' && words.length === 2 ? [...words, words[1]!] : words;
 }
 
+/** The commands that Redis 7.0 needs after this one has succeeded. Later versions create a consumer also if it gets nothing. */
+export function additionsOf(words: Words): readonly Words[] {
+  if (/^X(AUTO)?CLAIM$/.test(words[0]!)) return [['XGROUP', 'CREATECONSUMER', ...words.slice(1, 4)]];
+  if (words[0] !== 'XREADGROUP') return [];
+  let [at, names] = [1, words];
+  while (words[at]!.toUpperCase() !== 'STREAMS') {
+    const option = words[at]!.toUpperCase();
+    if (option === 'GROUP') names = words.slice(at + 1, at + 3);
+    at += { GROUP: 3, NOACK: 1 }[option] ?? 2;
+  }
+  const keys = words.slice(at + 1, (at + 1 + words.length) / 2);
+  return keys.map((key) => ['XGROUP', 'CREATECONSUMER', key, ...names]);
+}
+
 /** A command in upper case, with spaces only between its words, and without the ends of long ones. */
 function lineOf(words: Words): string {
   return words.map((word) => word.slice(0, 30).toUpperCase().replace(/\s/g, '_')).join(' ');

@@ -6,6 +6,7 @@ import { after, before, describe, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
+import { additionsOf } from '../fuzz/differences.js';
 import { isNewer } from '../fuzz/newer.js';
 import { engine, Node } from './harness.js';
 import { collections } from './redis-collections.js';
@@ -272,6 +273,7 @@ describe('beside a real Redis', { skip }, () => {
             const args = next(pick);
             if (args[0] === 'WATCH') await Promise.all([ours, theirs].map((wire) => wire.send('SETNX', args[1]!, 'x')));
             const replies = await Promise.all([ours.send(...args), theirs.send(...args)]);
+            if (!/^[-+]/.test(replies[1])) for (const words of additionsOf(args)) await theirs.send(...words);
             const [mine, right] = replies.map((reply) => comparable(args, reply));
             said.push(`${JSON.stringify(args)} -> ${JSON.stringify(right)}`);
             assert.equal(mine, right, [...said.slice(-40), `not ${JSON.stringify(mine)}`].join('\n'));

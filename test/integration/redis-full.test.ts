@@ -37,6 +37,24 @@ test('pipelined changes of a stream are refused only if they need memory', ofClu
   }),
 );
 
+test('consumers can empty a stream that has filled the cache', ofCluster, () =>
+  onSmallNode(async (client) => {
+    await client.xgroup('CREATE', 's', 'g', '0', 'MKSTREAM');
+    for (const bytes of [100_000, 1_000, 1])
+      while (await client.xadd('s', '*', 'f', 'x'.repeat(bytes)).catch(() => false));
+    const length = await client.xlen('s');
+    await client.xreadgroup('GROUP', 'g', 'first', 'STREAMS', 's', '>');
+    assert.equal(await client.xreadgroup('GROUP', 'g', 'idle', 'STREAMS', 's', '>'), null);
+    await assert.rejects(client.xadd('s', '*', 'f', 'v'), /OOM /);
+    const script = "redis.call('SET', 'k', 'v') redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', '>')";
+    await assert.rejects(client.eval(script, 0), /OOM /);
+    const [, ids] = (await client.xautoclaim('s', 'g', 'second', 0, 0, 'COUNT', 1_000, 'JUSTID')) as [string, string[]];
+    assert.equal(await client.xack('s', 'g', ...ids), length);
+    assert.equal(await client.xdel('s', ...ids), length);
+    await client.xadd('s', '*', 'f', 'v');
+  }),
+);
+
 test('scripts are applied completely or not at all, and those that free memory succeed', ofCluster, () =>
   onSmallNode(async (client) => {
     const value = 'x'.repeat(100_000);

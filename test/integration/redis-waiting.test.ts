@@ -46,6 +46,20 @@ describe('clients that wait', () => {
     assert.equal(await writer.send('LLEN', 'jobs'), ':0\r\n');
   });
 
+  test('a consumer exists from its first command on, also while it waits for its first entry', async () => {
+    const [worker, other] = [client(1), client(2)];
+    await other.send('XGROUP', 'CREATE', 'quiet', 'g', '$', 'MKSTREAM');
+    await other.send('XREADGROUP', 'GROUP', 'g', 'polls', 'STREAMS', 'quiet', '>');
+    await other.send('XAUTOCLAIM', 'quiet', 'g', 'searches', '0', '0');
+    await other.send('XCLAIM', 'quiet', 'g', 'claims', '0', '1-0');
+    const reply = worker.send('XREADGROUP', 'GROUP', 'g', 'waits', 'BLOCK', '0', 'STREAMS', 'quiet', '>');
+    await eventually('all are listed', async () =>
+      /claims.*polls.*searches.*waits/s.test(await other.send('XINFO', 'CONSUMERS', 'quiet', 'g')),
+    );
+    await other.send('XADD', 'quiet', '7-0', 'a', 'b');
+    assert.match(await reply, /7-0/);
+  });
+
   test('idle workers of all nodes get equal shares of the items of a list and of a stream', ofCluster, async () => {
     const producer = client(1);
     await producer.send('XGROUP', 'CREATE', 'shared-stream', 'g', '$', 'MKSTREAM');

@@ -65,7 +65,7 @@ export interface Entries {
   readonly nowMs: number;
   /** A script calls it when it reads. As in Redis, its client then tracks the keys that it has named for the script. */
   readonly noteRead?: (() => void) | undefined;
-  /** A script with the flag `allow-oom` calls it. Then a full cache does not refuse its writes. */
+  /** After this call, a full cache does not refuse the writes. For scripts with the flag `allow-oom`, and for consumers of streams. */
   readonly exceed?: (() => void) | undefined;
   /** The number of keys that this transaction has used, and its limit, which scripts raise. Undefined outside of transactions. */
   readonly usedKeys?: { readonly count: number; max: number } | undefined;

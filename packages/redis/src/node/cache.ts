@@ -5,7 +5,7 @@ import type { JobLink } from './peers.js';
 
 /** What every node knows about its data, also if an engine holds it. */
 export interface RespData {
-  readonly usage: Pick<Store, 'stats' | 'countOf' | 'peakBytes'>;
+  readonly usage: Pick<Store, 'stats' | 'countOf' | 'peakBytes'> & Partial<Pick<Store, 'keptBytes'>>;
   readonly eviction: EvictionPolicy;
   /** The feature level that all members have reached. Default: the latest. */
   readonly level?: number;

@@ -1,6 +1,7 @@
 /** XCLAIM and XAUTOCLAIM, and the rules for all commands that give entries to a consumer. */
 import { utf8 } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
+import { canBeFull } from '@dcache/store';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
@@ -96,7 +97,9 @@ const seenMs = 1_000;
 
 /**
  * Writes the changes of a stream, and notes that the consumer has asked. It was `served` new or claimed entries, has read its
- * `history`, or the result was `empty`. In the first two cases, a missing consumer is created.
+ * `history`, or the result was `empty`. A missing consumer is always created.
+ *
+ * As in Redis, a full cache does not refuse this. Otherwise, no consumer could empty a queue that has filled it.
  */
 export function saveConsumer(
   stream: Stream,
@@ -107,11 +110,21 @@ export function saveConsumer(
   outcome: 'served' | 'history' | 'empty',
 ): void {
   const { nowMs } = entries;
+  if (entries.exceed && entries.written.bytes === 0 && isAlmostFull(entries)) entries.exceed();
   const old = stream.consumer(group, name);
-  const isSeen = outcome !== 'empty' || (old !== undefined && nowMs - old.seenMs >= seenMs);
+  const isSeen = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenMs;
   if (isSeen)
     stream.putConsumer(group, { name, seenMs: nowMs, activeMs: outcome === 'served' ? nowMs : old?.activeMs });
-  stream.save(entries, key, isSeen && !old ? 'xgroup-createconsumer' : 'quiet');
+  stream.save(entries, key, old ? 'quiet' : 'xgroup-createconsumer');
+}
+
+/** More than the pending entries of one command take in the store, in bytes. */
+const deliveryBytes = 8 * 1_048_576;
+
+/** A write that may exceed the limit of the cache needs its own entry of the log, so this is avoided while there is room. */
+function isAlmostFull({ server }: Entries): boolean {
+  const { eviction, usage } = server.data;
+  return canBeFull(eviction) && (usage.keptBytes?.() ?? 0) + deliveryBytes > usage.stats().maxBytes;
 }
 
 /** The log contains each entry that a consumer gets, with its name. So one command takes at most this many, in about 2 MB. */
