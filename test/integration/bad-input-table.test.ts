@@ -97,7 +97,7 @@ test('a broken configuration file, or an unknown key in one, ends the program wi
     ['other.yaml', 'htpp: true\n', /has the unknown key "htpp"; it takes serf-addr/],
     ['other.hcl', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
     ['other.ini', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
-    ['other.env', 'HTPP=true\n', /has the unknown key "HTPP"; it takes serf-addr/],
+    ['other.env', 'GRPC=true\nHTPP=true\n', /has the unknown key "HTPP"; it takes serf-addr/],
     ['other.properties', 'htpp = true\n', /has the unknown key "htpp"; it takes serf-addr/],
   ];
   for (const [name, text, message] of files) {

@@ -6,6 +6,7 @@ export const setup: readonly string[] = [
     'FUNCTION LOAD REPLACE #!lua\tname=tools\nredis.register_function{function_name="read",flags={"no-writes"},callback=function(keys)return(redis.call("GET",keys[1]))end}redis.register_function("write",function(keys)return(redis.call("SET",keys[1],1))end)',
   ],
   ...['XADD x 2-1 f v', 'EXPIRE w 1000', 'PFADD p a', 'PFADD q b', 'GEOADD geo 1 1 a 1 2 b'],
+  'HSETEX e EX 1000 FIELDS 1 f 1',
 ];
 
 /**
@@ -83,6 +84,11 @@ export const samples: readonly string[] = [
   ...['DUMP <v', 'RESTORE >new 0 \x00\x06v36811\t\x00RK7U6p]h', 'RESTORE >v 0 \x00\x06v36811\t\x00RK7U6p]h REPLACE'],
   ...['MEMORY USAGE <v', 'WATCH <v'],
   ...['EVAL_RO return(redis.call("GET",KEYS[1])) 1 <v', 'EVAL return(redis.call("SET",KEYS[1],1)) 1 >v'],
+  ...['DELEX >v IFEQ 5', 'DELIFEQ >v 5', 'MSETEX 2 >v 1 >w 2 EX 9', 'XDELEX >x IDS 1 1-1', 'XACKDEL >x g IDS 1 1-1'],
+  ...['HEXPIRE >h 9 FIELDS 1 f', 'HPEXPIRE >h 9000 FIELDS 1 f', 'HEXPIREAT >h 9999999999 FIELDS 1 f'],
+  ...['HPEXPIREAT >h 9999999999999 FIELDS 1 f', 'HTTL <h FIELDS 1 f', 'HPTTL <h FIELDS 1 f', 'HPERSIST >e FIELDS 1 f'],
+  ...['HEXPIRETIME <h FIELDS 1 f', 'HPEXPIRETIME <h FIELDS 1 f', 'HGETDEL >h FIELDS 1 f', 'HGETEX >h EX 9 FIELDS 1 f'],
+  'HSETEX >h EX 9 FIELDS 1 f 3',
   ...['FCALL_RO read 1 <v', 'FCALL write 1 >v'],
 ];
 

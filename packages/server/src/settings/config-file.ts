@@ -106,7 +106,10 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   const file = { source: 'file', placeOf: () => path, variables } as const;
   if (format === '.env' && isShared(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
-    return { ...file, values, warnings: [...warnings, ...unused('begin it with DCACHE_ if it is meant for dcache')] };
+    const hints = keys.some(hasPrefix)
+      ? unused('begin it with DCACHE_ if it is meant for dcache')
+      : [`--conf ${path} has no setting of dcache; check the names, and begin them with DCACHE_`];
+    return { ...file, values, warnings: [...warnings, ...hints] };
   }
   // HCL has a list of blocks, and YAML has null for an empty section.
   const sections = Object.hasOwn(parsed, 'dcache') ? [parsed['dcache'] ?? {}].flat() : [];

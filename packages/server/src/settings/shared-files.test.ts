@@ -47,6 +47,7 @@ test('in the dotenv file of an application, the variables that begin with DCACHE
   assert.deepEqual(values, { http: 'true' });
   assert.match(warnings, /DCACHE_URL is not a setting.*LOG_LEVEL has no effect/s);
   await assert.rejects(read('.env', `${text}DCACHE_RPCPORT=1\n`), /there is DCACHE_RPC_PORT/);
+  assert.match((await read('.env', 'HTPP=true\n'))[1], /has no setting of dcache/);
   await assert.rejects(read('.env', 'IN_MEMORY=false\nRPCPORT=1\n'), /unknown key "RPCPORT"/);
 });
 
