@@ -96,7 +96,7 @@ const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       placeholder: 'nodes',
       byDefault: '0',
       description:
-        'found a cluster when this many nodes have met, unless --join leads to one; all nodes can then have the same settings',
+        'bootstrap a cluster when this many nodes have met, unless --join leads to one; all nodes can then have the same settings',
     },
     {
       name: 'first-start-file',
