@@ -141,7 +141,7 @@ test('each reply gives a revision or the matching HTTP error', () => {
   refuses(
     () => checkReply({ type: ReplyType.full, revision: 0 }),
     'full',
-    /none; delete keys, or create a new cluster with a larger --max-bytes$/,
+    /lets no more keys go; delete keys, or raise the limit with CONFIG SET maxmemory$/,
   );
 });
 
