@@ -24,6 +24,7 @@ import {
   type Group,
   groupItem,
   groupKey,
+  idBytes,
   Key,
   ownedItem,
   ownerKey,
@@ -199,6 +200,28 @@ export class Stream {
       const owner = ownerKey(number, consumer);
       return this.#count(owner, withId(owner, lastId), true) + (rest.get(nameOf(consumer)) ?? 0);
     };
+  }
+
+  /** The consumers that have pending entries, with their number, in the order of their names. */
+  owners(group: Group): readonly (readonly [name: Uint8Array, count: number])[] {
+    const { number } = group;
+    if (this.#indexEnd(number) < lastId) {
+      const countOf = this.pendingCounts(group);
+      return this.consumers(group)
+        .map(({ name }) => [name, countOf(name)] as const)
+        .filter(([, count]) => count > 0);
+    }
+    const collection = this.#collection!;
+    const owners: (readonly [Uint8Array, number])[] = [];
+    const end = collection.countBefore(groupKey(Key.owned, number + 1), false);
+    for (let at = collection.countBefore(groupKey(Key.owned, number), true); at < end; ) {
+      const { member } = collection.range(at, 1)[0]!;
+      const owner = member.subarray(0, -idBytes);
+      const next = collection.countBefore(withId(owner, lastId), true);
+      owners.push([this.pendingEntry(group, readId(member, owner.length))!.consumer, next - at]);
+      at = next;
+    }
+    return owners.sort(([one], [other]) => Buffer.compare(one, other));
   }
 
   /** The id of the last pending entry of a group. */

@@ -88,7 +88,10 @@ test('commands read about as many items as they return, however many entries are
       assert.notEqual(typeof bench.run(line), 'string', line);
       assert.ok(bench.itemsRead < 200, `${line} has read ${bench.itemsRead} items`);
     }
+    for (let at = 0; at < 500; at++) bench.run(`XGROUP CREATECONSUMER s g idle-${at}`);
+    bench.itemsRead = 0;
     assert.deepEqual(bench.run('XPENDING s g'), [4_990, '11-0', '5000-0', [['busy', '4990']]]);
+    assert.ok(bench.itemsRead < 20, `idle consumers have made it read ${bench.itemsRead} items`);
   }));
 
 test('the replies are the same without an index, with one, and while it grows after an upgrade', () =>

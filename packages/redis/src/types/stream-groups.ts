@@ -186,11 +186,7 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
 function summary(stream: Stream, group: Group): RespReply {
   const [first] = stream.pending(group, 0n, lastId, 1);
   if (!first) return [0, undefined, undefined, nullArray];
-  const countOf = stream.pendingCounts(group);
-  const consumers = stream.consumers(group).flatMap(({ name }) => {
-    const count = countOf(name);
-    return count === 0 ? [] : [[name, utf8(`${count}`)]];
-  });
+  const consumers = stream.owners(group).map(([name, count]) => [name, utf8(`${count}`)]);
   return [stream.pendingCount(group), utf8(idText(first.id)), utf8(idText(stream.lastPendingId(group)!)), consumers];
 }
 

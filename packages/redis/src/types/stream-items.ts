@@ -55,7 +55,7 @@ export interface Pending {
   readonly deliveries: number;
 }
 
-const idBytes = 16;
+export const idBytes = 16;
 export const aboutKey: Uint8Array = Uint8Array.of(Key.about);
 export const firstEntryKey: Uint8Array = Uint8Array.of(Key.entry);
 export const firstGroupKey: Uint8Array = Uint8Array.of(Key.group);
