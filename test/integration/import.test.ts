@@ -1,6 +1,8 @@
 /** `dcache-client import` with real servers. `NEW_REDIS_SERVER` and `VALKEY_SERVER` name further programs to import from. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, type TestContext, test } from 'node:test';
@@ -48,6 +50,18 @@ describe('an import', { skip: noRedis }, () => {
     const theirs = new Redis(engine.nodes[0]!.port, { enableReadyCheck: false }).on('error', () => {});
     t.after(() => [theirs.disconnect(), engine.stop()]);
     return { engine, theirs };
+  }
+
+  /** Returns the URL of a server that changes the replies of `engine`. */
+  async function proxy(t: TestContext, engine: RedisEngine, change: (text: string) => string): Promise<string> {
+    const server = createServer((client) => {
+      const far = connect(engine.nodes[0]!.port, '127.0.0.1').setEncoding('latin1');
+      far.on('data', (text: string) => client.write(change(text), 'latin1')).on('error', () => {});
+      client.on('error', () => {}).pipe(far);
+    }).listen(0, '127.0.0.1');
+    t.after(() => server.close());
+    await once(server, 'listening');
+    return `redis://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
   const has = (key: string, value: string | null): Promise<unknown> =>
@@ -119,6 +133,49 @@ describe('an import', { skip: noRedis }, () => {
     }
   });
 
+  test('fails if it leaves out a part of a key', async (t) => {
+    const { engine, theirs } = await source(t);
+    for (const key of ['whole', 'deleted']) {
+      await theirs.eval("for at = 1, 4 do redis.call('XADD', KEYS[1], at, 'f', string.rep('x', 400000)) end", 1, key);
+      await theirs.xgroup('CREATE', key, 'g', '0');
+      await theirs.xreadgroup('GROUP', 'g', 'c', 'STREAMS', key, '>');
+    }
+    await theirs.pipeline().xack('whole', 'g', '2-0').xdel('whole', '2-0').xdel('deleted', '2-0').save().exec();
+    assert.match(await ends(start(t, engine.file, '--dry-run'), 7), /db 0 deleted: .* no longer pending/);
+    assert.match(await ends(start(t, engine.file), 7), /in part: 1 key\n {2}db 0 deleted: .* no longer pending/);
+
+    const importer = start(t, engine.url, '--follow', '--replace', '--no-sync');
+    await importer.says(/all keys are copied/);
+    await theirs.xack('deleted', 'g', '2-0');
+    await ends(importer, 0, 'SIGINT');
+
+    await theirs.pipeline().flushall().set('twice', '1').save().exec();
+    assert.match(await ends(start(t, engine.file, engine.file, '--replace'), 7), /db 0 twice: several files have it/);
+  });
+
+  test('fails if it leaves out functions, indexes or the state of a module', async (t) => {
+    const { engine, theirs } = await source(t, ['--rdbchecksum', 'no']);
+    await theirs.pipeline().acl('SETUSER', 'mover', 'on', '>p', '~*', '+@all', '-function').save().exec();
+    const url = engine.url.replace('//', '//mover:p@');
+    await ends(start(t, url), 0);
+    await theirs.function('LOAD', "#!lua name=library\nredis.register_function('answer', function() return 42 end)");
+    assert.match(await ends(start(t, url), 7), /problem: functions cannot be read/);
+
+    const [bytes, file] = [readFileSync(engine.file), join(folder, 'module.rdb')];
+    writeFileSync(file, Buffer.concat([bytes.subarray(0, 9), Buffer.of(0xf7, 1, 0), bytes.subarray(9)]));
+    assert.match(await ends(start(t, file), 7), /problem: the state of the module/);
+
+    const searching = await proxy(t, engine, (text) => text.replace(/^-ERR unknown command .FT.*/, '*1\r\n+books'));
+    assert.match(await ends(start(t, searching), 7), /problem: the index "books" is left out/);
+  });
+
+  test('finds the keys of a source whose INFO names no database', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.set('a', '1');
+    await ends(start(t, await proxy(t, engine, (text) => text.replace('db0:keys', 'xx0:keys'))), 0);
+    assert.equal(await ours.get('a'), '1');
+  });
+
   test('keeps the keys of the cluster unless it is told otherwise, also if a file is damaged', async (t) => {
     const { engine, theirs } = await source(t);
     await theirs.pipeline().set('a', 'theirs').save().exec();
@@ -134,7 +191,8 @@ describe('an import', { skip: noRedis }, () => {
       /delete the source/,
     );
     assert.match(await ends(start(t, engine.file, '--replace', '--addr', engine.url.slice(8)), 1), /no node of dcache/);
-    assert.doesNotMatch(await ends(start(t, 'redis://:secret@/x'), 2), /secret/);
+    for (const url of ['redis://:secret@/x', 'redis+tls://:secret@127.0.0.1'])
+      assert.doesNotMatch(await ends(start(t, url), 2), /secret/);
     assert.deepEqual(await ours.mget('a', 'b'), ['ours', 'ours']);
 
     const args = [clientBin, 'import', '-', '--merge', '--addr', `127.0.0.1:${cluster.nodes[0]!.rpcPort}`];

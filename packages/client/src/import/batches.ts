@@ -16,6 +16,8 @@ export interface Write {
   readonly expects?: number;
   /** Matches the error that it has if an earlier attempt was applied. */
   readonly repeated?: RegExp;
+  /** What is missing of the key if the reply is an empty list. */
+  readonly lossIfEmpty?: string;
 }
 
 type Batch = { readonly owner: Outgoing; readonly write: Write }[];
@@ -73,7 +75,10 @@ export class Batches {
     const replies = await this.#run(batch);
     const failed: Outgoing[] = [];
     for (const [at, { owner, write }] of batch.entries()) {
-      const fault = owner.hasFailed ? undefined : faultOf(write, replies[at]!);
+      const reply = replies[at]!;
+      if (write.lossIfEmpty && Array.isArray(reply) && reply.length === 0)
+        this.#report.partial.add(owner, write.lossIfEmpty);
+      const fault = owner.hasFailed ? undefined : faultOf(write, reply);
       if (fault === undefined) continue;
       owner.hasFailed = true;
       if (owner.isCounted) this.#report.keys--;

@@ -5,6 +5,7 @@ import {
   type DumpedEntry,
   databaseCount,
   defaultLimits,
+  FileMark,
   type FileVisitor,
   type KeyHead,
   keyIn,
@@ -14,16 +15,18 @@ import {
   PayloadError,
   ServerError,
   type StreamEnd,
+  type StreamId,
   sealed,
   type ValuePart,
   valueSizeFault,
   visitDump,
 } from '@dcache/protocol';
 import { Batches, type Outgoing, type Write } from './batches.js';
+import type { CopiedKeys } from './copied-keys.js';
 import { MemoryEstimate } from './memory-estimate.js';
 import type { KeyName, Report } from './report.js';
 import type { Target } from './target.js';
-import { entryWrite, itemWrites, streamEndWrites } from './value-writes.js';
+import { deletedPending, entryWrite, itemWrites, streamEndWrites } from './value-writes.js';
 
 /** A collection is written in pieces of about this size. Each item counts `itemBytes` more than its content. */
 const pieceBytes = 262_144;
@@ -40,6 +43,7 @@ interface Current extends Outgoing {
   type: CollectionType | undefined;
   /** The number of items or entries that were written. */
   written: number;
+  firstId: StreamId | undefined;
   /** What was not written yet, and its size. */
   items: Item[];
   entries: DumpedEntry[];
@@ -56,6 +60,8 @@ export class KeyWriter implements FileVisitor {
   /** The code of the libraries of functions that were not sent yet, by their names. */
   readonly #libraries = new Map<string, Uint8Array>();
   #current!: Current;
+  /** The keys so far, if several files may have the same one. */
+  earlier: CopiedKeys | undefined;
 
   constructor(report: Report, target: Target | undefined, isWriting: boolean) {
     this.#report = report;
@@ -78,11 +84,13 @@ export class KeyWriter implements FileVisitor {
       memory: new MemoryEstimate(database, key),
       type: undefined,
       written: 0,
+      firstId: undefined,
       items: [],
       entries: [],
       nodes: [],
       heldBytes: 0,
     };
+    if (!this.earlier) this.#report.partial.delete(this.#current);
     if (hasExpired) this.#report.expired++;
     else if (fault) this.#report.skipped.add(this.#current, fault);
   }
@@ -104,7 +112,9 @@ export class KeyWriter implements FileVisitor {
     if (items.length > 0) this.#writeItems();
     if (!current.hasWrites) return;
     current.isCounted = true;
-    this.#report.keys++;
+    if (this.earlier?.note(current, 0, 0, 0) === false)
+      this.#report.partial.add(current, 'several files have it, and only the last value stays');
+    else this.#report.keys++;
     this.#report.neededBytes += current.memory.bytes;
     if (type !== undefined && expiresAtMs !== 0) this.#write([{ args: ['PEXPIREAT', key, String(expiresAtMs)] }]);
   }
@@ -119,11 +129,14 @@ export class KeyWriter implements FileVisitor {
       this.#drop(error.message);
     }
     this.end();
+    if (this.#current.isCounted && payload[0] === FileMark.keyMetadata)
+      this.#report.partial.add(head, 'what modules have attached to it is left out');
     return this.#current.isCounted;
   }
 
   delete(name: KeyName): void {
     if (this.#nameFault(name) !== undefined) return;
+    this.#report.partial.delete(name);
     const owner = { ...name, expiresAtMs: 0, isCounted: false, hasFailed: false };
     this.#batches?.add(owner, [{ args: ['DEL', name.key] }]);
   }
@@ -133,8 +146,8 @@ export class KeyWriter implements FileVisitor {
     this.#report.neededBytes += code.length;
   }
 
-  note(text: string): void {
-    this.#report.notes.add(text);
+  leaveOut(text: string): void {
+    this.#report.problems.add(text);
   }
 
   /** Waits until there is room for more. */
@@ -198,6 +211,7 @@ export class KeyWriter implements FileVisitor {
   #addEntries(entries: readonly DumpedEntry[], raw: Uint8Array): void {
     const current = this.#current;
     current.type = CollectionType.stream;
+    current.firstId ??= entries[0]?.id;
     for (const entry of entries) {
       const bytes = entry.fields.reduce((sum, field) => sum + field.length, 0);
       if (!this.#fits(bytes)) return;
@@ -227,7 +241,7 @@ export class KeyWriter implements FileVisitor {
     const { key, nodes, memory } = current;
     current.type = CollectionType.stream;
     memory.addGroups(end.groups);
-    if (end.hasProducers) this.note('streams forget the ids that producers have given with XADD … IDMP');
+    if (end.hasProducers) this.#report.partial.add(current, 'the ids of XADD … IDMP are left out');
     if (this.#isWhole(raw)) {
       const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
       this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
@@ -235,8 +249,13 @@ export class KeyWriter implements FileVisitor {
     }
     this.#writeEntries();
     for (const write of streamEndWrites(key, end, current.written)) this.#write([write]);
-    if (end.groups.length > 0)
-      this.note('in large streams, consumers count as just seen, and deleted entries are no longer pending');
+    if (end.groups.some(({ consumers }) => consumers.length > 0))
+      this.#report.notes.add('in large streams, consumers count as just seen');
+    // The ids of the entries are not kept, so only the cluster knows exactly which are missing.
+    const mayBeDeleted = ({ id }: { readonly id: StreamId }): boolean =>
+      current.firstId === undefined || id < current.firstId || id <= end.about.highestDeletedId;
+    if (!this.#batches && end.groups.some(({ pending }) => pending.some(mayBeDeleted)))
+      this.#report.partial.add(current, `${deletedPending}, if there are any`);
   }
 
   #write(writes: Write[]): void {

@@ -22,8 +22,8 @@ export interface PassOptions {
 }
 
 /**
- * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last copy. So it never
- * undoes what clients have written to the cluster otherwise, and repeating any step does no harm. (ADR 125)
+ * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last copy. So
+ * repeating any step does no harm. (ADR 125)
  */
 export class Mirror {
   readonly #options: MirrorOptions;
@@ -81,7 +81,11 @@ export class Mirror {
   async copyLibraries(source: Source): Promise<void> {
     const { writer, report, target } = this.#options;
     const now = await source.libraries();
-    if (now instanceof ServerError) return writer.note(`functions cannot be read, if there are any: ${now.message}`);
+    if (now instanceof ServerError) {
+      if (source.info.get('number_of_libraries') !== '0')
+        report.problems.add(`functions cannot be read, and are left out if there are any: ${now.message}`);
+      return;
+    }
     for (const [name, before] of this.#libraries) {
       const code = now.get(name);
       if (code && Buffer.compare(code, before) === 0) continue;
@@ -104,12 +108,14 @@ export class Mirror {
 
   /** The databases of a server that are copied, with the numbers of their keys. */
   async #countsOf(source: Source, address: string): Promise<Map<number, number>> {
-    const { database: only, writer } = this.#options;
+    const { database: only, report } = this.#options;
     const counts = await source.keyCounts(address);
+    // A proxy may leave the databases out of INFO.
+    if (!counts.has(only ?? 0)) counts.set(only ?? 0, 0);
     for (const database of counts.keys())
       if ((only ?? database) === database) this.#databases.add(database);
       else if (counts.delete(database))
-        writer.note(`database ${database} is not imported, because the URL ends with /${only}`);
+        report.notes.add(`database ${database} is not imported, because the URL ends with /${only}`);
     return counts;
   }
 

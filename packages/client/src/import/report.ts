@@ -65,10 +65,12 @@ export class Report {
   /** The number of keys that were compared. Undefined without a comparison. */
   compared: number | undefined;
   readonly skipped: KeyList = new KeyList();
+  /** Keys that were imported, although something of them is missing. */
+  readonly partial: KeyList = new KeyList();
   readonly different: KeyList = new KeyList();
   /** Losses that concern no single key. */
   readonly problems: Set<string> = new Set();
-  /** What the user should know, although no key is missing. */
+  /** What the user should know, although no data is missing. */
   readonly notes: Set<string> = new Set();
 
   constructor(isDryRun: boolean) {
@@ -76,14 +78,14 @@ export class Report {
   }
 
   get isComplete(): boolean {
-    return this.skipped.size + this.different.size + this.problems.size === 0;
+    return this.skipped.size + this.partial.size + this.different.size + this.problems.size === 0;
   }
 
   toJSON(): object {
-    const { isDryRun, isComplete, keys, expired, libraries, compared, skipped, different } = this;
+    const { isDryRun, isComplete, keys, expired, libraries, compared, skipped, partial, different } = this;
     return {
       ...{ isDryRun, isComplete, keys, expired, libraries, neededBytes: isDryRun ? this.neededBytes : undefined },
-      ...{ compared, skipped, different, problems: [...this.problems], notes: [...this.notes] },
+      ...{ compared, skipped, partial, different, problems: [...this.problems], notes: [...this.notes] },
     };
   }
 
@@ -98,6 +100,7 @@ export class Report {
       ...(compared === undefined ? [] : [`compared ${amount(compared, 'key')}: ${outcome}`]),
       ...Array.from(this.notes, (text) => `note: ${text}`),
       ...this.skipped.lines(isDryRun ? 'would leave out' : 'left out'),
+      ...this.partial.lines(isDryRun ? 'would import in part' : 'imported in part'),
       ...different.lines('different'),
       ...Array.from(this.problems, (text) => `problem: ${text}`),
     ];

@@ -5,6 +5,7 @@ import { ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { formatBytes } from '../format.js';
 import type { TlsOptions } from '../tls.js';
+import { CopiedKeys } from './copied-keys.js';
 import { Display } from './display.js';
 import { Follower } from './follow.js';
 import { KeyWriter } from './key-writer.js';
@@ -119,6 +120,7 @@ class Import {
           '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
         );
     await this.#clear();
+    if (files.length > 1) writer.earlier = new CopiedKeys();
     for (const file of files) await readFile(file, writer, { display, verb: 'read', signal });
     await writer.flush();
     await writer.loadLibraries();
@@ -139,9 +141,10 @@ class Import {
       throw new ClientError('bad-argument', `${address} is a node of dcache, so --replace might delete the source`);
     // A source that refuses to be read does so before anything is deleted.
     for (const primary of source.primaries) {
-      await source.pages(primary, 0).next();
-      await source.read(primary, 0, [Buffer.from('dcache-import')]).next();
+      await source.pages(primary, database ?? 0).next();
+      await source.read(primary, database ?? 0, [Buffer.from('dcache-import')]).next();
     }
+    for (const name of await source.indexes()) report.problems.add(`the index ${JSON.stringify(name)} is left out`);
     await this.#clear();
     const mirror = new Mirror({ writer, report, target, database });
     if (isFollowing) {

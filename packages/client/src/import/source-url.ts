@@ -11,7 +11,7 @@ export interface SourceUrl {
 }
 
 export function isUrl(source: string): boolean {
-  return /^[a-z]+:\/\//i.test(source);
+  return /^[a-z][a-z\d+.-]*:\/\//i.test(source);
 }
 
 /** Throws a `TypeError`, whose message does not contain the password. */

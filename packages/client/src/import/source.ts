@@ -112,6 +112,12 @@ export class Source {
     return new Map(rows.map((row) => [textOf(field(row, 'library_name')), field(row, 'library_code') as Uint8Array]));
   }
 
+  /** The names of the indexes of the module for search. They are no keys. */
+  async indexes(): Promise<string[]> {
+    const [reply] = await this.#send(this.primaries[0]!, 0, [['FT._LIST']]);
+    return listOf(reply).map(textOf);
+  }
+
   [Symbol.dispose](): void {
     for (const wire of this.#wires.values()) wire.close();
   }

@@ -31,6 +31,9 @@ export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write 
   return { args: ['XADD', key, idText(id), ...fields], repeated: /equal or smaller/ };
 }
 
+/** `XCLAIM` cannot create them. */
+export const deletedPending = 'entries that were deleted from the stream are no longer pending';
+
 /** The groups and counters of a stream that has `length` entries. */
 export function* streamEndWrites(key: Uint8Array, { about, groups }: StreamEnd, length: number): Generator<Write> {
   // Creates a stream without entries.
@@ -44,7 +47,8 @@ export function* streamEndWrites(key: Uint8Array, { about, groups }: StreamEnd, 
     for (const consumer of consumers) yield { args: ['XGROUP', 'CREATECONSUMER', key, name, consumer.name] };
     for (const { id, consumer, deliveredMs, deliveries } of pending) {
       const delivery = ['TIME', String(deliveredMs), 'RETRYCOUNT', String(deliveries)];
-      yield { args: ['XCLAIM', key, name, consumer, '0', idText(id), ...delivery, 'FORCE', 'JUSTID'] };
+      const args = ['XCLAIM', key, name, consumer, '0', idText(id), ...delivery, 'FORCE', 'JUSTID'];
+      yield { args, lossIfEmpty: deletedPending };
     }
   }
 }

@@ -40,7 +40,7 @@ function read(file: Buffer, chunkBytes = file.length): string[] {
     },
     end: () => lines.push(words.join(' ')),
     library: (code) => lines.push(`library ${fromLatin1(code)}`),
-    note: (text) => lines.push(text),
+    leaveOut: (text) => lines.push(text),
   });
   for (let at = 0; at < file.length; at += chunkBytes) reader.push(file.subarray(at, at + chunkBytes));
   reader.finish();

@@ -41,7 +41,7 @@ export interface FileVisitor {
   end(): void;
   library(code: Uint8Array): void;
   /** Something that is no key and does not exist here. */
-  note(text: string): void;
+  leaveOut(text: string): void;
 }
 
 /** `redis-cli --rdb -` leaves the end mark of replication behind the file. */
@@ -169,7 +169,7 @@ export class RdbFileReader {
     else if (mark === FileMark.sizes || mark === FileMark.slotSizes)
       for (let left = mark === FileMark.sizes ? 2 : 3; left > 0; left--) reader.wideLength();
     else if (mark === FileMark.module)
-      this.#visitor.note(`the state of the module type ${skipModule(reader)}, such as indexes, is not imported`);
+      this.#visitor.leaveOut(`the state of the module type ${skipModule(reader)}, such as indexes, is not imported`);
     else if (mark === FileMark.template && !isValkey)
       templates.set(
         reader.length(),
@@ -179,7 +179,7 @@ export class RdbFileReader {
     else if (isValkey) throw new PayloadError('it was saved while slots were moving; save it again afterwards');
     else {
       skipKeyMetadata(reader);
-      this.#visitor.note('what modules have attached to keys is not imported');
+      this.#visitor.leaveOut('what modules have attached to keys is not imported');
     }
   }
 }
