@@ -59,6 +59,45 @@ test('without any request, fields expire on all nodes, with events', ofCluster, 
   await cluster.converged();
 });
 
+test('INFO counts the hashes with expiring fields, and the expired fields', ofCluster, async (t) => {
+  const client = clients[0].duplicate({ db: 3 });
+  t.after(() => client.disconnect());
+  const count = async (pattern: RegExp): Promise<number> => Number(pattern.exec(await client.info())![1]);
+  const before = await count(/expired_subkeys:(\d+)/);
+  for (const [line, hashes] of [
+    ['HSET plain a 1', 0],
+    ['HSETEX h EX 900 FIELDS 2 a 1 b 2', 1],
+    ['HEXPIRE plain 900 FIELDS 1 a', 2],
+    ['HPERSIST plain FIELDS 1 a', 1],
+    ['COPY h copy', 2],
+    ['RENAME copy renamed', 2],
+    ['SWAPDB 3 4', undefined],
+    ['SWAPDB 3 4', 2],
+    ['SET renamed text', 1],
+    ['DEL h', 0],
+    ['HSETEX plain PX 50 FIELDS 1 b 2', undefined],
+    ['HSETEX gone PX 50 FIELDS 2 a 1 b 2', undefined],
+  ] as const) {
+    await call(client, line);
+    await client.dbsize();
+    if (hashes !== undefined) assert.equal(await count(/db3:.*,subexpiry=(-?\d+)/), hashes, line);
+  }
+  await eventually('three fields have expired', async () => (await count(/expired_subkeys:(\d+)/)) === before + 3);
+  assert.equal(await count(/db3:.*,subexpiry=(-?\d+)/), 0);
+  await client.flushdb();
+});
+
+test('CLIENT KILL selects by age, and all nodes name the same shard', ofCluster, async (t) => {
+  const old = clients[0].duplicate({ retryStrategy: () => null });
+  t.after(() => old.disconnect());
+  const kill = `CLIENT KILL ID ${await old.client('ID')} MAXAGE`;
+  await assert.rejects(call(clients[0], `${kill} 0`), /greater than 0/);
+  assert.equal(await call(clients[0], `${kill} 9000`), 0);
+  await eventually('the client is old enough', async () => (await call(clients[0], `${kill} 1`)) === 1);
+  const shards = await Promise.all(clients.map((client) => call(client, 'CLUSTER MYSHARDID')));
+  assert.match([...new Set(shards)].join(), /^[0-9a-f]{40}$/);
+});
+
 test('the times survive DUMP and RESTORE, and a backup', ofCluster, async () => {
   const hashes = [await fill('small', 3), await fill('large', 3_000)];
   for (const key of ['small', 'large']) await clients[1].restore(key, 0, await clients[1].dumpBuffer(key), 'REPLACE');

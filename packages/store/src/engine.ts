@@ -44,6 +44,7 @@ export class Engine {
   /** The evicted entries that were collections without an expiry time. */
   lostCollections: number = 0;
   expirations: number = 0;
+  expiredFields: number = 0;
   /** Logical bytes. Invariant: they grow only up to `settings.maxBytes`. If a lowered limit is exceeded, they do not grow. */
   liveBytes: number = 0;
   /** The part of `liveBytes` in entries with an expiry time. */
@@ -64,6 +65,8 @@ export class Engine {
   /** The number of entries of each group, and of those with an expiry time. */
   readonly groupEntries: Int32Array = new Int32Array(GROUPS);
   readonly groupExpiring: Int32Array = new Int32Array(GROUPS);
+  /** The hashes with expiring fields. */
+  readonly groupTimed: Int32Array = new Int32Array(GROUPS);
   /** Called for each entry that expires or is evicted, before its removal. */
   onGone: GoneListener | undefined;
   /** The record that was read last. */
@@ -173,7 +176,9 @@ export class Engine {
     this.entries.place(id, this.arena.segment, this.arena.offset);
     this.entries.start(id, revision, queue);
     this.table.add(hash, id);
-    this.groupEntries[this.local.groupOf(key, 0, key.length)]!++;
+    const group = this.local.groupOf(key, 0, key.length);
+    this.groupEntries[group]!++;
+    if (hasTimes(flags)) this.groupTimed[group]!++;
     this.#setExpiry(id, expiresAtMs);
     if (hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
     this.index?.add(hash, this.sharedId(id), this.entries.offset(id), revision, expiresAtMs);
@@ -322,6 +327,8 @@ export class Engine {
     }
     entries.setRevision(id, revision);
     const didExpire = this.#setExpiry(id, expiresAtMs);
+    if (hasTimes(oldFlags) !== hasTimes(flags))
+      this.groupTimed[this.local.groupOf(key, 0, key.length)]! += hasTimes(flags) ? 1 : -1;
     if (hasTimes(oldFlags) || hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
     index?.change(hash, sharedId, offset, this.sharedId(id), entries.offset(id), revision, expiresAtMs);
     this.#contentTerm(id, length).add();
@@ -345,6 +352,7 @@ export class Engine {
     const group = this.groupOf(id);
     this.groupEntries[group]! += change;
     if ((this.entries.bits(id) & Bit.expires) !== 0) this.groupExpiring[group]! += change;
+    if (hasTimes(this.record.flags)) this.groupTimed[group]! += change;
   }
 
   /** Removes an entry. `hash` is that of its key. */

@@ -47,6 +47,7 @@ export function expireFields(engine: Engine, revision: number, most: number): Ex
   if (firstMs > engine.nowMs) return undefined;
   const key = engine.keyView(first).slice();
   if (engine.isDue(first)) {
+    engine.expiredFields += engine.collectionOf(first)!.hidden;
     engine.remove(first, engine.hashOf(first));
     engine.compactor.run();
     return { key, work: 1, isGone: true };
@@ -57,6 +58,7 @@ export function expireFields(engine: Engine, revision: number, most: number): Ex
     return true;
   };
   edit(engine, key, CollectionType.hash, revision, remove, 0);
+  engine.expiredFields += work;
   return { key, work, isGone: false };
 }
 

@@ -48,7 +48,6 @@ export class Store extends CollectionStore {
   /** Counts of the engines that `clear` and `restore` have replaced. */
   #pastEvictions = 0;
   #pastLost = 0;
-  #pastExpirations = 0;
   /** How many times the engine was replaced. */
   #engines = 0;
   readonly #copies = new Copies();
@@ -224,8 +223,12 @@ export class Store extends CollectionStore {
   }
 
   countOf(group: number): EntryCount {
-    const { groupEntries, groupExpiring } = this.engine;
-    return { entries: groupEntries[group] ?? 0, expiringEntries: groupExpiring[group] ?? 0 };
+    const { groupEntries, groupExpiring, groupTimed } = this.engine;
+    return {
+      entries: groupEntries[group] ?? 0,
+      expiringEntries: groupExpiring[group] ?? 0,
+      timedHashes: groupTimed[group] ?? 0,
+    };
   }
 
   /**
@@ -368,7 +371,8 @@ export class Store extends CollectionStore {
       allocatedBytes: engine.allocatedBytes,
       evictions: this.#pastEvictions + engine.evictions,
       lostCollections: this.#pastLost + engine.lostCollections,
-      expirations: this.#pastExpirations + engine.expirations,
+      expirations: engine.expirations,
+      expiredFields: engine.expiredFields,
     };
   }
 
@@ -393,7 +397,8 @@ export class Store extends CollectionStore {
     engine.peakBytes = Math.max(engine.peakBytes, this.engine.peakBytes);
     this.#pastEvictions += this.engine.evictions;
     this.#pastLost += this.engine.lostCollections;
-    this.#pastExpirations += this.engine.expirations;
+    engine.expirations += this.engine.expirations;
+    engine.expiredFields += this.engine.expiredFields;
     this.engine = engine;
     this.#publish();
   }

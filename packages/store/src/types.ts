@@ -111,6 +111,8 @@ export interface StoreStats {
   readonly lostCollections: number;
   /** Number of expired entries since this object was created. Local, not replicated. */
   readonly expirations: number;
+  /** The same for fields of hashes. */
+  readonly expiredFields: number;
 }
 
 /** A hash that has lost expired fields. */
@@ -127,6 +129,8 @@ export interface EntryCount {
   readonly entries: number;
   /** Number of entries with an expiry time. */
   readonly expiringEntries: number;
+  /** Number of hashes with expiring fields. */
+  readonly timedHashes: number;
 }
 
 /**

@@ -166,6 +166,11 @@ function killTest(option: string, value: Uint8Array, server: RespServer): (one: 
       const { rpcAddr } = server.status();
       return (one) => text === rpcAddr || text === one.localAddress;
     }
+    case 'MAXAGE': {
+      const seconds = Number(integer(value));
+      if (seconds <= 0) throw new RespError('ERR maxage should be greater than 0');
+      return (one) => server.clock.monotonicMs() - one.sinceMs >= 1_000 * seconds;
+    }
     case 'USER':
       if (text !== 'default') throw new RespError(`ERR No such user '${text}'`);
       return () => true;

@@ -3,7 +3,7 @@ import type { Arguments, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { cutOffError } from '../shared/cut-off.js';
 import { checkRole } from '../shared/roles.js';
-import { type Place, places } from '../shared/topology.js';
+import { type Place, places, runIdOf } from '../shared/topology.js';
 import { word } from '../syntax/arguments.js';
 import { slotCount, slotOf } from '../syntax/slot.js';
 import { type Asker, roleOf } from './replication.js';
@@ -40,6 +40,8 @@ function cluster(args: Arguments, asker: Asker): RespReply {
       return new RespVerbatim(infoText(1 + replicas.length, server.cutOff.isOn));
     case 'MYID':
       return [master, ...replicas].find(({ isSelf }) => isSelf)!.id;
+    case 'MYSHARDID':
+      return runIdOf('the only shard');
     case 'KEYSLOT':
       return slotOf(args[2]!);
     case 'COUNT-FAILURE-REPORTS':
@@ -103,6 +105,7 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
       info: '',
       keyslot: 'key',
       myid: '',
+      myshardid: '',
       nodes: '',
       replicas: 'node-id',
       shards: '',

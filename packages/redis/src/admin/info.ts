@@ -26,9 +26,9 @@ function keyspace({ data }: RespServer): Fields {
   return Object.fromEntries(
     databases
       .filter(({ entries }) => entries > 0)
-      .map(({ database, entries, expiringEntries }) => [
+      .map(({ database, entries, expiringEntries, timedHashes }) => [
         `db${database}`,
-        `keys=${entries},expires=${expiringEntries},avg_ttl=0`,
+        `keys=${entries},expires=${expiringEntries},avg_ttl=0,subexpiry=${timedHashes}`,
       ]),
   );
 }
@@ -67,7 +67,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
   const role = roleOf(asker);
   const { accounting, data, clock, metrics, scripts, subscriptions, tracking } = server;
   const status = server.status();
-  const { liveBytes, allocatedBytes, maxBytes, evictions, expirations } = data.usage.stats();
+  const { liveBytes, allocatedBytes, maxBytes, evictions, expirations, expiredFields } = data.usage.stats();
   const libraries = scripts.libraries(server.hasCache ? server.cache.store.get(librariesKey)?.value : undefined);
   const uptime = Math.floor((clock.monotonicMs() - server.startedMs) / 1_000);
   const cpu = process.cpuUsage();
@@ -146,6 +146,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
         total_error_replies: [...accounting.errors.values()].reduce((sum, count) => sum + count, 0),
         sync_full: copiesOf(server),
         expired_keys: expirations,
+        expired_subkeys: expiredFields,
         evicted_keys: evictions,
         keyspace_hits: metrics.hits,
         keyspace_misses: metrics.misses,

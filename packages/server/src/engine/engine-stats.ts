@@ -5,9 +5,9 @@ import type { EngineLink } from './engine-link.js';
 import { EngineError } from './wire/reply.js';
 import { greetingOf } from './wire/topology.js';
 
-type DatabaseCount = Pick<StoreStats, 'entries' | 'expiringEntries'>;
+type DatabaseCount = Pick<StoreStats, 'entries' | 'expiringEntries'> & { readonly timedHashes: number };
 
-const noEntries: DatabaseCount = { entries: 0, expiringEntries: 0 };
+const noEntries: DatabaseCount = { entries: 0, expiringEntries: 0, timedHashes: 0 };
 const pauseMs = 2_000;
 
 /**
@@ -31,6 +31,7 @@ export class EngineStats {
     evictions: 0,
     lostCollections: 0,
     expirations: 0,
+    expiredFields: 0,
   };
 
   constructor(link: Pick<EngineLink, 'primaries' | 'search'>, clock: Clock, logger: Logger) {
@@ -60,11 +61,14 @@ export class EngineStats {
         texts.reduce<number>((all, text) => all + Number(fieldOf(String(text), name) ?? 0), 0);
       const databases = new Map<number, DatabaseCount>();
       for (const text of texts)
-        for (const [, database, keys, expires] of String(text).matchAll(/^db(\d+):keys=(\d+),expires=(\d+)/gm)) {
-          const { entries, expiringEntries } = databases.get(Number(database)) ?? noEntries;
+        for (const [, database, keys, expires, timed = 0] of String(text).matchAll(
+          /^db(\d+):keys=(\d+),expires=(\d+)(?:.*,subexpiry=(\d+))?/gm,
+        )) {
+          const { entries, expiringEntries, timedHashes } = databases.get(Number(database)) ?? noEntries;
           databases.set(Number(database), {
             entries: entries + Number(keys),
             expiringEntries: expiringEntries + Number(expires),
+            timedHashes: timedHashes + Number(timed),
           });
         }
       this.#databases = databases;
@@ -78,6 +82,7 @@ export class EngineStats {
         evictions: sum('evicted_keys'),
         lostCollections: 0,
         expirations: sum('expired_keys'),
+        expiredFields: sum('expired_subkeys'),
       };
       if (this.#isGone) this.#logger.info({}, 'the engine can be reached again');
       this.#isGone = false;
