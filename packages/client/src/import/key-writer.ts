@@ -251,11 +251,14 @@ export class KeyWriter implements FileVisitor {
     for (const write of streamEndWrites(key, end, current.written)) this.#write([write]);
     if (end.groups.some(({ consumers }) => consumers.length > 0))
       this.#report.notes.add('in large streams, consumers count as just seen');
-    // The ids of the entries are not kept, so only the cluster knows exactly which are missing.
-    const mayBeDeleted = ({ id }: { readonly id: StreamId }): boolean =>
-      current.firstId === undefined || id < current.firstId || id <= end.about.highestDeletedId;
-    if (!this.#batches && end.groups.some(({ pending }) => pending.some(mayBeDeleted)))
-      this.#report.partial.add(current, `${deletedPending}, if there are any`);
+    if (this.#batches) return;
+    // The ids of the entries are not kept, so a dry run cannot find all that are missing.
+    const [{ firstId }, { highestDeletedId }] = [current, end.about];
+    const ids = end.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
+    if (ids.some((id) => firstId === undefined || id < firstId || id === highestDeletedId))
+      this.#report.partial.add(current, deletedPending);
+    else if (ids.some((id) => id < highestDeletedId))
+      this.#report.notes.add('large streams may have pending entries that were deleted; only the import finds these');
   }
 
   #write(writes: Write[]): void {
