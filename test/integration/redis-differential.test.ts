@@ -312,7 +312,7 @@ describe('beside a real Redis', { skip }, () => {
         for (const one of mine.at(-1) as Row[]) {
           const same: Row | undefined = (right.at(-1) as Row[]).find(([name]) => name === one[0]);
           // Redis 7.2 has added them.
-          if (!same) assert.match(one[0], /^client\|(setinfo|no-touch)$/);
+          if (!same) assert.match(one[0], /^(client\|(setinfo|no-touch)|cluster\|myshardid)$/);
           else assert.deepEqual(about(one), about(same));
         }
       }
