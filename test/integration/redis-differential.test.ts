@@ -273,7 +273,8 @@ describe('beside a real Redis', { skip }, () => {
             const args = next(pick);
             if (args[0] === 'WATCH') await Promise.all([ours, theirs].map((wire) => wire.send('SETNX', args[1]!, 'x')));
             const replies = await Promise.all([ours.send(...args), theirs.send(...args)]);
-            if (!/^[-+]/.test(replies[1])) for (const words of additionsOf(args)) await theirs.send(...words);
+            if (!engine && !/^[-+]/.test(replies[1]))
+              for (const words of additionsOf(args)) await theirs.send(...words);
             const [mine, right] = replies.map((reply) => comparable(args, reply));
             said.push(`${JSON.stringify(args)} -> ${JSON.stringify(right)}`);
             assert.equal(mine, right, [...said.slice(-40), `not ${JSON.stringify(mine)}`].join('\n'));
