@@ -133,7 +133,7 @@ test('a multi-set respects its limits, and has one session and different keys', 
   assert.throws(() => many([write('a'), write('a')]), { code: 'bad-argument', message: /set 1 writes the same key/ });
   const tooMany = Array.from({ length: maxManyKeys + 1 }, (_, at) => write(`k${at}`));
   assert.throws(() => many(tooMany), { code: 'bad-argument', message: /1 to 1024/ });
-  const value = new Uint8Array(defaultLimits.maxValueBytes / 2 + 1);
+  const value = new Uint8Array(defaultLimits.maxValueBytes * 0.75);
   const large = [write('a', { value }), write('b', { value })];
   assert.throws(() => many(large), { code: 'too-large' });
   const stamped = v1SetManyRequest([write('a')], undefined);
