@@ -46,7 +46,7 @@ describe('clients that wait', () => {
     assert.equal(await writer.send('LLEN', 'jobs'), ':0\r\n');
   });
 
-  test('a consumer exists from its first command on, also while it waits for its first entry', async () => {
+  test('a consumer exists from its first command on, also while it waits for its first entry', ofCluster, async () => {
     const [worker, other] = [client(1), client(2)];
     await other.send('XGROUP', 'CREATE', 'quiet', 'g', '$', 'MKSTREAM');
     await other.send('XREADGROUP', 'GROUP', 'g', 'polls', 'STREAMS', 'quiet', '>');
