@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readlinkSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 const left = ['.git', 'node_modules', '.before-pack'];
@@ -26,7 +26,7 @@ function linkPackages(from: string, to: string): void {
   mkdirSync(to);
   for (const entry of readdirSync(from, { withFileTypes: true })) {
     const [source, target] = [join(from, entry.name), join(to, entry.name)];
-    if (entry.isSymbolicLink()) cpSync(source, target, { verbatimSymlinks: true });
+    if (entry.isSymbolicLink()) symlinkSync(readlinkSync(source), target);
     else if (entry.name === '@dcache') cpSync(source, target, { recursive: true, verbatimSymlinks: true });
     else symlinkSync(source, target);
   }
