@@ -16,7 +16,7 @@ export interface Write {
   readonly expects?: number;
   /** Matches the error that it has if an earlier attempt was applied. */
   readonly repeated?: RegExp;
-  /** What is missing of the key if the reply is an empty list. */
+  /** The part of the key that is lost if the reply is an empty list. */
   readonly lossIfEmpty?: string;
 }
 

@@ -44,7 +44,7 @@ interface Current extends Outgoing {
   /** The number of items or entries that were written. */
   written: number;
   firstId: StreamId | undefined;
-  /** What was not written yet, and its size. */
+  /** The items that are not written yet, and their size. */
   items: Item[];
   entries: DumpedEntry[];
   nodes: Uint8Array[];

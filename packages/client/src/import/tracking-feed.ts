@@ -24,7 +24,7 @@ export async function trackingFeed(source: Source, address: string, changes: Cha
     wire.close();
     return reply;
   }
-  // What has changed without a connection is unknown.
+  // The source does not report keys that have changed while there was no connection.
   changes.needsPass = true;
   return {
     catchUp: async () => {

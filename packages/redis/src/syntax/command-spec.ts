@@ -46,8 +46,6 @@ export interface CommandSpec {
    * they are unknown.
    */
   readonly keysAt?: ((args: Arguments) => readonly number[] | undefined) | undefined;
-  /** Whether it also reads keys that are not among these arguments, as SORT does with a pattern. */
-  readonly readsOtherKeys?: ((args: Arguments) => boolean) | undefined;
   /** For `COMMAND DOCS`. */
   readonly summary: string;
   readonly group: Group;

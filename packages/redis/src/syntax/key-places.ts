@@ -21,11 +21,6 @@ export function keysIn(command: CommandSpec, args: Arguments): Arguments | undef
   return forEachKey(command, args, (at) => keys.push(args[at]!)) ? keys : undefined;
 }
 
-/** Whether `keysIn` returns keys. */
-export function hasKnownKeys({ keys, keysAt }: CommandSpec, args: Arguments): boolean {
-  return keysAt ? keysAt(args) !== undefined : keys !== undefined;
-}
-
 /** The first of the keys, without a list of them. */
 export function firstKey({ keys, keysAt }: CommandSpec, args: Arguments): Uint8Array | undefined {
   const at = keys ? keys[0] : keysAt?.(args)?.[0];

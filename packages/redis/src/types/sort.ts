@@ -172,7 +172,6 @@ const syntax = 'key [BY pattern] [LIMIT (offset count)] [GET pattern ...] [ASC |
 const described = {
   summary: 'Sorts the items of a key.',
   keysAt: sortedAt,
-  readsOtherKeys: (args: Arguments) => args.some((one, at) => at > 1 && one.includes(star)),
   categories: ['@set', '@sortedset', '@dangerous'],
 };
 
