@@ -49,8 +49,11 @@ test('incomplete messages without progress are refused if others need the memory
   });
   assert.equal(refused[0], '8');
   for (const request of parts) request.close();
-  const one = client(port);
-  await assert.doesNotReject(unary(one, echo.path, Buffer.alloc(900_000)));
+  // This call can arrive before the others end. Then it waits for memory, and a timer admits it.
+  const ticks = setInterval(() => clock.pass(1), 1);
+  cleanups.push(() => clearInterval(ticks));
+  assert.equal((await unary(client(port), echo.path, Buffer.alloc(900_000))).length, 900_000);
+  clearInterval(ticks);
 });
 
 test('cancelled calls count towards the limit until their handlers finish, so that a client cannot start any number of them', async () => {
