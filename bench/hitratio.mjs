@@ -81,12 +81,12 @@ function hitsOfOptimum(trace, places) {
     const end = heap.pop();
     if (heap.length > 0) heap[0] = end;
     for (let i = 0; ; ) {
-      let most = i;
+      let latest = i;
       for (const child of [2 * i + 1, 2 * i + 2])
-        if (child < heap.length && nextUse[heap[child]] > nextUse[heap[most]]) most = child;
-      if (most === i) return top;
-      swap(i, most);
-      i = most;
+        if (child < heap.length && nextUse[heap[child]] > nextUse[heap[latest]]) latest = child;
+      if (latest === i) return top;
+      swap(i, latest);
+      i = latest;
     }
   };
   for (let at = 0; at < trace.length; at++) {

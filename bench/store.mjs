@@ -224,18 +224,18 @@ async function delays(seconds, work) {
 async function pause(kind) {
   const value = new Uint8Array(100);
   const start = 1_600_000;
-  const most = 2_000_000;
+  const maxEntries = 2_000_000;
   let set = () => {};
   let isFull = () => true;
   let revision = 0;
   if (kind === 'store') {
-    const store = new Store({ maxBytes: most * (KEY_BYTES + value.length + ENTRY_OVERHEAD_BYTES) });
+    const store = new Store({ maxBytes: maxEntries * (KEY_BYTES + value.length + ENTRY_OVERHEAD_BYTES) });
     set = (i) => store.set(keyOf(i), value, { revision: ++revision, expiresAtMs: i % 3 === 0 ? 1e12 + i : 0 });
     isFull = () => store.stats().evictions > 0;
   } else if (kind === 'lru-cache') {
-    const lru = new LRUCache({ max: most });
+    const lru = new LRUCache({ max: maxEntries });
     set = (i) => lru.set(Buffer.from(keyOf(i)).latin1Slice(0, KEY_BYTES), value.slice());
-    isFull = () => lru.size === most;
+    isFull = () => lru.size === maxEntries;
   }
   let next = 0;
   if (kind !== 'idle') while (next < start) set(next++);

@@ -131,16 +131,16 @@ describe('on a cluster of three,', () => {
   test('Redlock lets only one client hold a lock', async () => {
     const locks = redis.map((client) => new Redlock([client], { retryCount: 200, retryDelay: 20 }));
     let inside = 0;
-    let most = 0;
+    let peak = 0;
     const enter = async (lock: Redlock): Promise<void> => {
       const held = await lock.acquire(['door'], 30_000);
-      most = Math.max(most, ++inside);
+      peak = Math.max(peak, ++inside);
       await held.extend(30_000);
       inside--;
       await held.release();
     };
     await Promise.all(Array.from({ length: 9 }, (_, i) => enter(locks[i % 3]!)));
-    assert.equal(most, 1);
+    assert.equal(peak, 1);
   });
 
   test('Socket.IO messages reach the clients of every server', async () => {

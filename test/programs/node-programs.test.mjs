@@ -27,14 +27,14 @@ const [one, other] = process.env.PORTS.split(',').map(Number);
 
 /** Runs jobs, and returns the highest number of them that ran at the same time. */
 async function maxAtOnce(count, run) {
-  let [running, most] = [0, 0];
+  let [running, peak] = [0, 0];
   const job = async () => {
-    most = Math.max(most, ++running);
+    peak = Math.max(peak, ++running);
     await setTimeout(20);
     running--;
   };
   await Promise.all(Array.from({ length: count }, (_, at) => run(at, job)));
-  return most;
+  return peak;
 }
 
 test('Bull runs jobs with retries, delays and priorities on another node', async () => {
@@ -120,13 +120,13 @@ test('Bottleneck limits jobs across nodes', async () => {
 
 test('redis-semaphore admits a limited number of clients', async () => {
   const clients = [one, other].map((port) => new Redis(port));
-  const most = await maxAtOnce(10, async (at, job) => {
+  const peak = await maxAtOnce(10, async (at, job) => {
     const semaphore = new Semaphore(clients[at % 2], 'room', 3, { acquireTimeout: 20_000 });
     await semaphore.acquire();
     await job();
     await semaphore.release();
   });
-  assert.ok(most <= 3);
+  assert.ok(peak <= 3);
   for (const client of clients) client.disconnect();
 });
 

@@ -74,9 +74,9 @@ export interface Collection {
 
   /**
    * The rank of the first element of a list that is equal to `element`, beginning at `rank` and continuing with the next or
-   * previous elements. Compares at most `most` elements, by default all.
+   * previous elements. Compares at most `max` elements, by default all.
    */
-  search(element: Uint8Array, rank: number, step: 1 | -1, most?: number): number | undefined;
+  search(element: Uint8Array, rank: number, step: 1 | -1, max?: number): number | undefined;
 
   /** The item with this rank, for every type. Undefined if `rank` is not from 0 to `size - 1`. */
   at(rank: number): Item | undefined;

@@ -17,7 +17,7 @@ import type { ReadySource } from './ready.js';
 import type { Replica } from './replica.js';
 import { Reporter } from './reporter.js';
 import { inNextTurn } from './turn.js';
-import { atMost, Changes } from './wait.js';
+import { Changes, withTimeout } from './wait.js';
 
 const tickMs = 200;
 /** How long `createCache` waits for the first answer of a peer. */
@@ -103,7 +103,7 @@ export class Driver implements ReadySource, Host {
       throw error;
     }
     // A node whose clock is ahead takes the time of the others before it writes. Otherwise it would advance theirs.
-    await atMost(this.options.clock, firstAnswerMs, this.#answered);
+    await withTimeout(this.options.clock, firstAnswerMs, this.#answered);
     this.reporter.started();
   }
 

@@ -25,7 +25,7 @@ export function within<T>(
 }
 
 /** Settles like `promise`, or resolves with undefined after `delayMs`. */
-export function atMost<T>(clock: Clock, delayMs: number, promise: Promise<T>): Promise<T | undefined> {
+export function withTimeout<T>(clock: Clock, delayMs: number, promise: Promise<T>): Promise<T | undefined> {
   return within<T | undefined>(clock, delayMs, promise, () => undefined);
 }
 

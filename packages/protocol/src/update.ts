@@ -68,8 +68,8 @@ export interface MoveUpdate {
   readonly keeps?: true;
 }
 
-const least = -(2n ** 63n);
-const most = 2n ** 63n - 1n;
+const min = -(2n ** 63n);
+const max = 2n ** 63n - 1n;
 
 /**
  * Parses a decimal integer of 64 bits in its normal form. Undefined for anything else, including `+1`, `01` and `-0`.
@@ -91,5 +91,5 @@ export function parseInteger(bytes: Uint8Array): bigint | undefined {
 }
 
 export function isInteger64(value: bigint): boolean {
-  return value >= least && value <= most;
+  return value >= min && value <= max;
 }

@@ -49,8 +49,8 @@ function toText(binary, isWhole) {
 }
 
 /** The first bytes as text, with `\xff` for those that are none. */
-export function shown(binary, most = 400) {
-  const [start, isWhole] = [binary.slice(0, most), binary.length <= most];
+export function shown(binary, maxLength = 400) {
+  const [start, isWhole] = [binary.slice(0, maxLength), binary.length <= maxLength];
   const text = toText(start, isWhole) ?? start.replace(/[^ -~]/g, (one) => `\\x${toHex(one)}`);
   return isWhole ? text : `${text}… (${bytes(binary.length)})`;
 }

@@ -152,8 +152,8 @@ export class CacheContent implements Keyspace {
   }
 
   /** Each hash that loses fields gets a new revision, so that transactions and the caches of clients notice it. */
-  #expireFields(most: number): void {
-    for (let left = most; left > 0; ) {
+  #expireFields(maxCount: number): void {
+    for (let left = maxCount; left > 0; ) {
       const expired = this.store.expireFields(this.revision + 1, left);
       if (!expired) return;
       left -= expired.work;

@@ -54,11 +54,11 @@ export abstract class CollectionStore {
   }
 
   /**
-   * Removes at most `most` expired fields of the hash that has the earliest one. This is a write, so it needs a revision. Undefined if
+   * Removes at most `maxCount` expired fields of the hash that has the earliest one. This is a write, so it needs a revision. Undefined if
    * no field has expired. Readers do not see expired fields, even before this call.
    */
-  expireFields(revision: number, most: number): ExpiredFields | undefined {
-    return expireFields(this.engine, revision, most);
+  expireFields(revision: number, maxCount: number): ExpiredFields | undefined {
+    return expireFields(this.engine, revision, maxCount);
   }
 
   /**

@@ -42,7 +42,7 @@ export function edit(
 }
 
 /** See `Store.expireFields`. */
-export function expireFields(engine: Engine, revision: number, most: number): ExpiredFields | undefined {
+export function expireFields(engine: Engine, revision: number, maxCount: number): ExpiredFields | undefined {
   const { first, firstMs } = engine.fieldExpiry;
   if (firstMs > engine.nowMs) return undefined;
   const key = engine.keyView(first).slice();
@@ -54,7 +54,7 @@ export function expireFields(engine: Engine, revision: number, most: number): Ex
   }
   let work = 0;
   const remove = (hash: StoredCollection): boolean => {
-    work = hash.removeDue(most);
+    work = hash.removeDue(maxCount);
     return true;
   };
   edit(engine, key, CollectionType.hash, revision, remove, 0);

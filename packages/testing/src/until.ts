@@ -3,8 +3,8 @@ const defaultLimitMs = 30_000;
 
 /** Interval of checks in this process, in milliseconds. */
 const lookMs = 1;
-/** Least and greatest interval of asynchronous checks, in milliseconds. */
-const askMs = { least: 5, greatest: 100 };
+/** Minimum and maximum interval of asynchronous checks, in milliseconds. */
+const askMs = { min: 5, max: 100 };
 
 /** Saved before a test can replace the global timers. */
 const { setTimeout } = globalThis;
@@ -31,7 +31,7 @@ export async function until<Result>(
     if (result !== undefined && result !== false) return result;
     const passedMs = performance.now() - startMs;
     if (passedMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
-    const pauseMs = Math.min(Math.max(askMs.least, passedMs / 10), askMs.greatest);
+    const pauseMs = Math.min(Math.max(askMs.min, passedMs / 10), askMs.max);
     await new Promise((resolve) => setTimeout(resolve, asked instanceof Promise ? pauseMs : lookMs));
   }
 }

@@ -30,7 +30,7 @@ export class ExpressRateLimitStore {
   readonly localKeys = false;
   readonly #counters: RateCounters;
   #windowMs = 60_000;
-  #most = Number.MAX_SAFE_INTEGER;
+  #limit = Number.MAX_SAFE_INTEGER;
 
   /** Stores with the same name share their counts. */
   constructor(cache: Namespace<unknown>, name: string) {
@@ -43,7 +43,7 @@ export class ExpressRateLimitStore {
     this.#windowMs = windowMs;
     // The library subtracts the requests that it skips, even if they were refused. So refused requests must be counted.
     const givesBack = skipFailedRequests === true || skipSuccessfulRequests === true;
-    if (typeof limit === 'number' && !givesBack) this.#most = limit;
+    if (typeof limit === 'number' && !givesBack) this.#limit = limit;
   }
 
   async get(key: string): Promise<Hits | undefined> {
@@ -52,7 +52,7 @@ export class ExpressRateLimitStore {
   }
 
   async increment(key: string): Promise<Hits> {
-    return hits(await take(this.#counters, key, this.#windowMs, this.#most));
+    return hits(await take(this.#counters, key, this.#windowMs, this.#limit));
   }
 
   async decrement(key: string): Promise<void> {
@@ -125,8 +125,8 @@ export function fastifyRateLimitStore(
     }
 
     incr(key: string, callback: Callback, timeWindow: number, max: number): void {
-      const most = this.#isBanning ? Number.MAX_SAFE_INTEGER : max;
-      answer(callback, () => take(this.#counters, key, timeWindow, most));
+      const limit = this.#isBanning ? Number.MAX_SAFE_INTEGER : max;
+      answer(callback, () => take(this.#counters, key, timeWindow, limit));
     }
 
     read(key: string, callback: Callback): void {
@@ -183,9 +183,9 @@ export async function rateLimitHeaders(_request: unknown, reply: Reply): Promise
 
 type Total = Pick<Counted, 'total' | 'leftMs'>;
 
-/** Counts a request. If it is refused, the total is above `most`, as the libraries expect. */
-async function take(counters: RateCounters, key: string, windowMs: number, most: number): Promise<Total> {
-  const { total, leftMs, isCounted } = await counters.take(key, windowMs, most);
+/** Counts a request. If it is refused, the total is above `limit`, as the libraries expect. */
+async function take(counters: RateCounters, key: string, windowMs: number, limit: number): Promise<Total> {
+  const { total, leftMs, isCounted } = await counters.take(key, windowMs, limit);
   return { total: isCounted ? total : total + 1, leftMs };
 }
 

@@ -6,7 +6,7 @@ import type { KeyEvent } from '../events.js';
 import type { LeaseDesk } from '../fill/lease-desk.js';
 import type { Host } from '../host.js';
 import { inNextTurn } from '../turn.js';
-import { atMost, KeepAlive, shared } from '../wait.js';
+import { KeepAlive, shared, withTimeout } from '../wait.js';
 import { Marks } from './marks.js';
 import { nameOf, readRecord, writeRecord } from './record.js';
 import { GuardedStore, type KeyvStore } from './store.js';
@@ -120,7 +120,7 @@ export class Tier {
   /** Resolves when the writes of a key are in the store, or after the time limit of the store. */
   async written(space: string, key: string): Promise<void> {
     const { clock, storeTimeoutMs } = this.#host.options;
-    await atMost(clock, storeTimeoutMs, this.#writer.settled(this.#nameOf(space, key)));
+    await withTimeout(clock, storeTimeoutMs, this.#writer.settled(this.#nameOf(space, key)));
   }
 
   /** Resolves when the store has all writes. Rejects with a `CacheError` if it is down, or if writes were lost. */
@@ -145,7 +145,7 @@ export class Tier {
   /** Waits at most `timeoutMs` for the remaining writes. The application closes the store itself. */
   async close(timeoutMs: number): Promise<void> {
     const { clock, logger } = this.#host.options;
-    await atMost(clock, timeoutMs, this.#flush());
+    await withTimeout(clock, timeoutMs, this.#flush());
     if (this.pending > 0) logger.warn({ pending: this.pending }, 'writes did not reach the store');
     this.#writer.close();
   }

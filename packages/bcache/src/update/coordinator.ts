@@ -8,7 +8,7 @@ import { ownerOf } from '../locks/owner.js';
 import type { PeerWatch } from '../locks/peer-watch.js';
 import { Requests } from '../locks/requests.js';
 import type { Tier } from '../tier/tier.js';
-import { atMost } from '../wait.js';
+import { withTimeout } from '../wait.js';
 import { type Candidates, candidatesOf } from './candidates.js';
 import { type Count, type Counted, count, peekCount } from './count.js';
 import { encodeUpdate, type UpdateMessage, UpdateType } from './message.js';
@@ -282,7 +282,7 @@ export class Coordinator {
     const { clock } = this.#host.options;
     const { store } = replica;
     if (tier !== undefined && store.entries.findFresh(store.space(name), key) < 0)
-      await atMost(clock, countMs / 2, loader.recover(store.space(name), key));
+      await withTimeout(clock, countMs / 2, loader.recover(store.space(name), key));
     const counted = count(replica, store.space(name), key, change, clock.monotonicMs());
     this.#host.changed();
     return counted;

@@ -259,7 +259,7 @@ function checkCount(count: number, name: string): void {
     throw new DcacheError('bad-argument', `${count} ${name}; a call takes 1 to ${maxManyKeys}`);
 }
 
-export function toNumber(value: bigint, name: string, most: number = Number.MAX_SAFE_INTEGER): number {
-  if (value > BigInt(most)) throw new DcacheError('bad-argument', `${name} is ${value}; it takes 0 to ${most}`);
+export function toNumber(value: bigint, name: string, max: number = Number.MAX_SAFE_INTEGER): number {
+  if (value > BigInt(max)) throw new DcacheError('bad-argument', `${name} is ${value}; it takes 0 to ${max}`);
   return Number(value);
 }

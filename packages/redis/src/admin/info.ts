@@ -47,7 +47,7 @@ function commandStats({ accounting }: RespServer): Fields {
 }
 
 /** The largest of the numbers, or 0. */
-function most(numbers: readonly number[]): number {
+function largest(numbers: readonly number[]): number {
   return numbers.reduce((a, b) => Math.max(a, b), 0);
 }
 
@@ -92,8 +92,8 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
     Clients: () => ({
       connected_clients: server.clients.size,
       ...(server.maxClients === undefined ? {} : { maxclients: server.maxClients }),
-      client_recent_max_input_buffer: most(buffered.map(({ requests }) => requests)),
-      client_recent_max_output_buffer: most(buffered.map(({ replies }) => replies)),
+      client_recent_max_input_buffer: largest(buffered.map(({ requests }) => requests)),
+      client_recent_max_output_buffer: largest(buffered.map(({ replies }) => replies)),
       blocked_clients: clients.filter(({ waiting, isPaused }) => waiting || isPaused).length,
       tracking_clients: tracking.clients,
     }),

@@ -62,10 +62,12 @@ export function remove(members: readonly Uint8Array[]): ItemsOperation {
   return { type: ItemsOperationType.remove, members };
 }
 
+type CutOptions = Partial<Pick<Cut, 'isReverse' | 'isOutside' | 'isReturned'>> & { readonly maxCount?: number };
+
 /** Removes the items of a range, and returns them with `isReturned`. */
-export function cut(range: ItemRange, options: Partial<Omit<Cut, 'type' | 'range'>> = {}): Cut {
-  const { most = Number.MAX_SAFE_INTEGER, isReverse = false, isOutside = false, isReturned = false } = options;
-  return { type: ItemsOperationType.cut, range, most, isReverse, isOutside, isReturned };
+export function cut(range: ItemRange, options: CutOptions = {}): Cut {
+  const { maxCount = Number.MAX_SAFE_INTEGER, isReverse = false, isOutside = false, isReturned = false } = options;
+  return { type: ItemsOperationType.cut, range, most: maxCount, isReverse, isOutside, isReturned };
 }
 
 /** Different random items. The log contains the seed, so that all nodes select the same ones. */

@@ -144,7 +144,7 @@ export async function encodeInSteps(
 ): Promise<RespReply> {
   const { shape, toElements, count } = listing;
   const kept = { ...listing, collection };
-  const next: NextItems = (done, most) => itemsOf(kept, done, most).map(toElements);
+  const next: NextItems = (done, maxCount) => itemsOf(kept, done, maxCount).map(toElements);
   try {
     const finding = listing.collection?.hidden ? collection.findingHidden() : undefined;
     while (finding && !briefly(() => finding.next().done)) await nextTurn();
@@ -163,7 +163,7 @@ export function encodedRemoval(
 ): Promise<RespReply> | undefined {
   if (!value || count <= stepItems) return undefined;
   const reader = new ByteReader(value);
-  const next: NextItems = (_, most) => times(most, () => toElements(readItem(reader, type)));
+  const next: NextItems = (_, maxCount) => times(maxCount, () => toElements(readItem(reader, type)));
   return encode(shape, count, next, version, nextTurn);
 }
 

@@ -29,10 +29,10 @@ export interface Operand {
 
 export type Aggregate = (one: number, other: number) => number;
 
-/** Combines sets and sorted sets, up to `most` members. Yields when other clients may be served. */
+/** Combines sets and sorted sets, up to `maxCount` members. Yields when other clients may be served. */
 export type Combine = (
   operands: readonly Operand[],
-  most: number,
+  maxCount: number,
   aggregate: Aggregate,
 ) => Generator<undefined, Item[]>;
 
@@ -68,18 +68,18 @@ export const unite: Combine = function* (operands, _, aggregate) {
   return [...found.values()];
 };
 
-export const intersect: Combine = function* (operands, most, aggregate) {
+export const intersect: Combine = function* (operands, maxCount, aggregate) {
   const found: Item[] = [];
   if (operands.some(({ items }) => !items)) return found;
-  const [least, ...others] = [...operands].sort((one, other) => one.items!.size - other.items!.size);
-  yield* forEach(least!, (one) => {
-    let score = scoreIn(least!, one);
+  const [smallest, ...others] = [...operands].sort((one, other) => one.items!.size - other.items!.size);
+  yield* forEach(smallest!, (one) => {
+    let score = scoreIn(smallest!, one);
     for (const other of others) {
       const same = other.items!.find(one.member);
       if (!same) return true;
       score = aggregate(score, scoreIn(other, same));
     }
-    return found.push(item(one.member, undefined, score)) < most;
+    return found.push(item(one.member, undefined, score)) < maxCount;
   });
   return found;
 };
@@ -130,17 +130,17 @@ export function countingCommon(
   from: number,
   collections: () => Combination['collections'],
 ): Combination {
-  let most = 0;
+  let maxCount = 0;
   for (let at = from; at < args.length; at += 2) {
     if (word(args[at]) !== 'LIMIT' || at + 1 >= args.length) throw syntaxError();
-    most = Number(parseInteger(args[at + 1]!) ?? -1n);
-    if (most < 0) throw new RespError("ERR LIMIT can't be negative");
+    maxCount = Number(parseInteger(args[at + 1]!) ?? -1n);
+    if (maxCount < 0) throw new RespError("ERR LIMIT can't be negative");
   }
   return {
     collections: collections(),
     *toSteps(found) {
       const operands = found.map((items) => ({ items, weight: 1 }));
-      return (yield* intersect(operands, most || Number.POSITIVE_INFINITY, sum)).length;
+      return (yield* intersect(operands, maxCount || Number.POSITIVE_INFINITY, sum)).length;
     },
   };
 }

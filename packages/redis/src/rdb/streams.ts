@@ -31,7 +31,7 @@ function rawId(id: StreamId): Uint8Array {
 export function* dumpStream(stream: Stream): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const next = (from: StreamId): readonly StreamEntry[] =>
-    briefly(() => stream.entries(from, lastId, { most: nodeEntries }));
+    briefly(() => stream.entries(from, lastId, { maxCount: nodeEntries }));
   for (let read = next(0n); read.length > 0; read = nextOf(read, next))
     for (let at = 0; at < read.length; ) {
       const entries = upTo(read.slice(at), nodeBytes);
@@ -42,7 +42,7 @@ export function* dumpStream(stream: Stream): Generator<undefined, readonly Uint8
       yield;
     }
   const { about, length, groups } = stream;
-  const [first] = stream.entries(0n, lastId, { most: 1 });
+  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   const ids = [about.lastId, first?.id ?? 0n, about.highestDeletedId].flatMap(idParts);
   const parts = [lengthBytes(nodes.length / 4), ...nodes, lengthBytes(length), ...ids, lengthBytes(about.added)];
   const all: (readonly Uint8Array[])[] = [parts, [lengthBytes(groups.length)]];

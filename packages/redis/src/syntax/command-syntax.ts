@@ -97,8 +97,8 @@ function isFixed(argument: Argument): boolean {
 
 /** As `CommandSpec.arity`. */
 export function arityOf(parts: readonly Argument[]): number {
-  const least = parts.reduce((sum, part) => sum + sizeOf(part), 1);
-  return parts.every(isFixed) ? least : -least;
+  const minCount = parts.reduce((sum, part) => sum + sizeOf(part), 1);
+  return parts.every(isFixed) ? minCount : -minCount;
 }
 
 /** Whether the argument is a key, or a group that begins with one. */

@@ -7,7 +7,7 @@ export interface PopArguments {
   readonly keys: Arguments;
   /** Whether items are taken from the end. */
   readonly isReverse: boolean;
-  readonly most: number;
+  readonly maxCount: number;
 }
 
 /**
@@ -22,9 +22,13 @@ export function popArguments(args: Arguments, at: number, sides: Readonly<Record
   if (!Object.hasOwn(sides, side)) throw syntaxError();
   const rest = args.slice(end + 1);
   if (rest.length !== 0 && (rest.length !== 2 || word(rest[0]) !== 'COUNT')) throw syntaxError();
-  const most = rest[1] ? Number(parseInteger(rest[1]) ?? 0n) : 1;
-  if (most <= 0) throw new RespError('ERR count should be greater than 0');
-  return { keys: args.slice(at + 1, end), isReverse: sides[side]!, most: Math.min(most, Number.MAX_SAFE_INTEGER) };
+  const maxCount = rest[1] ? Number(parseInteger(rest[1]) ?? 0n) : 1;
+  if (maxCount <= 0) throw new RespError('ERR count should be greater than 0');
+  return {
+    keys: args.slice(at + 1, end),
+    isReverse: sides[side]!,
+    maxCount: Math.min(maxCount, Number.MAX_SAFE_INTEGER),
+  };
 }
 
 /** The count of LPOP, SPOP and ZPOPMIN. Throws a `RespError`. */
@@ -36,8 +40,7 @@ export function popCount(argument: Uint8Array): number {
 
 /** The count of HRANDFIELD and its relatives, which can be negative. Throws a `RespError`. */
 export function randomCount(argument: Uint8Array): number {
-  const most = 2n ** 63n - 1n;
-  if (integer(argument) < -most)
-    throw new RespError(`ERR value is out of range, value must between -${most} and ${most}`);
+  const max = 2n ** 63n - 1n;
+  if (integer(argument) < -max) throw new RespError(`ERR value is out of range, value must between -${max} and ${max}`);
   return count(argument);
 }

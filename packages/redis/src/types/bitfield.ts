@@ -78,10 +78,10 @@ function read(value: Uint8Array, operation: Operation): bigint {
 /** The number to write. Undefined if it does not fit and the overflow mode is FAIL. */
 function fitted(number: bigint, { isSigned, bits, overflow }: Operation): bigint | undefined {
   const width = BigInt(bits);
-  const [least, most] = isSigned ? [-(1n << (width - 1n)), (1n << (width - 1n)) - 1n] : [0n, (1n << width) - 1n];
-  if (number >= least && number <= most) return number;
+  const [min, max] = isSigned ? [-(1n << (width - 1n)), (1n << (width - 1n)) - 1n] : [0n, (1n << width) - 1n];
+  if (number >= min && number <= max) return number;
   if (overflow === 'FAIL') return undefined;
-  if (overflow === 'SAT') return number > most ? most : least;
+  if (overflow === 'SAT') return number > max ? max : min;
   return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
 }
 

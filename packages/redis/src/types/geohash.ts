@@ -45,20 +45,20 @@ function separateAny(score: number): readonly [odd: number, even: number] {
   return [low[0] + high[0] * parts, low[1] + high[1] * parts];
 }
 
-function partOf(value: number, most: number): number {
-  return Math.min(parts - 1, Math.floor(((value + most) / (2 * most)) * parts));
+function partOf(value: number, max: number): number {
+  return Math.min(parts - 1, Math.floor(((value + max) / (2 * max)) * parts));
 }
 
-export function hashOf({ longitude, latitude }: Place, most: number = maxLatitude): number {
-  return interleave(partOf(longitude, 180), partOf(latitude, most));
+export function hashOf({ longitude, latitude }: Place, max: number = maxLatitude): number {
+  return interleave(partOf(longitude, 180), partOf(latitude, max));
 }
 
 /** The middle of the square that a number means. */
 export function placeOf(score: number): Place {
   const [x, y] = score >= 0 && score < parts * parts ? separate(Math.floor(score)) : separateAny(score);
-  const middle = (part: number, most: number): number => {
-    const [from, to] = [-most + (part / parts) * 2 * most, -most + ((part + 1) / parts) * 2 * most];
-    return Math.max(-most, Math.min((from + to) / 2, most));
+  const middle = (part: number, max: number): number => {
+    const [from, to] = [-max + (part / parts) * 2 * max, -max + ((part + 1) / parts) * 2 * max];
+    return Math.max(-max, Math.min((from + to) / 2, max));
   };
   return { longitude: middle(x, 180), latitude: middle(y, maxLatitude) };
 }

@@ -149,9 +149,9 @@ function sparse(registers: Uint8Array): Uint8Array | undefined {
   const bytes: number[] = [];
   for (let index = 0; index < registerCount; ) {
     const value = registers[index]!;
-    const most = value === 0 ? registerCount : maxSparseRun;
+    const maxRun = value === 0 ? registerCount : maxSparseRun;
     let run = 1;
-    while (run < most && registers[index + run] === value) run++;
+    while (run < maxRun && registers[index + run] === value) run++;
     index += run;
     if (value > maxSparseValue || bytes.length > maxSparseBytes) return undefined;
     if (value > 0) bytes.push(0x80 | ((value - 1) << 2) | (run - 1));

@@ -5,7 +5,7 @@ import { count, syntaxError, word } from '../syntax/arguments.js';
 
 interface Search {
   /** Maximum number of positions. */
-  readonly most: number;
+  readonly maxCount: number;
   /** Searches from the end. */
   readonly isReverse?: boolean;
   /** Matches to ignore. Default 0. */
@@ -18,13 +18,13 @@ interface Search {
 function findPositions(
   list: Collection,
   element: Uint8Array,
-  { most, isReverse = false, skipped = 0, compared = list.size }: Search,
+  { maxCount, isReverse = false, skipped = 0, compared = list.size }: Search,
 ): number[] {
   const step = isReverse ? -1 : 1;
   const first = isReverse ? list.size - 1 : 0;
   const found: number[] = [];
   let left = skipped;
-  for (let at = first; found.length < most; at += step) {
+  for (let at = first; found.length < maxCount; at += step) {
     const next = list.search(element, at, step, compared - Math.abs(at - first));
     if (next === undefined) break;
     at = next;
@@ -36,7 +36,7 @@ function findPositions(
 
 /** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */
 export function positionsOf(args: Arguments, find: () => Collection | undefined): RespReply {
-  let [rank, most, compared] = [1, undefined as number | undefined, 0];
+  let [rank, maxCount, compared] = [1, undefined as number | undefined, 0];
   for (let at = 3; at < args.length; at += 2) {
     const [option, value] = [word(args[at]), args[at + 1]];
     if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
@@ -54,17 +54,17 @@ export function positionsOf(args: Arguments, find: () => Collection | undefined)
     }
     const number = Number(parseInteger(value) ?? -1n);
     if (number < 0) throw new RespError(`ERR ${option} can't be negative`);
-    if (option === 'COUNT') most = number;
+    if (option === 'COUNT') maxCount = number;
     else compared = number;
   }
   const list = find();
   const positions = list
     ? findPositions(list, args[2]!, {
-        most: most === undefined ? 1 : most || Number.POSITIVE_INFINITY,
+        maxCount: maxCount === undefined ? 1 : maxCount || Number.POSITIVE_INFINITY,
         isReverse: rank < 0,
         skipped: Math.abs(rank) - 1,
         compared: compared || list.size,
       })
     : [];
-  return most === undefined ? positions[0] : positions;
+  return maxCount === undefined ? positions[0] : positions;
 }

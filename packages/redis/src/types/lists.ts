@@ -52,12 +52,12 @@ function popping(name: string, summary: string, isReverse: boolean): Definition 
     summary,
     toCommand: (args) => {
       if (args.length > 3) throw new RespError(`ERR wrong number of arguments for '${name}' command`);
-      const most = args[2] ? popCount(args[2]) : 1;
+      const maxCount = args[2] ? popCount(args[2]) : 1;
       return changeOf(
         args[1]!,
         list,
         isReverse ? 'rpop' : 'lpop',
-        cut(allRanks, { most, isReverse, isReturned: true }),
+        cut(allRanks, { maxCount, isReverse, isReturned: true }),
       );
     },
     toReply: (reply, args) => {
@@ -172,8 +172,13 @@ export const listCommands: readonly RespCommand[] = define('list', [
     summary: 'Removes elements by their value.',
     toCommand: ([, key, amount, element]) => {
       const wanted = count(amount);
-      const most = Math.abs(wanted) || Number.MAX_SAFE_INTEGER;
-      const operation = { type: ItemsOperationType.drop, element: element!, most, isReverse: wanted < 0 } as const;
+      const maxCount = Math.abs(wanted) || Number.MAX_SAFE_INTEGER;
+      const operation = {
+        type: ItemsOperationType.drop,
+        element: element!,
+        most: maxCount,
+        isReverse: wanted < 0,
+      } as const;
       return changeOf(key!, list, 'lrem', operation);
     },
   },

@@ -24,7 +24,7 @@ interface SortOptions {
   /** Patterns of GET. `#` is the element itself. */
   readonly shown: readonly Uint8Array[];
   readonly offset: number;
-  readonly most: number;
+  readonly maxCount: number;
   readonly isDescending: boolean;
   readonly isText: boolean;
   readonly target: Uint8Array | undefined;
@@ -45,7 +45,7 @@ function sortedAt(args: Arguments): readonly number[] {
 
 function optionsOf(args: Arguments, canStore: boolean): SortOptions {
   let [by, target] = [undefined as Uint8Array | undefined, undefined as Uint8Array | undefined];
-  let [offset, most, isDescending, isText] = [0, -1, false, false];
+  let [offset, maxCount, isDescending, isText] = [0, -1, false, false];
   const shown: Uint8Array[] = [];
   for (let at = 2; at < args.length; at++) {
     const [option, value] = [word(args[at]), args[at + 1]];
@@ -53,7 +53,7 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
     else if (option === 'DESC') isDescending = true;
     else if (option === 'ALPHA') isText = true;
     else if (option === 'LIMIT' && at + 2 < args.length) {
-      [offset, most] = [count(value), count(args[at + 2])];
+      [offset, maxCount] = [count(value), count(args[at + 2])];
       at += 2;
     } else if (!value) throw syntaxError();
     else if (option === 'STORE' && canStore) target = args[++at];
@@ -61,7 +61,7 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
     else if (option === 'GET') shown.push(args[++at]!);
     else throw syntaxError();
   }
-  return { by, shown, offset, most, isDescending, isText, target };
+  return { by, shown, offset, maxCount, isDescending, isText, target };
 }
 
 /** A list, set or sorted set. Throws a `RespError` for another type. */
@@ -93,9 +93,9 @@ function lookUp({ find }: Seen, pattern: Uint8Array, element: Uint8Array, databa
 }
 
 /** Without a star in the pattern of BY, all elements have the same weight, so they keep their order. */
-function sortingOf({ by, isText, isDescending, offset, most }: SortOptions): Sorting {
+function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions): Sorting {
   const order = by && !by.includes(star) ? 'none' : isText ? 'text' : 'number';
-  return { order, isDescending, offset, most };
+  return { order, isDescending, offset, most: maxCount };
 }
 
 const rulesOfRedis: SortRules = {

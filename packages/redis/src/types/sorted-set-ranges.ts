@@ -22,7 +22,7 @@ interface Kind {
 interface Selection {
   readonly range: Exclude<ItemRange, { readonly by: 'random' }>;
   readonly offset: number;
-  readonly most: number;
+  readonly maxCount: number;
   readonly isReverse: boolean;
   readonly withScores: boolean;
 }
@@ -37,12 +37,12 @@ const toRange = { rank: rankRange, score: scoreRange, member: memberRange };
 /** Reads the ends of a range from the argument `at` on, and the options behind them. Throws a `RespError`. */
 function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
   let { by, isReverse = false } = kind;
-  let [offset, most, withScores] = [0, -1, false];
+  let [offset, maxCount, withScores] = [0, -1, false];
   for (let i = at + 2; i < args.length; i++) {
     const option = word(args[i]);
     if (option === 'WITHSCORES' && kind.canScore) withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
-      [offset, most] = [count(args[i + 1]), count(args[i + 2])];
+      [offset, maxCount] = [count(args[i + 1]), count(args[i + 2])];
       i += 2;
     } else if (option === 'REV' && kind.by === undefined && !isReverse) isReverse = true;
     else if (option === 'BYLEX' && by === undefined) by = 'member';
@@ -52,20 +52,22 @@ function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
   by ??= 'rank';
   // As in Redis, a range of ranks ignores a LIMIT with the count -1.
   if (by === 'rank') offset = 0;
-  if (most !== -1 && by === 'rank')
+  if (maxCount !== -1 && by === 'rank')
     throw new RespError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
   if (withScores && by === 'member')
     throw new RespError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
   const isSwapped = isReverse && by !== 'rank';
   const [min, max] = isSwapped ? [args[at + 1]!, args[at]!] : [args[at]!, args[at + 1]!];
-  return { range: toRange[by](min, max) as Selection['range'], offset, most, isReverse, withScores };
+  return { range: toRange[by](min, max) as Selection['range'], offset, maxCount, isReverse, withScores };
 }
 
 function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
   const found = collectionOf(entries, key, sortedSet);
   const [shape, toElements] = scoredShape(selection.withScores);
   if (!found) return listed(found, shape, toElements);
-  return listed(found, shape, toElements, partOf(selectedRanks(found, selection), selection));
+  const { offset, maxCount, isReverse } = selection;
+  const part = partOf(selectedRanks(found, selection), { offset, most: maxCount, isReverse });
+  return listed(found, shape, toElements, part);
 }
 
 function ranging(name: string, syntax: string, summary: string, kind: Kind): Definition {
@@ -101,8 +103,15 @@ export const rangeCommands: readonly Definition[] = [
     flags: 'write denyoom',
     summary: 'Stores the result of ZRANGE.',
     toCommand: (args) => {
-      const { range, offset, most, isReverse } = selectionOf(args, 3, { canScore: false });
-      const operation = { type: ItemsOperationType.select, from: args[2]!, range, offset, most, isReverse } as const;
+      const { range, offset, maxCount, isReverse } = selectionOf(args, 3, { canScore: false });
+      const operation = {
+        type: ItemsOperationType.select,
+        from: args[2]!,
+        range,
+        offset,
+        most: maxCount,
+        isReverse,
+      } as const;
       return changeOf(args[1]!, sortedSet, 'zrangestore', operation, { replaces: true });
     },
   },

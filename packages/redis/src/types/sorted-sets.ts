@@ -120,8 +120,8 @@ function popping(name: string, summary: string, event: ItemsEvent, isReverse: bo
     summary,
     toCommand: (args) => {
       if (args.length > 3) throw syntaxError();
-      const most = args[2] ? popCount(args[2]) : 1;
-      return changeOf(args[1]!, sortedSet, event, cut(allRanks, { most, isReverse, isReturned: true }));
+      const maxCount = args[2] ? popCount(args[2]) : 1;
+      return changeOf(args[1]!, sortedSet, event, cut(allRanks, { maxCount, isReverse, isReturned: true }));
     },
     toReply: (reply, args) => {
       checkRefused(reply!);

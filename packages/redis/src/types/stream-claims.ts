@@ -140,14 +140,14 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, start, ...options] = args as [Uint8Array, ...Uint8Array[]];
   const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XAUTOCLAIM'));
   const [from] = rangeOf(start!, utf8('+'));
-  let most = 100;
+  let maxCount = 100;
   let isBrief = false;
   for (let at = 0; at < options.length; at++) {
     const option = word(options[at]);
     if (option === 'JUSTID') isBrief = true;
     else if (option === 'COUNT' && at + 1 < options.length) {
-      most = Number(integer(options[++at], 'ERR COUNT must be > 0'));
-      if (most < 1 || most >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
+      maxCount = Number(integer(options[++at], 'ERR COUNT must be > 0'));
+      if (maxCount < 1 || maxCount >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
     } else throw syntaxError();
   }
   const [stream, group] = groupIn(entries, key!, name!);
@@ -155,12 +155,12 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   const how = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isBrief };
   const found: RespReply[] = [];
   const deleted: RespReply[] = [];
-  most = Math.min(most, maxDelivered(consumer!));
+  maxCount = Math.min(maxCount, maxDelivered(consumer!));
   // As in Redis, at most ten entries are visited for each one that is wanted.
   let visited = 0;
   let next = 0n;
   for (const old of stream.searchPending(group, { from, to: lastId })) {
-    if (found.length + deleted.length === most || visited++ === 10 * most) {
+    if (found.length + deleted.length === maxCount || visited++ === 10 * maxCount) {
       next = old.id;
       break;
     }

@@ -92,11 +92,11 @@ export class Stream {
     return this.#count(firstEntryKey, firstGroupKey);
   }
 
-  /** Up to `most` entries from `from` to `to`, or in reverse order. */
+  /** Up to `maxCount` entries from `from` to `to`, or in reverse order. */
   entries(
     from: StreamId,
     to: StreamId,
-    options: { readonly most?: number; readonly isReverse?: boolean } = {},
+    options: { readonly maxCount?: number; readonly isReverse?: boolean } = {},
   ): readonly StreamEntry[] {
     if (from > to) return [];
     return this.#between(entryKey(from), entryKey(to), { ...options, isClosed: true }).map(readEntry);
@@ -106,11 +106,11 @@ export class Stream {
   list(
     from: StreamId,
     to: StreamId,
-    { most, isReverse }: { readonly most: number; readonly isReverse: boolean },
+    { maxCount, isReverse }: { readonly maxCount: number; readonly isReverse: boolean },
     toReply: (entry: StreamEntry) => RespReply,
   ): Listing {
     const collection = this.#collection;
-    const count = Math.min(most, this.countOf(from, to));
+    const count = Math.min(maxCount, this.countOf(from, to));
     const at = !collection || count === 0 ? 0 : collection.countBefore(entryKey(isReverse ? to : from), isReverse);
     const range = { at: isReverse ? at - 1 : at, count, step: isReverse ? -1 : 1 } as const;
     return listed(collection, 'array', (one) => [toReply(readEntry(one))], range);
@@ -156,14 +156,16 @@ export class Stream {
     return found && readConsumer(found);
   }
 
-  /** Up to `most` pending entries of a group from `from` to `to`. */
+  /** Up to `maxCount` pending entries of a group from `from` to `to`. */
   pending(
     { number }: Group,
     from: StreamId,
     to: StreamId,
-    most: number = Number.POSITIVE_INFINITY,
+    maxCount: number = Number.POSITIVE_INFINITY,
   ): readonly Pending[] {
-    return this.#between(pendingKey(number, from), pendingKey(number, to), { isClosed: true, most }).map(readPending);
+    return this.#between(pendingKey(number, from), pendingKey(number, to), { isClosed: true, maxCount }).map(
+      readPending,
+    );
   }
 
   /** The pending entries that pass a filter, in the order of their ids. They are read as the caller takes them. */
@@ -226,7 +228,7 @@ export class Stream {
 
   /** The id of the last pending entry of a group. */
   lastPendingId({ number }: Group): StreamId | undefined {
-    const options = { isClosed: true, most: 1, isReverse: true };
+    const options = { isClosed: true, maxCount: 1, isReverse: true };
     const [last] = this.#between(pendingKey(number, 0n), pendingKey(number, lastId), options);
     return last && readId(last.member, 5);
   }
@@ -337,8 +339,8 @@ export class Stream {
     if (!collection) return;
     const end = collection.countBefore(to, true);
     let at = collection.countBefore(from, false);
-    for (let most = 16; at < end; most = Math.min(2 * most, searchedItems)) {
-      const count = Math.min(most, end - at);
+    for (let maxCount = 16; at < end; maxCount = Math.min(2 * maxCount, searchedItems)) {
+      const count = Math.min(maxCount, end - at);
       const found = briefly(() => collection.range(at, count).map(select));
       at += count;
       for (const one of found) {
@@ -357,19 +359,19 @@ export class Stream {
   #between(
     from: Uint8Array,
     to: Uint8Array,
-    options: { readonly isClosed?: boolean; readonly most?: number; readonly isReverse?: boolean } = {},
+    options: { readonly isClosed?: boolean; readonly maxCount?: number; readonly isReverse?: boolean } = {},
   ): readonly Item[] {
-    const { isClosed = false, most = Number.POSITIVE_INFINITY, isReverse = false } = options;
+    const { isClosed = false, maxCount = Number.POSITIVE_INFINITY, isReverse = false } = options;
     const collection = this.#collection;
     if (!collection) return [];
     const [first, end] = [collection.countBefore(from, false), collection.countBefore(to, isClosed)];
-    const count = Math.max(0, Math.min(most, end - first));
+    const count = Math.max(0, Math.min(maxCount, end - first));
     return isReverse ? collection.range(end - 1, count, -1) : collection.range(first, count);
   }
 }
 
 /** Removes the items from a key on and below another one. */
-function keysFrom(from: Uint8Array, end: Uint8Array, most?: number): ItemsOperation {
+function keysFrom(from: Uint8Array, end: Uint8Array, maxCount?: number): ItemsOperation {
   const range = { by: 'member', min: { value: from, isOpen: false }, max: { value: end, isOpen: true } } as const;
-  return cut(range, most === undefined ? {} : { most });
+  return cut(range, maxCount === undefined ? {} : { maxCount });
 }

@@ -46,7 +46,7 @@ export function readUpTo(stream: Stream, id: StreamId): number | undefined {
   if (length === 0 && id < last) return added;
   if (id === last) return added;
   if (id > last) return undefined;
-  const [first] = stream.entries(0n, lastId, { most: 1 });
+  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   if (highestDeletedId === 0n || (first && highestDeletedId < first.id)) {
     if (first && id < first.id) return added - length;
     if (first && id === first.id) return added - length + 1;
@@ -57,7 +57,7 @@ export function readUpTo(stream: Stream, id: StreamId): number | undefined {
 /** Whether an entry from `id` on may have been deleted between others. */
 export function hasGapAfter(stream: Stream, id: StreamId): boolean {
   const { highestDeletedId } = stream.about;
-  const [first] = stream.entries(0n, lastId, { most: 1 });
+  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   return first !== undefined && highestDeletedId >= first.id && highestDeletedId >= id;
 }
 
@@ -119,18 +119,18 @@ function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [
 /** Pending entries that `XGROUP DELCONSUMER` removes in one part. */
 const partEntries = 1_000;
 
-/** Removes up to `most` pending entries of a consumer, and with the last of them the consumer. */
+/** Removes up to `maxCount` pending entries of a consumer, and with the last of them the consumer. */
 function deleteConsumer(
   args: Arguments,
   entries: Entries,
-  most: number,
+  maxCount: number,
 ): { readonly count: number; readonly isOver: boolean } {
   const [, , key, , consumer] = args;
   const [stream, group] = existingGroup(args, entries);
   if (!stream.consumer(group, consumer!)) return { count: 0, isOver: true };
-  const pending = pendingOf(stream, group, { from: 0n, to: lastId, consumer }, most);
+  const pending = pendingOf(stream, group, { from: 0n, to: lastId, consumer }, maxCount);
   for (const one of pending) stream.removePending(group, one);
-  const isOver = pending.length < most;
+  const isOver = pending.length < maxCount;
   if (isOver) stream.removeConsumer(group, consumer!);
   stream.save(entries, key!, isOver ? 'xgroup-delconsumer' : 'quiet');
   return { count: pending.length, isOver };
@@ -143,9 +143,9 @@ function startOf(argument: Uint8Array): StreamId {
 }
 
 /** The first pending entries that pass a filter. */
-export function pendingOf(stream: Stream, group: Group, filter: PendingFilter, most: number): readonly Pending[] {
+export function pendingOf(stream: Stream, group: Group, filter: PendingFilter, maxCount: number): readonly Pending[] {
   const found: Pending[] = [];
-  if (most > 0) for (const one of stream.searchPending(group, filter)) if (found.push(one) >= most) break;
+  if (maxCount > 0) for (const one of stream.searchPending(group, filter)) if (found.push(one) >= maxCount) break;
   return found;
 }
 
@@ -169,9 +169,9 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
     rest = options.slice(2);
   }
   if (options.length > 6 || (rest.length > 0 && rest.length < 3)) throw syntaxError();
-  const [start, end, most, consumer] = rest;
+  const [start, end, maxCount, consumer] = rest;
   const [from, to] = start ? rangeOf(start, end!) : [0n, lastId];
-  const count = most ? Math.max(0, Number(integer(most))) : 0;
+  const count = maxCount ? Math.max(0, Number(integer(maxCount))) : 0;
   const [stream, group] = groupIn(entries, key!, name!);
   if (!start) return summary(stream, group);
   const untilMs = minIdleMs > 0 ? entries.nowMs - minIdleMs : undefined;

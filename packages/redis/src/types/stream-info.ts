@@ -28,7 +28,7 @@ function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefine
 function aboutStream(stream: Stream): [RespReply, RespReply][] {
   const { length, about } = stream;
   const nodes = Math.ceil(length / nodeEntries);
-  const [first] = stream.entries(0n, lastId, { most: 1 });
+  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   return [
     ['length', length],
     ['radix-tree-keys', nodes],
@@ -40,8 +40,8 @@ function aboutStream(stream: Stream): [RespReply, RespReply][] {
   ];
 }
 
-function aboutGroup(stream: Stream, group: Group, most: number): RespReply {
-  const listed = most === 0 ? Number.POSITIVE_INFINITY : most;
+function aboutGroup(stream: Stream, group: Group, maxCount: number): RespReply {
+  const listed = maxCount === 0 ? Number.POSITIVE_INFINITY : maxCount;
   const times = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [idReply(id), deliveredMs, deliveries];
   const pending = stream.pending(group, 0n, lastId, listed);
   const countOf = stream.pendingCounts(group);
@@ -77,7 +77,7 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   if (!stream) throw new RespError('ERR no such key');
   if (subcommand === 'STREAM' && argument && !isFull) throw misused(args);
   if (isFull && options.length > 0 && (options.length !== 2 || word(options[0]) !== 'COUNT')) throw misused(args);
-  const most = options[1] ? Math.max(0, Number(integer(options[1]))) : maxListed;
+  const maxCount = options[1] ? Math.max(0, Number(integer(options[1]))) : maxListed;
   if (subcommand === 'GROUPS')
     return stream.groups.map(
       (group) =>
@@ -106,12 +106,12 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   }
   const about = aboutStream(stream);
   if (isFull) {
-    const listed = stream.entries(0n, lastId, most === 0 ? {} : { most });
-    const groups = stream.groups.map((group) => aboutGroup(stream, group, most));
+    const listed = stream.entries(0n, lastId, maxCount === 0 ? {} : { maxCount });
+    const groups = stream.groups.map((group) => aboutGroup(stream, group, maxCount));
     return new RespMap([...about, ['entries', listed.map(entryReply)], ['groups', groups]]);
   }
-  const [first] = stream.entries(0n, lastId, { most: 1 });
-  const [last] = stream.entries(0n, lastId, { most: 1, isReverse: true });
+  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  const [last] = stream.entries(0n, lastId, { maxCount: 1, isReverse: true });
   return new RespMap([
     ...about,
     ['groups', stream.groupCount],

@@ -29,7 +29,7 @@ interface Asked {
   readonly keys: readonly Uint8Array[];
   /** Entries after these ids are wanted. `last` stands for `$`, `newest` for `+`, and `new` for `>`. */
   readonly after: (StreamId | 'last' | 'newest' | 'new')[];
-  readonly most: number;
+  readonly maxCount: number;
   /** Undefined without BLOCK. */
   readonly timeoutMs: number | undefined;
   readonly group: Uint8Array | undefined;
@@ -84,11 +84,11 @@ function parse(args: Arguments, checkKey: (key: Uint8Array, group?: Uint8Array) 
       );
     return parseId(id);
   });
-  const most = values['COUNT'] ? Number(integer(values['COUNT'][0])) : 0;
+  const maxCount = values['COUNT'] ? Number(integer(values['COUNT'][0])) : 0;
   return {
     keys,
     after,
-    most: most > 0 ? most : Number.POSITIVE_INFINITY,
+    maxCount: maxCount > 0 ? maxCount : Number.POSITIVE_INFINITY,
     timeoutMs: values['BLOCK'] && timeoutOf(values['BLOCK'][0]!),
     group: values['GROUP']?.[0],
     consumer: values['GROUP']?.[1],
@@ -102,12 +102,12 @@ interface Found {
 }
 
 /** The streams that have entries after the ids. */
-function findIn({ keys, after, most }: Asked, entries: Pick<Entries, 'find'>): readonly Found[] {
+function findIn({ keys, after, maxCount }: Asked, entries: Pick<Entries, 'find'>): readonly Found[] {
   return keys.flatMap((key, at): readonly Found[] => {
     const stream = Stream.find(entries, key);
     const from = after[at];
     if (!stream || typeof from !== 'bigint' || from === lastId) return [];
-    const listing = stream.list(from + 1n, lastId, { most, isReverse: false }, entryReply);
+    const listing = stream.list(from + 1n, lastId, { maxCount, isReverse: false }, entryReply);
     return listing.count > 0 ? [{ key: keyWithoutDatabase(key), listing }] : [];
   });
 }
@@ -180,7 +180,9 @@ function readGroup(asked: Asked, entries: Entries): RespReply {
 /** Gives new entries to a consumer. Undefined if there are none. */
 function deliver(stream: Stream, group: Group, asked: Asked, { nowMs }: Entries): readonly RespReply[] | undefined {
   if (group.lastId === lastId) return undefined;
-  const some = stream.entries(group.lastId + 1n, lastId, { most: Math.min(asked.most, maxDelivered(asked.consumer!)) });
+  const some = stream.entries(group.lastId + 1n, lastId, {
+    maxCount: Math.min(asked.maxCount, maxDelivered(asked.consumer!)),
+  });
   const last = some.at(-1);
   if (!last) return undefined;
   let count = group.read;
@@ -202,7 +204,7 @@ function deliver(stream: Stream, group: Group, asked: Asked, { nowMs }: Entries)
 function history(
   stream: Stream,
   group: Group,
-  { consumer, most }: Asked,
+  { consumer, maxCount }: Asked,
   after: StreamId,
   { nowMs }: Entries,
 ): readonly RespReply[] {
@@ -211,7 +213,7 @@ function history(
     stream,
     group,
     { from: after + 1n, to: lastId, consumer },
-    Math.min(most, maxDelivered(consumer!)),
+    Math.min(maxCount, maxDelivered(consumer!)),
   ).map((one) => {
     const entry = stream.entry(one.id);
     if (!entry) return [utf8(idText(one.id)), nullArray];
@@ -226,7 +228,7 @@ function withLastIds(asked: Asked, entries: Pick<Entries, 'find'>): void {
     const after = asked.after[at];
     if (after !== 'last' && after !== 'newest') continue;
     const stream = Stream.find(entries, key);
-    const [newest] = (after === 'newest' && stream?.entries(0n, lastId, { most: 1, isReverse: true })) || [];
+    const [newest] = (after === 'newest' && stream?.entries(0n, lastId, { maxCount: 1, isReverse: true })) || [];
     asked.after[at] = newest ? newest.id - 1n : (stream?.about.lastId ?? 0n);
   }
 }
@@ -264,7 +266,7 @@ function planOfGroup(asked: Asked): Pick<WaitPlan, 'serve' | 'group' | 'lost'> {
     lost,
     serve: (entries, key) => {
       const [stream, group] = groupIn(entries, key, asked.group!, inReading);
-      const hasNew = group.lastId !== lastId && stream.entries(group.lastId + 1n, lastId, { most: 1 }).length > 0;
+      const hasNew = group.lastId !== lastId && stream.entries(group.lastId + 1n, lastId, { maxCount: 1 }).length > 0;
       return hasNew ? orNothing(readGroup(asked, entries)) : undefined;
     },
   };

@@ -17,7 +17,7 @@ interface Trim {
   readonly length: number;
   readonly minId: StreamId;
   readonly isRough: boolean;
-  readonly most: number;
+  readonly maxCount: number;
 }
 
 export function entryReply({ id, fields }: StreamEntry): RespReply {
@@ -49,7 +49,7 @@ function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; t
       const length = option === 'MAXLEN' ? Number(integer(args[at])) : 0;
       if (length < 0) throw new RespError('ERR The MAXLEN argument must be >= 0.');
       const minId = option === 'MINID' ? parseId(args[at]!) : 0n;
-      trimmed = { by: option, length, minId, isRough: hasSign && sign === '~', most: Number.POSITIVE_INFINITY };
+      trimmed = { by: option, length, minId, isRough: hasSign && sign === '~', maxCount: Number.POSITIVE_INFINITY };
     } else if (option === 'LIMIT' && hasMore) {
       limit = Number(integer(args[++at]));
       if (limit < 0) throw new RespError('ERR The LIMIT argument must be >= 0.');
@@ -60,9 +60,9 @@ function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; t
   if (limit !== undefined && !trimmed?.isRough)
     throw new RespError('ERR syntax error, LIMIT cannot be used without the special ~ option');
   if (!trimmed) return { at, isCareful };
-  const most = !trimmed.isRough || limit === 0 ? Number.POSITIVE_INFINITY : (limit ?? 100 * blockEntries);
+  const maxCount = !trimmed.isRough || limit === 0 ? Number.POSITIVE_INFINITY : (limit ?? 100 * blockEntries);
   const { by, length, minId, isRough } = trimmed;
-  return { at, trimmed: { by, length, minId, isRough, most }, isCareful };
+  return { at, trimmed: { by, length, minId, isRough, maxCount }, isCareful };
 }
 
 function trimOfXtrim(args: Arguments): Trim {
@@ -78,21 +78,21 @@ const partEntries = 4_000;
 function trim(
   entries: Entries,
   key: Uint8Array,
-  { by, length, minId, isRough, most }: Trim,
+  { by, length, minId, isRough, maxCount }: Trim,
 ): { readonly count: number; readonly isOver: boolean } {
   const stream = Stream.find(entries, key);
   if (!stream) return { count: 0, isOver: true };
   const { length: present, about } = stream;
   const old = by === 'MAXLEN' ? present - length : minId === 0n ? 0 : stream.countOf(0n, minId - 1n);
-  const isWhole = old >= present && present <= most;
+  const isWhole = old >= present && present <= maxCount;
   // Every `blockEntries` added entries are a block, even if some of them are gone. A rough limit removes only whole blocks.
   const before = about.added - present;
-  const end = Math.floor((before + Math.min(old, most)) / blockEntries) * blockEntries;
+  const end = Math.floor((before + Math.min(old, maxCount)) / blockEntries) * blockEntries;
   const count = isRough && !isWhole ? end - before : old;
   if (count <= 0) return { count: 0, isOver: true };
-  stream.removeFirst(Math.min(count, most));
+  stream.removeFirst(Math.min(count, maxCount));
   stream.save(entries, key, 'xtrim');
-  return { count: Math.min(count, most), isOver: old <= most };
+  return { count: Math.min(count, maxCount), isOver: old <= maxCount };
 }
 
 /** The id that XADD asks for: `*`, `ms-*`, or a whole one. A part that the stream chooses is left out. */
@@ -139,14 +139,14 @@ function range(isReverse: boolean): Reading {
   const list = (args: Arguments, entries: Pick<Entries, 'find'>): Listing | undefined => {
     const [, key, first, second, ...options] = args;
     const [from, to] = isReverse ? rangeOf(second!, first!) : rangeOf(first!, second!);
-    let most = Number.POSITIVE_INFINITY;
+    let maxCount = Number.POSITIVE_INFINITY;
     for (let at = 0; at < options.length; at += 2) {
       if (word(options[at]) !== 'COUNT' || at + 1 === options.length) throw syntaxError();
-      most = Math.max(0, Number(integer(options[at + 1])));
+      maxCount = Math.max(0, Number(integer(options[at + 1])));
     }
     const stream = Stream.find(entries, key!);
     if (!stream) return listed(undefined, 'array', () => []);
-    return most === 0 ? undefined : stream.list(from, to, { most, isReverse }, entryReply);
+    return maxCount === 0 ? undefined : stream.list(from, to, { maxCount, isReverse }, entryReply);
   };
   const read = (args: Arguments, entries: Pick<Entries, 'find'>): RespReply => {
     const listing = list(args, entries);
@@ -191,7 +191,7 @@ function setId([, key, id, ...options]: Arguments, entries: Entries): RespReply 
   const stream = Stream.find(entries, key!);
   if (!stream) throw new RespError('ERR no such key');
   const { about, length } = stream;
-  const [top] = stream.entries(0n, lastId, { most: 1, isReverse: true });
+  const [top] = stream.entries(0n, lastId, { maxCount: 1, isReverse: true });
   if (top && last < top.id)
     throw new RespError('ERR The ID specified in XSETID is smaller than the target stream top item');
   if (added !== undefined && added < length)
@@ -222,9 +222,9 @@ export const streamCommands: readonly RespCommand[] = define('stream', [
     runPart: (args, entries) => {
       const trimmed = trimOfXtrim(args);
       // Fewer than this are removed at once.
-      const most = trimmed.most === Number.POSITIVE_INFINITY ? partEntries : trimmed.most;
-      const part = trim(entries, args[1]!, { ...trimmed, most });
-      return { ...part, isOver: part.isOver || trimmed.most !== Number.POSITIVE_INFINITY };
+      const maxCount = trimmed.maxCount === Number.POSITIVE_INFINITY ? partEntries : trimmed.maxCount;
+      const part = trim(entries, args[1]!, { ...trimmed, maxCount });
+      return { ...part, isOver: part.isOver || trimmed.maxCount !== Number.POSITIVE_INFINITY };
     },
   },
   {

@@ -43,12 +43,12 @@ type Taking = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
  */
 function taking(
   type: typeof list | typeof sortedSet,
-  { most, isReverse }: { readonly most: number; readonly isReverse: boolean },
+  { maxCount, isReverse }: { readonly maxCount: number; readonly isReverse: boolean },
   toReply: (key: Uint8Array, items: readonly Item[]) => RespReply,
 ): Taking {
   const events: readonly [ItemsEvent, ItemsEvent] = type === list ? ['lpop', 'rpop'] : ['zpopmin', 'zpopmax'];
   const serve: WaitPlan['serve'] = (entries, key) => {
-    const operation = cut(allRanks, { most, isReverse, isReturned: true });
+    const operation = cut(allRanks, { maxCount, isReverse, isReturned: true });
     const reply = entries.apply(changeOf(key, type, events[isReverse ? 1 : 0], operation));
     checkRefused(reply);
     const items = readItems(reply.value ?? noBytes, type);
@@ -108,7 +108,7 @@ function takeNow({ type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>, entries: En
 /** BLPOP, BRPOP, BZPOPMIN and BZPOPMAX: `key ... timeout`. */
 function popping(name: string, summary: string, type: typeof list | typeof sortedSet, isReverse: boolean): Definition {
   const isList = type === list;
-  const take = taking(type, { most: 1, isReverse }, (key, [one]) =>
+  const take = taking(type, { maxCount: 1, isReverse }, (key, [one]) =>
     isList ? [key, one!.value] : [key, one!.member, new RespDouble(one!.score)],
   );
   const flags = `write noscript blocking${isList ? '' : ' fast'}`;

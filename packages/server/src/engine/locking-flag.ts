@@ -6,8 +6,8 @@ const flag = 'allow-key-locking';
 /** Limit for the scripts that are remembered. For a forgotten one, the client gets NOSCRIPT and sends it again. */
 const maxScripts = 1_000;
 
-const textOf = (bytes: Uint8Array | undefined, most?: number): string =>
-  bytes ? Buffer.from(bytes.subarray(0, most)).toString('latin1') : '';
+const textOf = (bytes: Uint8Array | undefined, maxBytes?: number): string =>
+  bytes ? Buffer.from(bytes.subarray(0, maxBytes)).toString('latin1') : '';
 const sha1Of = (bytes: Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
 
 /**

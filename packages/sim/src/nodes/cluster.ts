@@ -246,10 +246,10 @@ export class DriverCluster {
     const confState = this.leader()?.status.confState;
     if (confState === undefined) return false;
     const inZone = (ids: readonly NodeId[], zone: string): number => ids.filter((id) => zoneOf(id) === zone).length;
-    const most = Math.max(...[...'abc'].map((zone) => inZone(confState.voters, zone)));
+    const max = Math.max(...[...'abc'].map((zone) => inZone(confState.voters, zone)));
     // A zone without learners cannot have more voters.
     return [...'abc'].every(
-      (zone) => inZone(confState.learners, zone) === 0 || inZone(confState.voters, zone) + 1 >= most,
+      (zone) => inZone(confState.learners, zone) === 0 || inZone(confState.voters, zone) + 1 >= max,
     );
   }
 

@@ -64,7 +64,7 @@ function assertFields(hash: Collection | undefined, fields: Fields, nowMs: numbe
   for (const name of fields.keys()) assert.equal(hash.has(utf8(name)), live.has(name));
 }
 
-for (const [form, names, most] of [
+for (const [form, names, maxCount] of [
   ['small', 12, 4],
   ['changing their form', 200, 80],
   ['larger than the work of one log entry', 4_000, 2_500],
@@ -82,7 +82,7 @@ for (const [form, names, most] of [
         for (const [name, [, atMs]] of fields) if (atMs !== 0 && atMs <= nowMs) fields.delete(name);
       const [key, other] = random.below(2) === 0 ? ['a', 'b'] : ['b', 'a'];
       const fields = model.get(key)!;
-      const some = times(1 + random.below(most), () => nameOf(random.below(names)));
+      const some = times(1 + random.below(maxCount), () => nameOf(random.below(names)));
       const ttlMs = random.below(6) === 0 ? 0 : 1 + random.below(60);
       const atMs = ttlMs && nowMs + ttlMs;
       const kind = random.below(20);

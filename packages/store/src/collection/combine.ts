@@ -82,11 +82,11 @@ class Result {
   readonly #places: Uint16Array;
   #count = 0;
 
-  /** `most` is the maximum number of members. */
-  constructor(trees: TreeMemory, type: CollectionType, most: number) {
+  /** `maxCount` is the maximum number of members. */
+  constructor(trees: TreeMemory, type: CollectionType, maxCount: number) {
     this.#trees = trees;
     this.#type = type;
-    const scored = type === CollectionType.sortedSet ? most : 0;
+    const scored = type === CollectionType.sortedSet ? maxCount : 0;
     this.#scores = new Float64Array(scored);
     this.#pages = new Uint32Array(scored);
     this.#places = new Uint16Array(scored);
@@ -168,8 +168,8 @@ export function* combiningItems(
   { how, weights, aggregate }: Combining,
 ): Steps<TreeItems> {
   const sizes = operands.map((items) => items?.size ?? 0);
-  const most = how === 'union' ? sizes.reduce((sum, size) => sum + size, 0) : (sizes[0] ?? 0);
-  const result = new Result(trees, type, most);
+  const maxCount = how === 'union' ? sizes.reduce((sum, size) => sum + size, 0) : (sizes[0] ?? 0);
+  const result = new Result(trees, type, maxCount);
   const sources = operands.flatMap((items, at) => (items ? [new Source(trees, items, at, weights[at] ?? 1)] : []));
   if (how === 'union') yield* unite(sources, result, aggregates[aggregate]);
   else if (how === 'difference' && operands[0]) yield* subtract(sources, result);

@@ -108,9 +108,9 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
     this.#times.put(item(member, undefined, expiresAtMs));
   }
 
-  /** Removes at most `most` expired fields, the earliest first. Returns their number. */
-  removeDue(most: number): number {
-    const count = Math.min(most, this.#due?.count ?? 0);
+  /** Removes at most `maxCount` expired fields, the earliest first. Returns their number. */
+  removeDue(maxCount: number): number {
+    const count = Math.min(maxCount, this.#due?.count ?? 0);
     if (count === 0) return 0;
     for (const { member } of this.#times!.range(0, count)) this.#items.remove(member);
     this.#times!.removeAt(0, count);

@@ -34,8 +34,8 @@ export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words
   json.end();
 }
 
-function tooMany(most: number, what: string): DcacheError {
-  return new DcacheError('too-large', `the request has more than ${most} ${what}; nothing was done: divide it`);
+function tooMany(maxCount: number, what: string): DcacheError {
+  return new DcacheError('too-large', `the request has more than ${maxCount} ${what}; nothing was done: divide it`);
 }
 
 /** Bytes that are not UTF-8 stay as they are, unless the same string has an escape of a character beyond ASCII. */
