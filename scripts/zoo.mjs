@@ -10,7 +10,7 @@
 //
 // Exits with 1 if a bug escapes.
 import { fork } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -188,6 +188,8 @@ const chosen = bugs.filter(({ name }) => {
 const folder = mkdtempSync(join(tmpdir(), 'dcache-zoo-'));
 const escaped = [];
 try {
+  // The bundles load the module of Lua from their own folder.
+  copyFileSync(join(packages, 'lua', 'dist', 'lua.wasm'), join(folder, 'lua.wasm'));
   await bundle(join(folder, 'none.mjs'));
   const waiting = [...chosen];
   const width = Math.max(...chosen.map(({ name }) => name.length));
