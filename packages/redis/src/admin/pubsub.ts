@@ -91,11 +91,14 @@ function publishing(name: string, kind: 'channel' | 'shard'): Definition {
     summary: 'Sends a message to the subscribers on all nodes.',
     outlivesClient: true,
     right: 'write',
-    session: (args, { server, revision }) => publish(args, server, revision),
+    session: (args, client) => {
+      client.hasPublished = true;
+      return publish(args, client.server, client.revision);
+    },
     // A script may run again, so its messages are sent only after the last run.
     runInScript: (args, { server, later }) => {
       checkChannel(args[1]!);
-      later(() => publish(args, server, server.cache.revision));
+      later(() => publish(args, server, server.cache.revision), true);
       return server.subscriptions.receivers(kind, args[1]!);
     },
   };

@@ -73,8 +73,8 @@ export interface Entries {
   readonly written: { readonly bytes: number };
   readonly maxValueBytes: number;
   readonly server: RespServer;
-  /** Calls `run` once, after the writes are in the log. */
-  later(run: () => void): void;
+  /** Calls `run` once, after the writes are in the log. With `isMessage`, the reply waits until the other nodes have the message. */
+  later(run: () => void, isMessage?: boolean): void;
 }
 
 /** What a token must allow. `none` is allowed before authentication. */
@@ -290,6 +290,8 @@ export class RespClient implements TrackedClient {
   debugger: { replace(command: RespCommand | undefined): RespCommand | undefined; close(): void } | undefined;
   /** The revision of the cache after the last write of this client. */
   revision = 0;
+  /** It has published a message since its last write. Its next write waits until the other nodes have that message. */
+  hasPublished = false;
   /** `CLIENT REPLY`. */
   replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 
@@ -417,7 +419,7 @@ export interface RespServer extends Topology {
   readonly tracking: Tracking;
   readonly notifications: Notifications;
   readonly masters: MasterWatch;
-  readonly relay: Pick<RespRelay, 'send' | 'ask'>;
+  readonly relay: Pick<RespRelay, 'send' | 'ask' | 'confirm'>;
   readonly resources: Resources;
   readonly engine?: RespEngine | undefined;
   /** Set if a test may order faults. */

@@ -94,7 +94,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     gets: new GetFastPath(options.metrics.frequencies),
     tracking: new Tracking(clients, { listen }),
     subscriptions,
-    messages: new MessageOrder(() => cache?.revision ?? 0, clock),
+    messages: new MessageOrder(cache, clock),
     notifications: new Notifications(subscriptions, listen),
     scripts: new Scripts({
       monotonicMs: () => clock.monotonicMs(),

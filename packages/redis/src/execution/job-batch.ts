@@ -18,7 +18,7 @@ import type { RespData } from '../node/cache.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { onOverlay } from './entries.js';
 import { receiptsOf } from './guest-jobs.js';
-import { commandOf, lacksScript, runJobStep } from './job-step.js';
+import { commandOf, lacksScript, runJobStep, waitsForMessages } from './job-step.js';
 import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
 
 /** Time after which no further step begins, in milliseconds. */
@@ -38,6 +38,7 @@ export interface JobRun {
   bytes: number;
   /** Whether a second run would differ from none. */
   hasEffect: boolean;
+  hasPublished: boolean;
   neededBytes: number | undefined;
   lacksScript: boolean;
 }
@@ -85,6 +86,8 @@ export class JobBatch {
   #undone: Undone | undefined;
   #untilMs = 0;
   #replyBytes = 0;
+  /** The number of messages that scripts have published. */
+  #messages = 0;
   #isOver = false;
   #mayExceed = false;
   #find!: Find;
@@ -101,7 +104,10 @@ export class JobBatch {
 
   /** Runs as many steps as the limits allow, at least one. A later call replaces the result. See `Transact`. */
   compute(find: Find, nowMs: number): Command | 'read' | 'nothing' {
-    const later = (effect: () => void): void => void this.effects.push(effect);
+    const later: Entries['later'] = (effect, isMessage) => {
+      this.effects.push(effect);
+      if (isMessage) this.#messages++;
+    };
     // If a script may exceed the limit of the cache, it does so alone: as the first step, or after a refusal of all.
     const exceed = (): void => {
       this.#mayExceed ||= this.stepCount === 0;
@@ -152,6 +158,7 @@ export class JobBatch {
       return this.#take(run);
     }
     for (const step of steps) {
+      if (run.hasPublished && waitsForMessages(step, this.#server)) break;
       run.lacksScript = guest !== undefined && !hasTexts && lacksScript(step, this.#server);
       if (run.lacksScript || !this.#runStep(run, () => this.#runWatched(step))) break;
       const reply = run.outcomes.at(-1);
@@ -237,6 +244,7 @@ export class JobBatch {
     const { changes } = overlay.entries;
     const writtenBefore = written.bytes;
     const effects = this.effects.length;
+    const messages = this.#messages;
     const { names } = overlay.begin();
     let undone: Undone;
     try {
@@ -249,6 +257,7 @@ export class JobBatch {
         if (mayFindNothing && reply === undefined) return true;
         run.bytes += bytes;
         run.hasEffect ||= overlay.entries.changes > changes || this.effects.length > effects;
+        run.hasPublished ||= this.#messages > messages;
         this.#ended(run, names, bytes);
         return true;
       }
@@ -294,5 +303,14 @@ export class JobBatch {
 }
 
 function newRun(queued: QueuedJob): JobRun {
-  return { queued, outcomes: [], written: [], bytes: 0, hasEffect: false, neededBytes: undefined, lacksScript: false };
+  return {
+    queued,
+    outcomes: [],
+    written: [],
+    bytes: 0,
+    hasEffect: false,
+    hasPublished: false,
+    neededBytes: undefined,
+    lacksScript: false,
+  };
 }

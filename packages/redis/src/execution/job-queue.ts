@@ -107,14 +107,18 @@ export class JobQueue {
     if (refused.size > 0) this.#parked.markReady(batch.names);
     const isAllRefused = refused.size > 0 && results.every(isRefused);
     if (isAllRefused && batch.stepCount > 1) return this.#again(batch, batch.stepCount);
-    const { guard, cache } = this.#server();
+    const { guard, cache, relay } = this.#server();
     if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
     const revision = reply?.revision ?? cache.revision;
-    for (const { queued, outcomes, written, neededBytes, lacksScript } of batch.runs) {
+    for (const { queued, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.runs) {
       if (refused.size > 0)
         for (const [at, names] of written.entries()) outcomes[at] = refusalOf(names, refused) ?? outcomes[at];
       const revisions = queued.job.isAlone ? results.map((one) => one.revision) : undefined;
-      this.#settle(queued, { outcomes, neededBytes, lacksScript, revision, revisions });
+      const result = { outcomes, neededBytes, lacksScript, revision, revisions };
+      // The client's next command can run on another node, and must not overtake the messages.
+      const confirmed = hasPublished ? relay.confirm?.() : undefined;
+      if (confirmed) void confirmed.then(() => this.#settle(queued, result));
+      else this.#settle(queued, result);
     }
   }
 

@@ -18,6 +18,17 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
   );
 }
 
+/**
+ * Whether a step needs another transaction than an earlier script that has published. Scripts share one, because some queues publish
+ * in each of them.
+ */
+export function waitsForMessages({ commands }: TrackedStep, server: RespServer): boolean {
+  return commands.some(({ args }) => {
+    const command = server.commandNamed(args[0]!);
+    return command?.kind !== 'read' && command?.group !== 'scripting';
+  });
+}
+
 /** Runs a step of a job. The reply to a part is its count, and 1 if it was the last one. Throws the error that undoes the step. */
 export function runJobStep({ kind, commands, remember }: TrackedStep, entries: Entries): RespReply {
   const { server } = entries;

@@ -72,6 +72,12 @@ export class StepQueue {
 
   /** Starts the next part. There must be a step, and no part may run. */
   runPart(): void {
+    const { client } = this.#steps[0]!.owner;
+    if (client.hasPublished && this.#steps.some(mayWrite)) {
+      client.hasPublished = false;
+      const confirmed = client.server.relay.confirm?.();
+      if (confirmed) return this.#await(confirmed);
+    }
     const steps = this.#singles > 0 ? this.#steps.slice(0, 1) : this.#steps;
     this.#singles = Math.max(0, this.#singles - 1);
     const first = steps[0]!;

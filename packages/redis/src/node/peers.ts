@@ -7,6 +7,8 @@ export interface RespRelay {
   send(message: RelayMessage): void;
   /** Resolves with the answers of the nodes that have given one in time. */
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
+  /** Resolves when the nodes that answer have received all earlier messages. Undefined if there is nothing to wait for. */
+  confirm?(): Promise<unknown> | undefined;
   onMessage: (message: RelayMessage) => void;
   onQuestion: (parts: readonly Uint8Array[]) => readonly Uint8Array[];
 }

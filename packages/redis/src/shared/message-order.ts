@@ -1,4 +1,5 @@
 import type { Clock } from '@dcache/base';
+import type { RespCache } from '../node/cache.js';
 
 /** Time for which a message waits at most, in milliseconds. A node that is further behind sends it all the same. */
 const maxWaitMs = 1_000;
@@ -15,23 +16,25 @@ interface Waiting {
 
 /**
  * Messages do not use the log, so they could reach a node before the writes that their publisher has sent earlier. Here they wait until
- * this node has applied these writes. They keep their order.
+ * this node has applied these writes, and no longer, so that later writes do not overtake them. They keep their order.
  */
 export class MessageOrder {
-  readonly #applied: () => number;
+  readonly #cache: Pick<RespCache, 'revision' | 'listen'> | undefined;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>;
   #waiting: Waiting[] = [];
   #bytes = 0;
+  /** Set while this looks for due messages. */
+  #stopListening: (() => void) | undefined;
 
-  /** `applied` returns the revision of this node. */
-  constructor(applied: () => number, clock: Pick<Clock, 'monotonicMs' | 'after'>) {
-    this.#applied = applied;
+  /** `cache` is undefined with an engine. */
+  constructor(cache: Pick<RespCache, 'revision' | 'listen'> | undefined, clock: Pick<Clock, 'monotonicMs' | 'after'>) {
+    this.#cache = cache;
     this.#clock = clock;
   }
 
   /** Whether a message may be delivered now whose publisher has written up to this revision. */
   isDue(revision: number): boolean {
-    return this.#waiting.length === 0 && (revision === 0 || this.#applied() >= revision);
+    return this.#waiting.length === 0 && (revision === 0 || !this.#cache || this.#cache.revision >= revision);
   }
 
   /** Calls `deliver` when the message is due. */
@@ -39,17 +42,27 @@ export class MessageOrder {
     if (this.isDue(revision)) return deliver();
     const untilMs = this.#clock.monotonicMs() + maxWaitMs;
     this.#bytes += bytes + overheadBytes;
-    if (this.#waiting.push({ revision, bytes, untilMs, deliver }) === 1) this.#clock.after(1, this.#look);
+    this.#waiting.push({ revision, bytes, untilMs, deliver });
+    if (this.#stopListening) return;
+    this.#stopListening = this.#cache!.listen((change) => this.#deliverWhile((one) => one.revision <= change.revision));
+    this.#clock.after(1, this.#look);
   }
 
+  /** Checks the limits. The revision can also grow without a change. */
   readonly #look = (): void => {
-    const [applied, nowMs, isFull] = [this.#applied(), this.#clock.monotonicMs(), this.#bytes > maxBytes];
-    const end = isFull ? -1 : this.#waiting.findIndex(({ revision, untilMs }) => revision > applied && untilMs > nowMs);
-    const due = this.#waiting.splice(0, end === -1 ? this.#waiting.length : end);
-    if (this.#waiting.length > 0) this.#clock.after(1, this.#look);
-    for (const { bytes, deliver } of due) {
+    const [applied, nowMs, isFull] = [this.#cache!.revision, this.#clock.monotonicMs(), this.#bytes > maxBytes];
+    this.#deliverWhile(({ revision, untilMs }) => isFull || revision <= applied || untilMs <= nowMs);
+    if (this.#waiting.length > 0) return void this.#clock.after(1, this.#look);
+    this.#stopListening!();
+    this.#stopListening = undefined;
+  };
+
+  #deliverWhile(isDue: (one: Waiting) => boolean): void {
+    const end = this.#waiting.findIndex((one) => !isDue(one));
+    if (end === 0) return;
+    for (const { bytes, deliver } of this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)) {
       this.#bytes -= bytes + overheadBytes;
       deliver();
     }
-  };
+  }
 }

@@ -26,6 +26,7 @@ function visit({
   const written: string[] = [];
   const results: (Reply | Error)[] = [];
   const state = { missesReads: false };
+  const confirm = (): Promise<void> => new Promise((resolve) => waiting.push(resolve));
   const cache = {
     submit: (command: SetCommand | TransactionCommand, receiver: WriteReceiver): void => {
       const sets = 'writes' in command ? (command.writes as readonly SetCommand[]) : [command];
@@ -67,7 +68,7 @@ function visit({
       version: '0',
       status: () => ({ isReady: true }),
       notifyKeyspaceEvents: '',
-      relay: { send: () => {}, ask: async () => [], onMessage: () => {}, onQuestion: () => [] },
+      relay: { send: () => {}, ask: async () => [], confirm, onMessage: () => {}, onQuestion: () => [] },
     } as never,
     new Map(),
   );
@@ -196,6 +197,22 @@ test('after a write has failed without a cluster, no write of its pipeline overt
   ]);
   await one.tell(setCommand('again'));
   assert.deepEqual(one.written, ['x', 'again'], 'the client knows of the failure now');
+});
+
+test('a write behind PUBLISH waits until the other nodes have the message, but a read and another message do not', async () => {
+  for (const publish of ['PUBLISH c m\r\n', 'SPUBLISH c m\r\n', 'MULTI\r\nPUBLISH c m\r\nEXEC\r\n']) {
+    const one = visit();
+    await one.tell(`${publish}GET a\r\n`);
+    while (!one.said.includes('$1')) assert.equal(await one.answer(), 1);
+    await one.tell(`PUBLISH c m\r\n${setCommand('x')}`);
+    assert.ok(one.said.endsWith(':0\r\n'));
+    assert.deepEqual(one.written, []);
+    await one.answer();
+    assert.deepEqual(one.written, ['x']);
+    await one.answer();
+    await one.tell(setCommand('y'));
+    assert.deepEqual(one.written, ['x', 'y']);
+  }
 });
 
 test('if the leader refuses a run because of one write, the others succeed', async () => {

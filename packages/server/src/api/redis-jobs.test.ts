@@ -1,10 +1,12 @@
 /** Jobs and waiting commands on a cache whose replies the test can hold back. */
 import assert from 'node:assert/strict';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { fromLatin1, silentLogger, utf8 } from '@dcache/base';
 import { DcacheError, defaultLimits, type Reply, RespReplyWriter } from '@dcache/protocol';
 import { encodeRespReply, noReply } from '@dcache/protocol/commands';
-import { commands, RespClient, respServerOf, runCommand, type Transact } from '@dcache/redis';
+import { commands, RespClient, RespConnection, respServerOf, runCommand, type Transact } from '@dcache/redis';
 import { HandClock, turn, until } from '@dcache/testing';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { SlowLog } from '../observe/slow-log.js';
@@ -32,7 +34,7 @@ class HeldCache extends SoloCache {
   }
 }
 
-function make() {
+function make(confirm?: () => Promise<void>) {
   const clock = new HandClock();
   const cache = new HeldCache({ maxBytes: 50_000_000, eviction: 'none' }, clock, () => []);
   const logger = silentLogger;
@@ -43,7 +45,7 @@ function make() {
       guard: new InputGuard(logger, clock),
       metrics: new RequestMetrics(new SlowLog(1_000_000, clock, logger), {}),
       status: () => ({ isReady: true }),
-      relay: { send: () => {}, ask: async () => [], onMessage: () => {}, onQuestion: () => [] },
+      relay: { send: () => {}, ask: async () => [], confirm, onMessage: () => {}, onQuestion: () => [] },
     } as never,
     new Map(),
   );
@@ -140,4 +142,28 @@ test('the status reply of a script keeps its bytes', async () => {
   // The low byte of the second character is a line feed.
   const { reply } = make().start('eval', "return redis.status_reply('äĊ')", '0');
   assert.equal(await reply, fromLatin1(utf8('+äĊ')));
+});
+
+test('the reply to a script that publishes, and the write behind it, wait until the other nodes have the message', async () => {
+  const confirmations: (() => void)[] = [];
+  const { server, run } = make(() => new Promise((resolve) => confirmations.push(resolve)));
+  let said = '';
+  const socket = new Duplex({
+    read: () => {},
+    write: (chunk: Buffer, _, done) => {
+      said += chunk;
+      done();
+    },
+  });
+  new RespConnection(socket as Socket, 2, server);
+  const script = `EVAL "redis.call('PUBLISH', 'c', 'm') return redis.call('INCR', 'n')" 0\r\n`;
+  socket.push(`${script}${script}SET behind 1\r\n`);
+  await until('the node asks the others', () => confirmations.length > 0);
+  assert.deepEqual([await run('exists behind'), said], [':0', '']);
+  await until('the write has run', () => {
+    confirmations.pop()?.();
+    return said.endsWith('+OK\r\n');
+  });
+  assert.equal(said, ':1\r\n:2\r\n+OK\r\n');
+  socket.destroy();
 });

@@ -227,8 +227,10 @@ export class IoThread {
     for (const socket of this.#changed) {
       const { id, receivedBytes, respConnection: connection } = socket;
       if (!connection?.isPlainAndIdle) continue;
-      const { access, writer } = connection.client;
-      this.send(['plain', id, receivedBytes, { version: writer.version, canWrite: access === 'write' }]);
+      const { access, hasPublished, writer } = connection.client;
+      // Only this thread can make a write wait for the messages of its client.
+      const canWrite = access === 'write' && !hasPublished;
+      this.send(['plain', id, receivedBytes, { version: writer.version, canWrite }]);
     }
     this.#changed.clear();
   }

@@ -15,6 +15,7 @@ export interface RelayedRespConnection {
   failPipeline(): void;
   readonly client: {
     readonly access: string | undefined;
+    readonly hasPublished: boolean;
     readonly writer: { readonly version: RespVersion };
     lastCommand: string;
     lastMs: number;

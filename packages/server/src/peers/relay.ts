@@ -10,6 +10,8 @@ const maxWaitingBytes = 4_194_304;
 const maxFrameBytes = 1_048_576;
 /** How long `ask` waits for the answers of all nodes, in milliseconds. */
 const maxAnswerMs = 1_000;
+/** The same for `confirm`, for which writes wait. */
+const maxConfirmMs = 250;
 
 /** The other members, and how to reach them. */
 export interface RelayPeers {
@@ -44,6 +46,10 @@ export class Relay {
   readonly #peers: RelayPeers;
   readonly #waiting = new Map<number, Waiting[]>();
   readonly #questions = new Map<number, Question>();
+  /** The nodes that have not answered the last `confirm` in time. */
+  readonly #late = new Set<number>();
+  /** Shared by all calls of `confirm` in this turn. */
+  #confirmed: Promise<unknown> | undefined;
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
   #lastQuestion = 0;
@@ -66,17 +72,58 @@ export class Relay {
   /** Returns the answers of all reachable nodes that arrive in time. */
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     this.#flush();
+    const others = this.#peers.others();
+    return this.#ask(
+      parts,
+      maxAnswerMs,
+      (frame) => others.filter((to) => this.#sendFrame(to, frame) === 'sent').length,
+    );
+  }
+
+  /**
+   * Resolves when the other nodes have received all earlier messages, or after a short time. A node that was late once is not waited
+   * for until it answers in time again. Undefined if there are no other nodes.
+   */
+  confirm(): Promise<unknown> | undefined {
+    if (this.#peers.others().length === 0) return undefined;
+    this.#confirmed ??= new Promise((resolve) => setImmediate(() => resolve(this.#confirmAll())));
+    return this.#confirmed;
+  }
+
+  #confirmAll(): Promise<unknown> {
+    this.#confirmed = undefined;
+    this.#flush();
+    const others = this.#peers.others();
+    const late = this.#late;
+    for (const id of late) if (!others.includes(id)) late.delete(id);
+    const waits = others.map((id) => {
+      const isLate = late.has(id);
+      const send = (frame: Uint8Array): number => {
+        if (isLate) return Number(this.#sendFrame(id, frame) === 'sent');
+        this.#sendOrWait(id, frame);
+        return 1;
+      };
+      const done = this.#ask([], maxConfirmMs, send).then(({ length }) =>
+        length > 0 ? late.delete(id) : late.add(id),
+      );
+      return isLate ? undefined : done;
+    });
+    return Promise.all(waits);
+  }
+
+  /** `send` receives the question, and returns the number of answers to wait for. */
+  #ask(parts: readonly Uint8Array[], maxMs: number, send: (frame: Uint8Array) => number): ReturnType<Relay['ask']> {
     const id = ++this.#lastQuestion;
     const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [numberBytes(id), ...parts] }]);
     return new Promise((resolve) => {
       const answers: (readonly Uint8Array[])[] = [];
-      const cancel = this.#peers.clock.after(maxAnswerMs, () => done());
+      const cancel = this.#peers.clock.after(maxMs, () => done());
       const done = (): void => {
         cancel();
         this.#questions.delete(id);
         resolve(answers);
       };
-      const missing = this.#peers.others().filter((to) => this.#sendFrame(to, frame) === 'sent').length;
+      const missing = send(frame);
       if (missing === 0) done();
       else this.#questions.set(id, { missing, answers, done });
     });
@@ -128,10 +175,12 @@ export class Relay {
     for (const id of this.#waiting.keys()) if (!others.includes(id)) this.#waiting.delete(id);
     if (others.length === 0) return;
     const frame = encodeRelayMessages(messages);
-    for (const id of others) {
-      // Keeps the order: waiting frames are sent first.
-      if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#wait(id, frame);
-    }
+    for (const id of others) this.#sendOrWait(id, frame);
+  }
+
+  /** Keeps the order: waiting frames are sent first. */
+  #sendOrWait(id: number, frame: Uint8Array): void {
+    if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#wait(id, frame);
   }
 
   #sendFrame(to: number, frame: Uint8Array): 'sent' | 'busy' | 'no-link' {

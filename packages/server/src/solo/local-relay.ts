@@ -16,6 +16,10 @@ export class LocalRelay implements RespRelay {
     for (const other of this.#all) if (other !== this) setImmediate(() => other.onMessage(message));
   }
 
+  confirm(): Promise<void> | undefined {
+    return this.#all.size > 1 ? new Promise((resolve) => setImmediate(resolve)) : undefined;
+  }
+
   async ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     return [...this.#all].filter((other) => other !== this).map((other) => other.onQuestion(parts));
   }

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Change, ChangeListener } from '@dcache/state';
+import { HandClock } from '@dcache/testing';
+import { MessageOrder } from './message-order.js';
+
+function make() {
+  const clock = new HandClock();
+  const listeners = new Set<ChangeListener>();
+  const seen: string[] = [];
+  const cache = {
+    revision: 0,
+    listen: (listener: ChangeListener) => {
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
+    },
+  };
+  const order = new MessageOrder(cache, clock);
+  const write = (): void => {
+    seen.push(`write ${++cache.revision}`);
+    for (const listener of listeners) listener({ revision: cache.revision } as Change);
+  };
+  const hear = (name: string, revision: number): void => order.add(revision, 1, () => seen.push(name));
+  return { clock, listeners, seen, write, hear };
+}
+
+test('a message is delivered between the earlier and the later writes of its publisher, also if they are applied together', () => {
+  const { clock, listeners, seen, write, hear } = make();
+  hear('first', 2);
+  hear('second', 0);
+  for (let count = 0; count < 3; count++) write();
+  assert.deepEqual(seen, ['write 1', 'write 2', 'first', 'second', 'write 3']);
+  clock.pass(1);
+  assert.deepEqual([listeners.size, clock.pendingTimers], [0, 0]);
+});
+
+test('a node that is far behind delivers a message after a second', () => {
+  const { clock, seen, hear } = make();
+  hear('late', 5);
+  clock.pass(999);
+  assert.deepEqual(seen, []);
+  clock.pass(1);
+  assert.deepEqual(seen, ['late']);
+});
