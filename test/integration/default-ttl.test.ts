@@ -98,6 +98,11 @@ test('every Redis command that creates a key gives it the default TTL, however i
     }
   await wire.send('EVAL', "redis.call('SET', 'k', 1) redis.call('PERSIST', 'k') redis.call('INCR', 'k')", '0');
   assert.equal(await ttl(), -1, 'a script can remove the TTL');
+  for (const source of ['text', 'list']) {
+    await wire.send('PERSIST', 'k');
+    await wire.send('EVAL', "redis.call('RESTORE', 'k', 0, redis.call('DUMP', KEYS[1]), 'REPLACE')", '1', source);
+    assert.ok((await ttl()) > 0, `RESTORE of ${source} replaces a key without a TTL`);
+  }
 });
 
 test('keys that look like internal paths of the server can be used with an escape sequence', async () => {

@@ -132,6 +132,13 @@ describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' 
         'GETEX a EX 9',
         'GETEX a PERSIST',
       ],
+      ...['BITFIELD f SET u8 0 1 INCRBY u4 100 2 SET i64 #9 -1', 'BITFIELD f SET u8 0 1 GET u8 8', 'DEL f'],
+      ...['SET text 1', 'RPUSH list a', 'XADD stream 1-1 a 1', 'SET r 1 EX 100'],
+      // Each replaces another type. EXPIRE NX has an event only if the old TTL is gone.
+      ...['text', 'list', 'stream', 'text'].flatMap((key) => [
+        `EVAL redis.call('RESTORE','r',0,redis.call('DUMP',KEYS[1]),'REPLACE') 1 ${key}`,
+        'EXPIRE r 100 NX',
+      ]),
       ...['PFADD p a', 'PFADD p a', 'PFMERGE q p'],
       ...['MULTI', 'INCR x', 'APPEND w 1', 'INCRBYFLOAT y 1', 'RENAME y z', 'SETBIT y 1 1', 'EXEC'],
       ...[

@@ -141,15 +141,19 @@ function newerCaseOf(seed: number): readonly Words[] {
 }
 
 /**
- * The known differences to the events of Redis: BITFIELD can have one for each field, MSET has one for a repeated key, RESTORE also reports
- * the replaced key and the TTL, and LTRIM has none if it removes nothing.
+ * Removes the differences to the events of Redis that docs/redis.md lists: those of LTRIM, of MSET with a repeated key, of RESTORE with a
+ * TTL, and of BITFIELD with a high offset.
  */
-function likeRedis(events: readonly string[]): string {
-  return events
-    .filter((name) => name !== 'ltrim')
-    .join(' ')
-    .replace(/\b(setbit|set)( \1\b)+/g, '$1')
-    .replace(/(del )?restore( expire)*/g, 'restore');
+function likeRedis(events: readonly string[], commands: readonly Words[]): string {
+  const has = (name: RegExp, isCause: (words: Words) => boolean): boolean =>
+    commands.some((words) => name.test(words[0]!) && isCause(words));
+  const repeatsWord = (words: Words): boolean => new Set(words).size < words.length;
+  let text = events.filter((name) => name !== 'ltrim').join(' ');
+  if (has(/^MSET/, repeatsWord)) text = text.replace(/\bset( set\b)+/g, 'set');
+  if (has(/^RESTORE$/, (words) => words[2] !== '0')) text = text.replace(/restore( expire)+/g, 'restore');
+  if (has(/^BITFIELD$/, (words) => words.some((word) => /^(#\d{3}|\d{4})/.test(word))))
+    text = text.replace(/setbit( setbit)+/g, 'setbit');
+  return text;
 }
 
 test(
@@ -186,7 +190,13 @@ async function compare(t: TestContext, program: string | undefined, commandsOf: 
       events: Object.fromEntries(
         Object.entries(result.events)
           // MSETEX of Redis reports the TTL before the value.
-          .map(([key, names]) => [key, likeRedis(names.filter((name) => !leader.isForNewer || name !== 'expire'))])
+          .map(([key, names]) => [
+            key,
+            likeRedis(
+              names.filter((name) => !leader.isForNewer || name !== 'expire'),
+              commands,
+            ),
+          ])
           .filter(([, names]) => names),
       ),
     });

@@ -4,13 +4,15 @@ import {
   CommandType,
   type Dumped,
   ExpireOnly,
-  keepExpiry,
+  type Expiry,
+  ExpiryType,
   ok,
   PayloadError,
   RespError,
   type RespReply,
   readDump,
   restoring,
+  type SetCommand,
   UpdateType,
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
@@ -18,8 +20,9 @@ import { changeOf } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
+import { never } from '../syntax/expiry-arguments.js';
 import { Stream } from '../types/stream-data.js';
-import { updateCommand } from '../types/strings.js';
+import { setCommand, updateCommand } from '../types/strings.js';
 import { dumpCollection, dumpString } from './payload.js';
 import { fill } from './streams.js';
 
@@ -56,9 +59,8 @@ function restore(args: Arguments, entries: Entries): RespReply {
   const exists = entries.find(key!) !== undefined;
   if (exists && !replaces) throw new RespError('BUSYKEY Target key name already exists.');
   const dumped = parsed(payload!);
-  if (exists) entries.apply({ type: CommandType.delete, key: key! });
-  if (hasExpired(expiresAtMs, entries.nowMs)) return ok;
-  write(entries, key!, dumped, expiresAtMs);
+  if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dumped, expiresAtMs);
+  else if (exists) entries.apply({ type: CommandType.delete, key: key! });
   return ok;
 }
 
@@ -73,35 +75,30 @@ function parsed(payload: Uint8Array): Dumped {
   throw new RespError('ERR DUMP payload version or checksum are wrong');
 }
 
+/** Replaces the key without deleting it first, because Redis sends no event `del`. */
 function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: number): void {
   if ('value' in dumped) {
-    const { value } = dumped;
-    const update = {
-      type: UpdateType.replace,
-      value,
-      flags: 0,
-      // The key is missing, so it then gets the default TTL.
-      expiry: expiresAtMs === 0 ? keepExpiry : atTime(expiresAtMs),
-      event: 'restore',
-    } as const;
+    const expiry = expiresAtMs === 0 ? defaultExpiry(entries, key) : atTime(expiresAtMs);
+    const update = { type: UpdateType.replace, value: dumped.value, flags: 0, expiry, event: 'restore' } as const;
     checkRefused(entries.apply(updateCommand(key, update)));
     return;
   }
   if ('stream' in dumped) {
     const stream = new Stream(undefined);
     fill(stream, dumped.stream);
-    stream.save(entries, key, 'restore');
-    if (expiresAtMs !== 0) expire(entries, key, expiresAtMs);
-    return;
+    stream.save(entries, key, 'restore', true);
+  } else {
+    const { collection, items } = dumped;
+    checkRefused(entries.apply(changeOf(key, collection, 'restore', restoring(collection, items), { replaces: true })));
   }
-  const { collection, items } = dumped;
-  checkRefused(entries.apply(changeOf(key, collection, 'restore', restoring(collection, items))));
-  if (expiresAtMs !== 0) expire(entries, key, expiresAtMs);
+  if (expiresAtMs === 0) return;
+  entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always }));
 }
 
-function expire(entries: Entries, key: Uint8Array, expiresAtMs: number): void {
-  const update = { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always } as const;
-  entries.apply(updateCommand(key, update));
+/** The expiry that SET would give the key, by `--default-ttl`. */
+function defaultExpiry({ server }: Entries, key: Uint8Array): Expiry {
+  const { ttlMs } = server.cache.withDefaults(setCommand(key, new Uint8Array())) as SetCommand;
+  return ttlMs === 0 ? never : { type: ExpiryType.after, ms: ttlMs };
 }
 
 export const dumpCommands: readonly RespCommand[] = define('generic', [

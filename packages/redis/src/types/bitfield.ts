@@ -16,6 +16,15 @@ interface Operation {
   readonly overflow: Overflow;
 }
 
+/** Bytes of a value, without `to`. */
+interface Span {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Changed fields with a larger gap are separate writes, so that the log does not get the bytes between them. */
+const maxGapBytes = 1_024;
+
 function typeOf(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
   const [, sign, digits] = /^([iu])([1-9]\d?)$/.exec(textOf(argument)) ?? [];
   const bits = Number(digits);
@@ -58,7 +67,7 @@ function operationsOf(args: Arguments, maxValueBytes: number): readonly Operatio
 }
 
 /** The bytes that contain the bits of an operation, and the number of bits after them in the last byte. */
-function partOf({ offset, bits }: Operation): { readonly from: number; readonly to: number; readonly behind: bigint } {
+function partOf({ offset, bits }: Operation): Span & { readonly behind: bigint } {
   const to = Math.floor((offset + bits + 7) / 8);
   return { from: Math.floor(offset / 8), to, behind: BigInt(8 * to - offset - bits) };
 }
@@ -101,8 +110,8 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
   const length = Math.max(old.length, ...writes.map((one) => partOf(one).to));
   const value = new Uint8Array(length);
   value.set(old);
-  if (length > old.length) writePart(entries, key, length - 1, Uint8Array.of(0));
-  return operations.map((operation) => {
+  const changed: Span[] = length > old.length ? [{ from: length - 1, to: length }] : [];
+  const replies = operations.map((operation) => {
     const before = read(value, operation);
     if (operation.name === 'GET') return before;
     const { amount, isSigned, name } = operation;
@@ -111,11 +120,23 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
     if (after === undefined) return undefined;
     if (after !== before) {
       write(value, operation, after);
-      const { from, to } = partOf(operation);
-      writePart(entries, key, from, value.slice(from, to));
+      changed.push(partOf(operation));
     }
     return name === 'SET' ? before : after;
   });
+  for (const { from, to } of merged(changed)) writePart(entries, key, from, value.slice(from, to));
+  return replies;
+}
+
+/** Merges neighbouring spans, so that a usual command is one write with one event, as in Redis. */
+function merged(spans: readonly Span[]): readonly Span[] {
+  const result: { from: number; to: number }[] = [];
+  for (const { from, to } of spans.toSorted((one, other) => one.from - other.from)) {
+    const last = result.at(-1);
+    if (last && from - last.to <= maxGapBytes) last.to = Math.max(last.to, to);
+    else result.push({ from, to });
+  }
+  return result;
 }
 
 export function bitfieldReadOnly(args: Arguments, { find, maxValueBytes }: Omit<Entries, 'apply'>): RespReply {

@@ -295,8 +295,8 @@ export class Stream {
     return [aboutItem(this.about), ...this.#puts];
   }
 
-  /** Writes the changes, and reports one event. */
-  save(entries: Pick<Entries, 'apply'>, key: Uint8Array, event: ItemsEvent): void {
+  /** Writes the changes, and reports one event. With `replaces`, a new stream replaces any old value of the key. */
+  save(entries: Pick<Entries, 'apply'>, key: Uint8Array, event: ItemsEvent, replaces = false): void {
     const items = this.about === this.#oldAbout ? this.#puts : [aboutItem(this.about), ...this.#puts];
     const operations = this.#cuts.slice();
     if (this.#removed.length > 0) operations.push(remove(this.#removed));
@@ -306,8 +306,10 @@ export class Stream {
     else if (items.length > 0) operations.push(put(items));
     // The last operation always changes something. Otherwise, there would be no event.
     const last = operations.at(-1);
-    for (const operation of operations)
-      checkRefused(entries.apply(changeOf(key, stream, operation === last ? event : 'quiet', operation)));
+    for (const operation of operations) {
+      const options = { replaces: replaces && operation === operations[0] };
+      checkRefused(entries.apply(changeOf(key, stream, operation === last ? event : 'quiet', operation, options)));
+    }
   }
 
   /** The id up to which the saved index is complete; -1 without an index. */
