@@ -161,6 +161,20 @@ describe('on three nodes', ofCluster, () => {
     }
   });
 
+  test('a read in the pipeline that adds an item does not find it if a client waits for it', async () => {
+    for (const [waits, adds, counts] of [
+      ['BLPOP|taken list|0', 'RPUSH|taken list|item', 'LLEN|taken list'],
+      ['BZPOPMIN|taken set|0', 'ZADD|taken set|1|item', 'ZCARD|taken set'],
+    ] as const) {
+      const { reply } = await wait(followers[0], ...waits.split('|'));
+      assert.deepEqual(await connect(followers[1]).pipeline([adds.split('|'), counts.split('|')]), [
+        ':1\r\n',
+        ':0\r\n',
+      ]);
+      assert.match(await reply, /\r\nitem\r\n/);
+    }
+  });
+
   test('commands behind a waiting one do not run after their client has gone', async () => {
     const [other, writer] = [connect(followers[0]), connect(leader)];
     const { wire } = await wait(followers[0], 'BLPOP', 'never', '0');

@@ -149,7 +149,7 @@ export class RespConnection implements QuickConnection {
     this.#schedule();
   }
 
-  /** A write of this client has failed because the cluster is not available. The later writes of its pipeline are refused. */
+  /** A command of this client has failed because the cluster is not available. See `FailedPipeline`. */
   failPipeline(): void {
     this.#failed ??= new FailedPipeline(
       () => ({ receivedBytes: this.#receivedBytes, isPaused: this.#socket.isPaused() }),
@@ -375,7 +375,7 @@ export class RespConnection implements QuickConnection {
     if (reply instanceof Promise) {
       const end = (result: RespReply, error?: unknown): void => {
         if (command) accounting.done(command, args, command.canWait ? performance.now() : startMs, error);
-        if (isUnavailable(error) && command?.name === 'exec') this.failPipeline();
+        if (isUnavailable(error) && (command?.name === 'exec' || command?.name === 'watch')) this.failPipeline();
         if (result === noReply && command?.canWait) this.#end();
         [slot.reply, slot.isDone, this.#running] = [result, true, undefined];
         this.#reader.isStranger = this.client.access === undefined;

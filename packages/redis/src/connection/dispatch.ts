@@ -1,7 +1,7 @@
 import { queued, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { classify, Step, type StepOwner } from '../execution/step.js';
-import { overtaking } from '../execution/step-queue.js';
+import { lacksLeader, overtaking } from '../execution/step-queue.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { tellMonitors } from '../types/databases.js';
 import { checked } from './admission.js';
@@ -21,7 +21,7 @@ export function mayFollow(command: RespCommand | undefined, client: RespClient):
 
 /**
  * Admits a command. Returns its reply if it has run or waits for EXEC, a promise if it runs now, and otherwise its step.
- * `isRefused` means that an earlier write of its pipeline has failed. Throws a `RespError` or a `DcacheError`.
+ * `isRefused` means that an earlier command of its pipeline has failed. Throws a `RespError` or a `DcacheError`.
  */
 export function dispatch(
   command: RespCommand | undefined,
@@ -38,6 +38,7 @@ export function dispatch(
     known = checked(command, args, client);
     stored = withStoredKeys(known, args, database);
     if (isRefused && isWriting(known, args, client)) throw overtaking();
+    if (isRefused && (known.kind !== 'session' || known.name === 'watch') && lacksLeader(server)) throw overtaking();
   } catch (error) {
     throw refusedIn(client, command, error);
   }

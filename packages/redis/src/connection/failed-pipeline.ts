@@ -10,14 +10,15 @@ export interface PipelineInput {
 }
 
 /**
- * The rest of a pipeline in which a write has failed because the cluster was not available. Its writes must not overtake that one.
+ * The rest of a pipeline in which a command has failed because the cluster was not available. Its writes must not overtake that one,
+ * and its reads must not wait for a leader, each group for the whole time limit.
  * The protocol does not mark the end of a pipeline. So the connection holds the error back until no more input arrives: the client
  * has sent everything before that point without knowing of the failure.
  */
 export class FailedPipeline {
   readonly #input: () => PipelineInput;
   readonly #onEnd: () => void;
-  /** Writes that end at or before this position of the input are refused. */
+  /** Commands that end at or before this position of the input are refused. */
   #untilBytes = 0;
   /** Whether the replies must wait. */
   isWaiting = false;

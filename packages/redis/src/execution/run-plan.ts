@@ -1,6 +1,7 @@
 import { CollectionType } from '@dcache/base';
 import { type Command, CommandType, ExpiryType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
 import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
+import { keysIn } from '../syntax/key-places.js';
 import { replyBytesNow } from './reads.js';
 import { mayNeedJob, type Step } from './step.js';
 import { evictsAll, maxReadBytes, writeCount } from './write-run.js';
@@ -70,7 +71,10 @@ export class RunPlan {
   #takesRead(step: Step): boolean {
     if (this.#hasGrown) return false;
     this.#readBytes += replyBytesNow(step) + this.#bytes;
-    return this.#readBytes <= maxReadBytes;
+    if (this.#readBytes > maxReadBytes) return false;
+    // Clients that wait get their items before the read. Only the leader knows them.
+    this.#isJob ||= this.#filled.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
+    return true;
   }
 
   #add(step: Step, isMember: boolean): void {
@@ -103,12 +107,16 @@ export class RunPlan {
   /** Whether a write can remove items that earlier steps have added. */
   #empties(write: Command, { owner }: Step): boolean {
     if (adds(write) || expiresLater(write, owner.moment().nowMs)) return false;
+    const keys = changedKeysOf(write);
+    return keys === 'all' || this.#hasFilled(keys);
+  }
+
+  #hasFilled(keys: readonly Uint8Array[]): boolean {
     this.#filledNames ??= new Set();
     const names = this.#filledNames;
     // The first key stays, so that the list is not empty.
     for (const key of [this.#filled[0]!, ...this.#filled.splice(1)]) names.add(nameOf(key));
-    const keys = changedKeysOf(write);
-    return keys === 'all' || keys.some((key) => names.has(nameOf(key)));
+    return keys.some((key) => names.has(nameOf(key)));
   }
 }
 

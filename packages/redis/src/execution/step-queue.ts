@@ -1,5 +1,5 @@
 import { DcacheError, type Reply, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { isUnavailable } from '../syntax/errors.js';
 import { type JobHints, runJob } from './job-run.js';
 import { endWith, readAlone, readTogether } from './reads.js';
@@ -11,16 +11,32 @@ import { WriteRun, writeAlone } from './write-run.js';
 /** Maximum number of steps that wait. */
 const maxSteps = 256;
 
-/** The error of a write that would overtake one that has failed. */
+/** The error of a command behind one that has failed. A write would overtake it, and a read would wait for a leader again. */
 export const overtaking = (): DcacheError =>
   new DcacheError(
     'no-leader',
-    'an earlier write of this pipeline has failed, so this one was not run; send both again',
+    'the cluster was not available for an earlier command of this pipeline, so this one was not run; send both again',
   );
 
 /** Whether a step can change entries. */
 function mayWrite({ command, members }: Step): boolean {
   return members?.some(mayWrite) ?? (command.kind === 'write' || command.kind === 'change');
+}
+
+/** Whether a read would have to wait for a leader now. */
+export function lacksLeader(server: RespServer): boolean {
+  try {
+    return server.hasCache && server.cache.jobs?.leader === 'none' && !server.cache.findNow();
+  } catch {
+    // The read gets this error at once.
+    return false;
+  }
+}
+
+/** Whether a step has failed in such a way that the rest of its pipeline must fail, too. */
+function failsPipeline(step: Step): boolean {
+  const { error, owner } = step;
+  return error !== undefined && isUnavailable(error) && (mayWrite(step) || lacksLeader(owner.client.server));
 }
 
 /**
@@ -38,7 +54,7 @@ export class StepQueue {
   #singles = 0;
   /** Whether a part runs. */
   isRunning = false;
-  /** A write has failed because the cluster is not available. The connection resets this. */
+  /** A step has failed because the cluster is not available. The connection resets this. */
   hasFailed = false;
 
   /** `onPartEnd` is called when a part ends later than `runPart` returns. It must not throw. */
@@ -133,8 +149,8 @@ export class StepQueue {
     this.#steps = [];
     this.#bytes = 0;
     for (const step of steps) {
-      if (step.isDone) hasFailed ||= step.error !== undefined && isUnavailable(step.error) && mayWrite(step);
-      else if (hasFailed && mayWrite(step)) step.fail(overtaking());
+      if (step.isDone) hasFailed ||= failsPipeline(step);
+      else if (hasFailed && (mayWrite(step) || lacksLeader(step.owner.client.server))) step.fail(overtaking());
       else this.add(step);
     }
     this.hasFailed ||= hasFailed;

@@ -25,7 +25,7 @@ function visit({
   const found: Found = { value: new Uint8Array(valueBytes), revision: 1, expiresAtMs: 0, flags: 0 };
   const written: string[] = [];
   const results: (Reply | Error)[] = [];
-  const state = { missesReads: false };
+  const state = { missesReads: false, leader: 'self', isLocal: false };
   const confirm = (): Promise<void> => new Promise((resolve) => waiting.push(resolve));
   const cache = {
     submit: (command: SetCommand | TransactionCommand, receiver: WriteReceiver): void => {
@@ -45,9 +45,11 @@ function visit({
     store: { get: () => found },
     look: async <Result>(_: unknown, look: (find: Find) => Result): Promise<Result> => {
       await new Promise<void>((resolve) => waiting.push(resolve));
+      if (state.leader === 'none') throw new DcacheError('no-leader', 'nothing was done');
       return look(() => found);
     },
-    findNow: () => undefined,
+    findNow: () => (state.isLocal ? () => found : undefined),
+    jobs: state,
     views: () => views?.(),
     nowMs: () => 5,
     usage: { stats: () => ({ entries: 1 }) },
@@ -197,6 +199,36 @@ test('after a write has failed without a cluster, no write of its pipeline overt
   ]);
   await one.tell(setCommand('again'));
   assert.deepEqual(one.written, ['x', 'again'], 'the client knows of the failure now');
+});
+
+test('without a leader, a pipeline waits once, and then the rest of it fails', async () => {
+  for (const round of ['SET a x|STRLEN a|PING', 'STRLEN a|PING|SET a x', 'STRLEN a', 'WATCH a|STRLEN a']) {
+    const one = visit();
+    one.state.leader = 'none';
+    one.results.push(new DcacheError('no-leader', 'nothing was done'));
+    const commands = Array.from({ length: 1_000 }, () => round.split('|')).flat();
+    await one.tell(`${commands.join('\r\n')}\r\n`);
+    assert.equal(await one.answer(), 1);
+    const codes = (): string[] => one.said.match(/^\S+/gm) ?? [];
+    await until(`all commands of ${round} have a reply`, () => codes().length === commands.length);
+    assert.deepEqual(
+      codes(),
+      commands.map((command) => (command === 'PING' ? '+PONG' : '-CLUSTERDOWN')),
+    );
+    await one.tell('STRLEN a\r\n');
+    assert.equal(await one.answer(), 1, 'the next pipeline waits again');
+  }
+});
+
+test('behind a failed write, reads run if they need no leader, or if there is one again', async () => {
+  for (const state of [{ leader: 'none', isLocal: true }, { leader: 'other' }]) {
+    const one = visit();
+    Object.assign(one.state, state);
+    one.results.push(new DcacheError('no-leader', 'nothing was done'));
+    await one.tell('SET a x\r\nPING\r\nSTRLEN a\r\n');
+    while ((await one.answer()) > 0);
+    assert.match(one.said, /^-CLUSTERDOWN .*\r\n\+PONG\r\n:1\r\n$/);
+  }
 });
 
 test('a write behind PUBLISH waits until the other nodes have the message, but a read and another message do not', async () => {
