@@ -3,7 +3,8 @@
  * has accepted.
  *
  * Each folder imports only those before it: `node` (interfaces), `syntax` (arguments), `shared` (the state of all connections), `command`
- * (what a command is), `execution` (how it runs), `types`, `rdb`, `scripts` and `admin` (the commands), `connection` (sockets and replies).
+ * (what a command is), `execution` (how it runs), `types`, `rdb`, `scripts` and `admin` (the commands), `connection` (sockets and replies),
+ * `rest` (commands and replies as JSON).
  *
  * Read next: `command/command.ts`, `types/hashes.ts`, `connection/connection.ts` and `execution/step-queue.ts`.
  */
@@ -27,6 +28,10 @@ export type { RespCache, RespData, Transact } from './node/cache.js';
 export type { JobLink, RespRelay, SendResults } from './node/peers.js';
 export { dumpCollection, dumpString, latest } from './rdb/payload.js';
 export { fill } from './rdb/streams.js';
+export { encodeCommand, RestBatch, type Words } from './rest/batch.js';
+export { EventFormat, type Format, JsonFormat, RespFormat, TransactionFormat } from './rest/formats.js';
+export { readCommands } from './rest/json-commands.js';
+export { ReplyScanner } from './rest/reply-scanner.js';
 export { setDebugMode } from './scripts/debug/mode.js';
 export { isForScripts } from './scripts/evaluate.js';
 export { Accounting } from './shared/accounting.js';

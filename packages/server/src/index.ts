@@ -11,7 +11,7 @@
  * ```
  *
  * Read next: `server.ts` (the components of a node), `group/group.ts` (its replica of the cache), `group/router.ts`
- * (which node handles a request), `state/state-machine.ts` (the replicated state), `members/membership.ts` and
+ * (which node handles a request), `@dcache/state` (the replicated state), `members/membership.ts` and
  * `members/reconcile.ts` (the members of the cluster).
  */
 

@@ -76,7 +76,7 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
 }
 
 /** Reads frames from chunks of any size. Stores at most one frame. */
-export class FrameReader {
+export class SnapshotFrameReader {
   #held: Uint8Array = new Uint8Array(HEAD_BYTES + TAIL_BYTES);
   #length = 0;
   #at = 0;

@@ -14,10 +14,10 @@ import {
   EntryBit,
   FIELDS_VERSION,
   FrameKind,
-  FrameReader,
   MAGIC,
   POLICIES,
   readPayload,
+  SnapshotFrameReader,
 } from './snapshot-format.js';
 import type { DamageListener, StoreRestorer } from './types.js';
 
@@ -45,7 +45,7 @@ export class SnapshotReader implements StoreRestorer {
   readonly #local: Local;
   readonly #install: (engine: Engine) => void;
   readonly #onDamage: DamageListener | undefined;
-  readonly #frames: FrameReader = new FrameReader();
+  readonly #frames: SnapshotFrameReader = new SnapshotFrameReader();
   #engine: Engine | undefined;
   #entriesLeft = 0;
   #version = 0;

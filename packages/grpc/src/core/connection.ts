@@ -3,7 +3,7 @@ import { type ConnectionEvents, type ConnectionLimits, defaultConnectionLimits }
 import { ControlFrames } from './control-frames.js';
 import { Farewell } from './farewell.js';
 import { defaultTableBytes, defaultWindow, Flag, FrameType, maxStreamId, maxWindow, Setting, u32 } from './frame.js';
-import { FrameReader } from './frame-reader.js';
+import { Http2FrameReader } from './frame-reader.js';
 import { type BlockHead, HeaderBlocks } from './header-block.js';
 import { HeaderDecoder, type HeaderList } from './header-decoder.js';
 import type { FixedHeader } from './header-encoder.js';
@@ -26,7 +26,7 @@ export class Connection<Owner> {
   readonly #events: ConnectionEvents<Owner>;
   readonly #blocks: HeaderBlocks;
   readonly #decoder: HeaderDecoder;
-  readonly #reader: FrameReader;
+  readonly #reader: Http2FrameReader;
   readonly #sender: Sender<Owner>;
   readonly #streams = new StreamTable<Owner>();
   readonly #closed = new ClosedStreams();
@@ -49,7 +49,7 @@ export class Connection<Owner> {
       this.#onBlock(head, block, start, end),
     );
     this.#decoder = new HeaderDecoder(defaultTableBytes, this.#limits.maxListBytes);
-    this.#reader = new FrameReader((bytes, at, start, end) => {
+    this.#reader = new Http2FrameReader((bytes, at, start, end) => {
       this.#onFrame(bytes, at, start, end);
       // The handler may have closed the connection.
       return !this.#isClosed;

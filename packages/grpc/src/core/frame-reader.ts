@@ -11,7 +11,7 @@ export type OnFrame = (bytes: Uint8Array, at: number, start: number, end: number
  * Splits received data into frames, after the client preface (RFC 9113 §3.4, §4.1). A frame that is complete in one
  * chunk is not copied. Otherwise its parts are collected in a buffer of its size.
  */
-export class FrameReader {
+export class Http2FrameReader {
   readonly #onFrame: OnFrame;
   #prefaceBytes = 0;
   /** An incomplete frame, or an incomplete frame header. */

@@ -412,7 +412,7 @@ export interface RespServer extends Topology {
   readonly gets: GetFastPath;
   readonly scripts: Scripts;
   readonly time: ServerTime;
-  /** Lets the leader run a job: `jobs.ts`. */
+  /** Lets the leader run a job: `job-router.ts`. */
   readonly jobs: { run(job: Job): Promise<JobResult> };
   readonly subscriptions: Subscriptions;
   readonly messages: MessageOrder;

@@ -6,7 +6,7 @@ import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
 import type { RespClient, RespFaults, RespServer } from '../command/command.js';
-import { Jobs } from '../execution/jobs.js';
+import { JobRouter } from '../execution/job-router.js';
 import { receive } from '../execution/script-sharing.js';
 import { withAllowances } from '../node/allowance.js';
 import type { RespCache, RespData } from '../node/cache.js';
@@ -87,7 +87,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
       wasReady ||= options.status().isReady;
       return !wasReady;
     },
-    jobs: new Jobs(() => server, cache?.jobs, clock),
+    jobs: new JobRouter(() => server, cache?.jobs, clock),
     commandNamed: (name) => commands.named(name),
     accounting: new Accounting(options.metrics),
     unknownCommands: new UnknownCommands(options.metrics, options.logger),

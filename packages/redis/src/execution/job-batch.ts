@@ -29,7 +29,7 @@ const maxBytes = 524_288;
 const maxToldBytes = 32_768;
 
 /** What a job has done in a batch. */
-export interface JobRun {
+export interface BatchedJob {
   readonly queued: QueuedJob;
   readonly outcomes: StepOutcome[];
   /** For each outcome, the names of the keys that its step has written. */
@@ -75,7 +75,7 @@ export class JobBatch {
   jobs: readonly QueuedJob[];
   /** The keys whose waiting jobs this batch serves. After a failure, they must be served again. */
   readonly names: Set<string>;
-  runs: JobRun[] = [];
+  runs: BatchedJob[] = [];
   /** The keys whose waiting jobs have not all been served. */
   unserved: Set<string> = new Set();
   /** To be called when the writes are in the log. */
@@ -184,7 +184,7 @@ export class JobBatch {
   }
 
   /** Lets a command wait that has found nothing, unless its wait has ended. */
-  #parks({ queued, outcomes }: JobRun): boolean {
+  #parks({ queued, outcomes }: BatchedJob): boolean {
     const { steps, stop } = queued.job;
     const { args } = steps[0]!.commands[0]!;
     const command = commandOf(args, this.#server);
@@ -202,7 +202,7 @@ export class JobBatch {
     return guest !== undefined && guest.request.term !== this.#server.cache.jobs?.term;
   }
 
-  #take(run: JobRun): void {
+  #take(run: BatchedJob): void {
     run.queued.isTaken = true;
     this.runs.push(run);
   }
@@ -235,7 +235,7 @@ export class JobBatch {
   }
 
   /** Adds the outcome of a step. Returns false if the step has none. With `mayFindNothing`, an undefined reply is no step. */
-  #runStep(run: JobRun, work: () => RespReply, mayFindNothing = false): boolean {
+  #runStep(run: BatchedJob, work: () => RespReply, mayFindNothing = false): boolean {
     const { queued, outcomes } = run;
     const at = outcomes.length;
     if (this.#undone?.queued === queued && this.#undone.at === at) return this.#leaveOut(run, this.#undone);
@@ -274,7 +274,7 @@ export class JobBatch {
     throw startAgain;
   }
 
-  #leaveOut(run: JobRun, { error, neededBytes }: Undone): boolean {
+  #leaveOut(run: BatchedJob, { error, neededBytes }: Undone): boolean {
     run.neededBytes = neededBytes;
     if (error) run.outcomes.push(error);
     if (error) this.#ended(run, [], 0);
@@ -282,7 +282,7 @@ export class JobBatch {
     return error !== undefined;
   }
 
-  #ended(run: JobRun, names: readonly string[], replyBytes: number): void {
+  #ended(run: BatchedJob, names: readonly string[], replyBytes: number): void {
     const { clock, notifications } = this.#server;
     run.written.push(names);
     this.#replyBytes += replyBytes;
@@ -302,7 +302,7 @@ export class JobBatch {
   }
 }
 
-function newRun(queued: QueuedJob): JobRun {
+function newRun(queued: QueuedJob): BatchedJob {
   return {
     queued,
     outcomes: [],

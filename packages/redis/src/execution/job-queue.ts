@@ -12,7 +12,7 @@ import type { RespServer } from '../command/command.js';
 import type { Job } from '../command/job.js';
 import { checkRefused } from '../syntax/arguments.js';
 import { isOfOneWrite } from '../syntax/errors.js';
-import { JobBatch, type JobRun } from './job-batch.js';
+import { type BatchedJob, JobBatch } from './job-batch.js';
 import { ParkedJobs, type QueuedJob } from './parked-jobs.js';
 
 /** Maximum number of jobs in one transaction. */
@@ -87,7 +87,7 @@ export class JobQueue {
   }
 
   /** What a batch has not run is left for the next one. `before` are its runs of an earlier attempt. */
-  #keepRest(batch: JobBatch, before: readonly JobRun[]): void {
+  #keepRest(batch: JobBatch, before: readonly BatchedJob[]): void {
     const rest = batch.jobs.filter(({ isTaken, isParked }) => !isTaken && !isParked);
     batch.jobs = batch.jobs.filter(({ isTaken, isParked }) => isTaken && !isParked);
     if (rest.length > 0) this.#jobs = [...rest, ...this.#jobs];

@@ -2,7 +2,7 @@ import { RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
 import type { TrackedStep } from '../command/job.js';
 import { textOf } from '../syntax/arguments.js';
-import { runOn, runQueued, tracked } from './run.js';
+import { runOn, runQueued, tracked } from './invoke.js';
 
 /** Throws a `RespError` for a command that only a later version knows. */
 export function commandOf(args: Arguments, server: RespServer): RespCommand {

@@ -9,7 +9,7 @@ import { changeOf, put, remove } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
 import { commands } from '../connection/table.js';
 import { updateCommand } from '../types/strings.js';
-import { runOn } from './run.js';
+import { runOn } from './invoke.js';
 
 test('after a change of a part of a value, the log contains only this part', () => {
   const value = new Uint8Array(1_000_000);

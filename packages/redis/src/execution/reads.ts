@@ -7,8 +7,8 @@ import { Allowance, metered, replying } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { failureOf } from '../syntax/errors.js';
 import { entriesOf } from './entries.js';
+import { keyNamesOf, tracked } from './invoke.js';
 import { encodedIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
-import { keyNamesOf, tracked } from './run.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { maxAtOnce, type Step } from './step.js';
 

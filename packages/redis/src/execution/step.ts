@@ -3,7 +3,7 @@ import type { Arguments, Queued, RespClient, RespCommand, RespServer } from '../
 import type { ReplyRoom } from '../node/resources.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { checkWrite } from '../syntax/sizes.js';
-import type { Remember } from './run.js';
+import type { Remember } from './invoke.js';
 import { isShareable } from './single-write.js';
 
 /** A write with more arguments runs alone. */

@@ -2,9 +2,9 @@ import { CommandType, DcacheError, noReply, nullArray, RespError, type RespReply
 import type { WaitPlan } from '../command/command.js';
 import { type Job, JobStop } from '../command/job.js';
 import { bytesOf } from '../node/reply-bytes.js';
+import { tracked } from './invoke.js';
 import { freeBytes } from './job-run.js';
 import { countedEntries } from './reads.js';
-import { tracked } from './run.js';
 import type { Step } from './step.js';
 
 /** If the input of a client ends within this time after its command, the client has probably sent both together. In milliseconds. */

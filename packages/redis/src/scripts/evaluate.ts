@@ -2,7 +2,7 @@ import type { LuaHost, LuaSource, LuaWriter } from '@dcache/lua';
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { rightOf } from '../command/rights.js';
-import { runOn } from '../execution/run.js';
+import { runOn } from '../execution/invoke.js';
 import { briefly } from '../node/allowance.js';
 import type { FunctionFlag } from '../shared/function-libraries.js';
 import { writeReply, writeTypedReply } from '../shared/lua-values.js';

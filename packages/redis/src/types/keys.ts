@@ -17,8 +17,8 @@ import type { ScannedPage } from '@dcache/state';
 import { typeName } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { forEachKey } from '../command/each-key.js';
 import type { Steps } from '../command/item-replies.js';
-import { inSteps } from '../command/steps.js';
 import { checkRefused, integer, textOf, word } from '../syntax/arguments.js';
 import { never, timeOf } from '../syntax/expiry-arguments.js';
 import { checkPattern, matches } from '../syntax/glob.js';
@@ -60,7 +60,7 @@ function counting(name: string, summary: string): Definition {
     read: ([, ...keys], { find }) => keys.filter((key) => find(key) !== undefined).length,
     *runInSteps(args, { find }) {
       let count = 0;
-      yield* inSteps(args, (key) => {
+      yield* forEachKey(args, (key) => {
         if (find(key) !== undefined) count++;
       });
       return count;

@@ -25,7 +25,7 @@ import {
 import { nameOf } from '@dcache/state';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { inSteps } from '../command/steps.js';
+import { forEachKey } from '../command/each-key.js';
 import { checkRefused, count, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
 import { expiryOf, isExpiryWord, never } from '../syntax/expiry-arguments.js';
@@ -261,7 +261,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     read: ([, ...keys], { find }) => keys.map((key) => stringOf(find(key))),
     *runInSteps(args, { find }) {
       const values: RespReply[] = [];
-      yield* inSteps(args, (key) => values.push(stringOf(find(key))));
+      yield* forEachKey(args, (key) => values.push(stringOf(find(key))));
       return values;
     },
   },

@@ -16,7 +16,7 @@ import { LockingFlag } from './locking-flag.js';
 import { ownPrefix, revisionFrom } from './names.js';
 import { watchScript } from './scripts.js';
 import { checkShared, checkTransaction, runOnShards } from './shards.js';
-import { limited } from './size-limits.js';
+import { withinLimits } from './size-limits.js';
 import { type InDatabase, transactOn } from './transaction.js';
 import type { LaneKind } from './wire/connection.js';
 import { EngineError, type EngineReply, toReply } from './wire/reply.js';
@@ -77,7 +77,7 @@ export class EngineResp implements RespEngine {
   }
 
   #send(command: RespCommand, args: Arguments, client: EngineUser): Promise<EngineReply> {
-    const sent = limited(command, args, this.#limits);
+    const sent = withinLimits(command, args, this.#limits);
     const joined = runOnShards(this.#link, command, args);
     if (joined) return joined;
     const { kind, name } = command;
@@ -96,7 +96,7 @@ export class EngineResp implements RespEngine {
   async transact(queue: readonly Queued[], checks: readonly Check[], version: RespVersion): Promise<RespReply> {
     if (queue.length === 0 && checks.length === 0) return [];
     const commands = queue.map(({ command, args, database }) => ({
-      args: limited(
+      args: withinLimits(
         command,
         this.#lockingFlag.remove(command.name, withoutPrefixes(command, args, database)),
         this.#limits,

@@ -34,7 +34,7 @@ import { Chores } from './chores.js';
 import { JobRunner } from './job-runner.js';
 import { withMemberNames } from './member-names.js';
 import { MemoryReturn } from './memory-return.js';
-import { isMember } from './reader.js';
+import { isMember } from './replica-reader.js';
 import { Requests } from './requests.js';
 import { Router } from './router.js';
 import { skippingMachine } from './skipping-machine.js';

@@ -50,7 +50,7 @@ export class Requests extends RequestGate {
     );
   }
 
-  /** Calls `look` on one state of the store. See `Reader.look`. */
+  /** Calls `look` on one state of the store. See `ReplicaReader.look`. */
   look<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
     return this.counted(() => this.#router.reader.look(options, look));
   }
@@ -61,7 +61,7 @@ export class Requests extends RequestGate {
     return this.#router.reader.isLocal ? this.#router.reader.findLocal() : undefined;
   }
 
-  /** As `Reader.views`. Also undefined while requests are refused. */
+  /** As `ReplicaReader.views`. Also undefined while requests are refused. */
   views(level?: ReadLevel): FindView | Promise<FindView> | undefined {
     return this.state === 'open' ? this.#router.reader.views(level) : undefined;
   }

@@ -24,7 +24,7 @@ import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
 import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
 import { LeaderDeadline, type WaitLimit } from './leader-deadline.js';
-import { isMember, Reader, type ReplicaView } from './reader.js';
+import { isMember, ReplicaReader, type ReplicaView } from './replica-reader.js';
 import { WriteObservers } from './write-observers.js';
 
 export interface RouterOptions extends ReplicaView {
@@ -49,7 +49,7 @@ const writeOverheadBytes = 1_024;
  * write is sent again only if it is certainly not in the log, or if its session prevents that it is applied twice.
  */
 export class Router implements CommandHandler {
-  readonly reader: Reader;
+  readonly reader: ReplicaReader;
   readonly #parts: RouterOptions;
   readonly #session = new NodeSession();
   readonly #leaderDeadline: LeaderDeadline;
@@ -60,7 +60,7 @@ export class Router implements CommandHandler {
   constructor(parts: RouterOptions) {
     this.#parts = parts;
     this.#leaderDeadline = new LeaderDeadline(parts.log, parts.clock, parts.requestTimeoutMs);
-    this.reader = new Reader(parts, this.#leaderDeadline, (command, options) => this.write(command, options));
+    this.reader = new ReplicaReader(parts, this.#leaderDeadline, (command, options) => this.write(command, options));
     this.#observers = new WriteObservers(parts.stateMachine, () =>
       this.reader.look({ level: 'linearizable' }, () => {}),
     );

@@ -6,11 +6,11 @@ import { type ClientPort, makePort, type PortOptions } from '../api/port.js';
 import type { Group } from '../group/group.js';
 import type { NodeBasis } from '../node-basis.js';
 import type { PortStats } from '../observe/port-stats.js';
-import { IoThread } from './io-thread.js';
 import type { Order, RelayedClient, ThreadReport } from './messages.js';
 import { ReadGate } from './read-gate.js';
 import type { RelayedSocket } from './relayed-socket.js';
 import { Count, SharedState } from './shared-state.js';
+import { ThreadHandle } from './thread-handle.js';
 
 /** Interval at which the threads learn the time, in milliseconds. */
 const tellMs = 50;
@@ -33,7 +33,7 @@ export abstract class IoThreads implements ClientPort {
   /** Has a place for each I/O thread, then one for the clients of the main thread, and one for the gossip port. */
   protected readonly state: SharedState;
   /** The threads that run, by their places. */
-  protected readonly threads: Map<number, IoThread> = new Map();
+  protected readonly threads: Map<number, ThreadHandle> = new Map();
   /** Serves the connections of other nodes that have arrived on the gossip port. */
   readonly #peers: Mux;
   /** The last report of each thread that runs. */
@@ -138,11 +138,11 @@ export abstract class IoThreads implements ClientPort {
     this.#stopTelling = undefined;
   }
 
-  protected start(place: number): IoThread {
+  protected start(place: number): ThreadHandle {
     const { settings, sharing, group, metrics, port, grpc, clock, logger } = this.options;
     this.#tell();
     this.#stopTelling ??= clock.every(tellMs, () => this.#tell());
-    const thread = new IoThread({
+    const thread = new ThreadHandle({
       start: {
         settings,
         place,

@@ -143,8 +143,8 @@ export class GroupCommit {
   /** Like `append` for several commands, with a single promise. Resolves with all results in order. Never rejects. */
   appendAll(commands: readonly Command[]): Promise<readonly Settled[]> {
     return new Promise((resolve) => {
-      const group = new Group(commands.length, resolve);
-      for (let i = 0; i < commands.length; i++) this.add(new Member(commands[i]!, group, i));
+      const group = new WriteBundle(commands.length, resolve);
+      for (let i = 0; i < commands.length; i++) this.add(new BundledWrite(commands[i]!, group, i));
     });
   }
 
@@ -309,7 +309,7 @@ class Admitted implements WaitingWrite {
 }
 
 /** Collects the results of several commands. */
-class Group {
+class WriteBundle {
   readonly #settled: Settled[];
   readonly #resolve: (settled: readonly Settled[]) => void;
   #left: number;
@@ -328,13 +328,13 @@ class Group {
 }
 
 /** One of these commands. */
-class Member implements WaitingWrite {
+class BundledWrite implements WaitingWrite {
   readonly command: Command;
   readonly bytes: number;
-  readonly #group: Group;
+  readonly #group: WriteBundle;
   readonly #at: number;
 
-  constructor(command: Command, group: Group, at: number) {
+  constructor(command: Command, group: WriteBundle, at: number) {
     this.command = command;
     this.bytes = commandBytes(command);
     this.#group = group;

@@ -1,7 +1,7 @@
 import { open, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { ResolvedOptions } from '../settings/options.js';
-import { mayHaveNeighbours } from './local-gossip.js';
+import { mayHaveNeighbours } from './neighbours.js';
 
 /**
  * Deletes the file of `--first-start-file`, and returns whether it existed. The file states that there is no cluster yet. This is

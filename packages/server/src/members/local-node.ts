@@ -15,8 +15,8 @@ import { isMet, isToFound } from './founding.js';
 import { beginFounding, isFoundingUnfinished } from './founding-file.js';
 import { makeGossip } from './gossip.js';
 import { Joiner } from './joiner.js';
-import { mayHaveNeighbours } from './local-gossip.js';
 import { memberTags } from './membership.js';
+import { mayHaveNeighbours } from './neighbours.js';
 import { PoolMerger } from './pool-merger.js';
 
 export interface LocalNodeOptions extends Omit<NodeBasis, 'limits' | 'tracing' | 'metrics'> {

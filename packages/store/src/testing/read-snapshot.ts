@@ -1,5 +1,5 @@
 import { fromUtf8 } from '@dcache/base';
-import { EntryBit, FrameKind, FrameReader, POLICIES, readPayload } from '../snapshot-format.js';
+import { EntryBit, FrameKind, POLICIES, readPayload, SnapshotFrameReader } from '../snapshot-format.js';
 
 /** An entry in a snapshot. */
 interface SnapshotEntry {
@@ -24,7 +24,7 @@ export interface SnapshotContent {
 
 /** Parses a snapshot without the code of the store, so that tests can check the order and the bits of entries. */
 export function readSnapshot(chunks: Iterable<Uint8Array>): SnapshotContent {
-  const frames = new FrameReader();
+  const frames = new SnapshotFrameReader();
   const content = { eviction: '', maxBytes: 0, nowMs: 0, entries: [] as SnapshotEntry[], ghosts: 0, stateHash: '' };
   let received = 0;
   for (const chunk of chunks)

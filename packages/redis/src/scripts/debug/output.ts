@@ -27,7 +27,7 @@ export class View {
 }
 
 /** The lines that answer one command of the debugger. Texts have one character for each byte. */
-export class Output {
+export class DebugOutput {
   readonly #view: View;
   readonly #lines: RespSimple[] = [];
   #bytes = 0;

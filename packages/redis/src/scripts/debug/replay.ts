@@ -9,7 +9,7 @@ import { failureOf } from '../../syntax/errors.js';
 import { mayCall } from '../acl-check.js';
 import { answer, call, type Evaluated, type Table } from '../evaluate.js';
 import { inspector } from './inspector.js';
-import { Output, type View } from './output.js';
+import { DebugOutput, type View } from './output.js';
 import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
 
 /** A script that is debugged. */
@@ -35,7 +35,7 @@ export class Replay implements LuaHost, LuaDebugger {
   readonly debugger: LuaDebugger = this;
   readonly source: Uint8Array = inspector;
   readonly seed: number;
-  readonly output: Output;
+  readonly output: DebugOutput;
   /** The calls of the live part, and their memory. */
   readonly calls: RecordedCall[] = [];
   bytes = 0;
@@ -68,7 +68,7 @@ export class Replay implements LuaHost, LuaDebugger {
     this.#selected = { database: debugged.database };
     this.#isLive = debugged.recording.position === 0;
     this.seed = debugged.recording.seed;
-    this.output = new Output(debugged.view);
+    this.output = new DebugOutput(debugged.view);
   }
 
   /** Throws as `Scripts.run` does. */

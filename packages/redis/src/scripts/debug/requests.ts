@@ -1,6 +1,6 @@
 import { nameOf } from '@dcache/state';
 import type { Arguments } from '../../command/command.js';
-import type { Output, View } from './output.js';
+import type { DebugOutput, View } from './output.js';
 import type { Goal } from './replay.js';
 
 /** The number of lines that `list` shows before and after a line. */
@@ -32,7 +32,12 @@ const names = 'step next continue list whole print break trace eval redis maxlen
  * Interprets a command of the debugger. If the script need not run for it, adds the answer to `output` and returns undefined.
  * `current` is the line at which the script has stopped.
  */
-export function interpret(args: Arguments, view: View, current: number, output: Output): Goal | 'abort' | undefined {
+export function interpret(
+  args: Arguments,
+  view: View,
+  current: number,
+  output: DebugOutput,
+): Goal | 'abort' | undefined {
   const [given = '', ...words] = args.map(nameOf);
   const name = names.find((one) => [one, one[0]].includes(given.toLowerCase()));
   const request = (...parts: readonly string[]): Arguments => parts.map((part) => Buffer.from(part, 'latin1'));
@@ -74,13 +79,13 @@ export function interpret(args: Arguments, view: View, current: number, output: 
   return undefined;
 }
 
-function listBreakpoints({ breakpoints }: View, current: number, output: Output): void {
+function listBreakpoints({ breakpoints }: View, current: number, output: DebugOutput): void {
   const { size } = breakpoints;
   output.add(size === 0 ? "No breakpoints set. Use 'b <line>' to add one." : `${size} breakpoints set:`);
   for (const line of breakpoints) output.addSource(line, 0, current);
 }
 
-function changeBreakpoint(word: string, { breakpoints, lines }: View, current: number, output: Output): void {
+function changeBreakpoint(word: string, { breakpoints, lines }: View, current: number, output: DebugOutput): void {
   const line = Number(word);
   if (!/^-?\d+$/.test(word)) output.add(`Invalid argument:'${word}'`);
   else if (line < 0)

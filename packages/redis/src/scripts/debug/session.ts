@@ -14,7 +14,7 @@ import { bytesOf } from '../../node/reply-bytes.js';
 import { checkRefused } from '../../syntax/arguments.js';
 import { toError } from '../../syntax/errors.js';
 import { keyCount, permissions, type Table } from '../evaluate.js';
-import { Output, View } from './output.js';
+import { DebugOutput, View } from './output.js';
 import { applyWrites, Recording } from './recording.js';
 import { type Debugged, type Goal, Replay } from './replay.js';
 import { interpret } from './requests.js';
@@ -73,7 +73,7 @@ export class DebugSession {
   execute(args: Arguments): Promise<RespReply> {
     return this.#answer(async () => {
       const { script, recording, view } = this.#debugged!;
-      const output = new Output(view);
+      const output = new DebugOutput(view);
       const goal = interpret(args, view, recording.line, output);
       if (goal === undefined) return output.toReply();
       if (goal !== 'abort') return typeof goal === 'string' ? this.#advance(goal) : this.#inspect(goal);
@@ -89,13 +89,13 @@ export class DebugSession {
     const reply = await room
       .nextTurn()
       .then(run)
-      .catch((error) => this.#end(new Output(new View(new Uint8Array())), toError(error)));
+      .catch((error) => this.#end(new DebugOutput(new View(new Uint8Array())), toError(error)));
     room.hold(bytesOf(reply));
     return reply;
   }
 
   /** As in Redis, the reply of the script follows the last lines, and the connection ends. */
-  #end(output: Output, reply: RespReply): RespReply {
+  #end(output: DebugOutput, reply: RespReply): RespReply {
     this.#client.end();
     this.close();
     return new RespReplies([output.toReply('<endsession>'), reply]);

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { systemClock } from '@dcache/base';
+import { EventFormat, type Format } from '@dcache/redis';
 import type { AnswerHeaders, HttpExchange } from '../http/exchange.js';
-import { EventFormat, type Format } from './formats.js';
 
 /**
  * A longer body is sent while it is created, and its connection closes after it. In characters. A shorter beginning is not counted

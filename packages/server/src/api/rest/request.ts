@@ -1,8 +1,6 @@
 import { DcacheError, decodeKey, type HttpHeaders } from '@dcache/protocol/commands';
+import type { Words } from '@dcache/redis';
 import { restMethods, restPath } from '../http/internal.js';
-
-/** The name and the arguments of a command, with one character for each byte. */
-export type Words = readonly string[];
 
 /** What the line and the headers of a request under `/-/redis` ask for. */
 export interface RestRequest {

@@ -1,16 +1,24 @@
 import type { Socket } from 'node:net';
 import { DcacheError, type Limits } from '@dcache/protocol/commands';
+import type { Words } from '@dcache/redis';
+import {
+  EventFormat,
+  encodeCommand,
+  type Format,
+  JsonFormat,
+  ReplyScanner,
+  RespFormat,
+  RestBatch,
+  readCommands,
+  TransactionFormat,
+} from '@dcache/redis';
 import type { Authorize } from '../access.js';
 import type { ClientResources } from '../client-resources.js';
 import type { HttpExchange } from '../http/exchange.js';
 import { checkCommandOrigin } from '../http/origin.js';
 import { answerError, RestAnswer } from './answer.js';
-import { Batch, encodeCommand } from './batch.js';
-import { EventFormat, type Format, JsonFormat, RespFormat, TransactionFormat } from './formats.js';
 import { InnerSocket } from './inner-socket.js';
-import { readCommands } from './json-commands.js';
-import { ReplyScanner } from './reply-scanner.js';
-import { parseRestRequest, type RestRequest, type Words } from './request.js';
+import { parseRestRequest, type RestRequest } from './request.js';
 
 export interface RestApiOptions {
   /** Serves a Redis client. */
@@ -47,7 +55,7 @@ export class RestApi {
     const { kind, words, options, format } = request;
     if (kind === 'events')
       return this.#run(exchange, request, encodeCommand([...words, ...options]), new EventFormat());
-    const batch = new Batch();
+    const batch = new RestBatch();
     const isMany = kind === 'pipeline' || kind === 'multi-exec';
     if (kind === 'path') batch.add([...words, ...valueIn(body, method, words), ...options]);
     else for (const _ of readCommands(body, isMany, (one) => batch.add(one))) await exchange.room.nextTurn();

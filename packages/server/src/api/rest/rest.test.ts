@@ -3,14 +3,12 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
+import type { Words } from '@dcache/redis';
+import { JsonFormat, ReplyScanner, readCommands } from '@dcache/redis';
 import { eventually } from '@dcache/testing';
 import { startRedis, type TestRedis } from '../../solo/testing.js';
 import { ClientResources } from '../client-resources.js';
-import { JsonFormat } from './formats.js';
 import { InnerSocket } from './inner-socket.js';
-import { readCommands } from './json-commands.js';
-import { ReplyScanner } from './reply-scanner.js';
-import type { Words } from './request.js';
 
 let open: TestRedis;
 let locked: TestRedis;

@@ -25,7 +25,7 @@ import { ThreadCall } from './relayed-call.js';
 import { RelayedSocket } from './relayed-socket.js';
 import { decodeWrites, encodeOutcomes } from './write-codec.js';
 
-export interface IoThreadOptions {
+export interface ThreadHandleOptions {
   readonly start: Omit<ThreadStart, 'store' | 'storePort'>;
   readonly sharing: StoreSharing;
   readonly requests: Pick<Requests, 'submit' | 'readMany'>;
@@ -43,8 +43,8 @@ export interface IoThreadOptions {
 }
 
 /** The main thread's end of one I/O thread. */
-export class IoThread {
-  readonly #options: IoThreadOptions;
+export class ThreadHandle {
+  readonly #options: ThreadHandleOptions;
   readonly #worker: Worker;
   readonly #storePort: MessagePort;
   readonly #outbox: Outbox<ToThread>;
@@ -59,7 +59,7 @@ export class IoThread {
   #reported: (() => void)[] = [];
   #hasEnded = false;
 
-  constructor(options: IoThreadOptions) {
+  constructor(options: ThreadHandleOptions) {
     this.#options = options;
     const { port1, port2 } = new MessageChannel();
     this.#storePort = port1;

@@ -31,7 +31,7 @@ export interface ReplicaView {
 const disagreementMs = 1_000;
 
 /** Reads this node's store after the read barrier of the consistency level. */
-export class Reader {
+export class ReplicaReader {
   readonly #parts: ReplicaView;
   readonly #leaderDeadline: LeaderDeadline;
   readonly #write: (command: Command, options: RequestOptions) => Promise<Reply>;

@@ -4,7 +4,7 @@ import type { Arguments } from './command.js';
 const stepKeys = 256;
 
 /** Calls `run` for each argument after the name of the command, and yields regularly. */
-export function* inSteps(args: Arguments, run: (key: Uint8Array) => void): Generator<undefined, void> {
+export function* forEachKey(args: Arguments, run: (key: Uint8Array) => void): Generator<undefined, void> {
   // Copying a million arguments would take as long as several steps.
   for (let at = 1; at < args.length; at++) {
     run(args[at]!);

@@ -1,5 +1,5 @@
 import { DcacheError } from '@dcache/protocol/commands';
-import type { Words } from './request.js';
+import type { Words } from './batch.js';
 
 /** Limits for one request. */
 const maxCommands = 100_000;

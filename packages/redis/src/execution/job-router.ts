@@ -5,9 +5,9 @@ import type { Job } from '../command/job.js';
 import type { JobLink } from '../node/peers.js';
 import { EarlierLeader } from './earlier-leader.js';
 import { GuestJobs } from './guest-jobs.js';
+import { keyNamesOf } from './invoke.js';
 import { JobQueue, notRun } from './job-queue.js';
 import { commandOf } from './job-step.js';
-import { keyNamesOf } from './run.js';
 import { SentJobs } from './sent-jobs.js';
 
 /** A job that was away for this time has had a leader, in milliseconds. */
@@ -20,7 +20,7 @@ function hasRun(result: JobResult | DcacheError): boolean {
 }
 
 /** Brings the jobs of this node to the leader, and runs those of all nodes if this node leads. */
-export class Jobs {
+export class JobRouter {
   readonly #server: () => RespServer;
   readonly #queue: JobQueue;
   readonly #earlier: EarlierLeader;

@@ -1,5 +1,5 @@
 import { StringDecoder } from 'node:string_decoder';
-import type { Batch } from './batch.js';
+import type { RestBatch } from './batch.js';
 import type { ReplyVisitor } from './reply-scanner.js';
 
 /** Turns replies into the body of an answer, while they arrive. */
@@ -13,7 +13,8 @@ export interface Format extends ReplyVisitor {
   readonly isDone: boolean;
 }
 
-export function fromLatin1(line: string): string {
+/** The text of a line that has one character for each byte. */
+function decodeUtf8(line: string): string {
   return Buffer.from(line, 'latin1').toString();
 }
 
@@ -24,7 +25,7 @@ export class JsonFormat implements Format {
   text = '';
   error: string | undefined;
   isDone = false;
-  readonly #batch: Pick<Batch, 'count' | 'refusals'>;
+  readonly #batch: Pick<RestBatch, 'count' | 'refusals'>;
   readonly #isMany: boolean;
   readonly #isBase64: boolean;
   readonly #decoder: StringDecoder;
@@ -33,7 +34,7 @@ export class JsonFormat implements Format {
   #isFirst = true;
   #results = 0;
 
-  constructor(batch: Pick<Batch, 'count' | 'refusals'>, isMany: boolean, isBase64: boolean) {
+  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isMany: boolean, isBase64: boolean) {
     this.#batch = batch;
     this.#isMany = isMany;
     this.#isBase64 = isBase64;
@@ -45,7 +46,7 @@ export class JsonFormat implements Format {
   open(kind: string, line: string, depth: number): void {
     if (!this.#isFirst) this.text += ',';
     if (kind === '-') {
-      this.#addError(fromLatin1(line), depth);
+      this.#addError(decodeUtf8(line), depth);
       this.#closers.push('');
       return;
     }
@@ -105,14 +106,14 @@ export class TransactionFormat extends JsonFormat {
   /** The error of the first command that was not queued. It says more than EXECABORT. */
   #cause: string | undefined;
 
-  constructor(batch: Pick<Batch, 'count' | 'refusals'>, isBase64: boolean) {
+  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBase64: boolean) {
     super(batch, true, isBase64);
     this.#queued = batch.count;
   }
 
   override open(kind: string, line: string, depth: number): void {
     if (depth > 0) super.open(kind, line, depth - 1);
-    else if (kind === '-') this.#cause ??= fromLatin1(line);
+    else if (kind === '-') this.#cause ??= decodeUtf8(line);
   }
 
   override close(depth: number): void {
@@ -129,11 +130,11 @@ export class RespFormat implements Format {
   readonly contentType = 'application/octet-stream';
   readonly encoding = 'latin1';
   text = '';
-  readonly #batch: Pick<Batch, 'count' | 'refusals'>;
+  readonly #batch: Pick<RestBatch, 'count' | 'refusals'>;
   #isBulk = false;
   #replies = 0;
 
-  constructor(batch: Pick<Batch, 'count' | 'refusals'>) {
+  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>) {
     this.#batch = batch;
     this.#skipRefused();
   }
@@ -178,7 +179,7 @@ export class EventFormat implements Format {
   }
 
   open(kind: string, line: string): void {
-    if (kind === '-') this.error = fromLatin1(line);
+    if (kind === '-') this.error = decodeUtf8(line);
     else if (kind === '$') this.#elements.push('');
     else if (kind !== '*') this.#elements.push(line === 'OK' ? '"OK"' : line);
   }

@@ -1,5 +1,7 @@
-import { commands } from '@dcache/redis';
-import type { Words } from './request.js';
+import { commands } from '../connection/table.js';
+
+/** The name and the arguments of a command, with one character for each byte. */
+export type Words = readonly string[];
 
 const needsConnection = 'it changes a connection, which HTTP does not keep; use a Redis client';
 const because = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
@@ -54,7 +56,7 @@ export function encodeCommand(words: Words): string {
 }
 
 /** The commands of one request. */
-export class Batch {
+export class RestBatch {
   /** The commands that may run, in RESP. */
   text = '';
   /** The number of all commands. */
