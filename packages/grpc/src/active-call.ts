@@ -1,18 +1,27 @@
 import type { Share, SharedBudget } from '@dcache/base';
 import { StreamCall, UnaryCall } from './call.js';
-import { cutOff, faultStatus, secondMessage, tooLate, unfinished } from './call-faults.js';
+import {
+  cutOff,
+  faultStatus,
+  handlerThrew,
+  secondMessage,
+  tooLate,
+  undecodable,
+  unencodable,
+  unfinished,
+} from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
+import { sendMessage, sendStatus } from './call-response.js';
 import { decompress, maxUnpackedBytes } from './compression.js';
 import { u32 } from './core/frame.js';
-import type { FixedHeader } from './core/header-encoder.js';
-import type { Stream, Trailers } from './core/stream.js';
+import type { Stream } from './core/stream.js';
 import { afterDueTimers, type Dated } from './deadlines.js';
 import { type Message, MessageReader } from './message-reader.js';
 import type { CallMetadata } from './metadata.js';
 import { RequestStream, type RequestStreamHost } from './request-stream.js';
 import { type Postponed, ResponsePostponed } from './response-budget.js';
 import type { Route } from './service.js';
-import { Status, type StatusError } from './status.js';
+import type { StatusError } from './status.js';
 
 /**
  * The initial flow control window of a stream, in bytes. It is that of RFC 9113 §6.9.2, which clients use before our
@@ -22,13 +31,6 @@ export const initialWindow = 65_535;
 
 /** Additional window of a stream of requests, whose handler takes one after the other. In bytes. */
 const streamWindow = 983_040;
-
-const okStatus: FixedHeader = { name: 'grpc-status', value: '0' };
-
-const okTrailers: Trailers = { fixed: [okStatus], others: [] };
-
-/** The prefix of the current message: not compressed, and its length (gRPC over HTTP/2, "Length-Prefixed-Message"). */
-const prefix = new Uint8Array(5);
 
 /** One call, from its headers to its status. It decodes the messages, calls the handler and sends the response. */
 export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamHost {
@@ -193,7 +195,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
       if (this.#isOver || unary.cancelled) return;
       // As for a cancelled call, the handler counts towards the limit until it answers. Its answer is ignored.
       unary.cancelled = true;
-      this.#host.connection.respond(this.#stream, 200, this.#host.sharedHeaders.grpc, this.#failure(unfinished), true);
+      sendStatus(this.#host, this.#stream, this.#failure(unfinished), false);
     });
   }
 
@@ -209,29 +211,15 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
 
   send(message: Buffer): boolean {
     if (this.#isOver) return true;
-    const { connection } = this.#host;
-    if (!this.#hasAnswered) {
-      this.#hasAnswered = true;
-      connection.respond(this.#stream, 200, this.#host.sharedHeaders.grpc, [], false);
-    }
-    const { length } = message;
-    prefix[1] = length >>> 24;
-    prefix[2] = length >>> 16;
-    prefix[3] = length >>> 8;
-    prefix[4] = length;
-    return connection.sendPrefixed(this.#stream, prefix, message) && !this.#host.waitsForDrain(this);
+    const isFirst = !this.#hasAnswered;
+    this.#hasAnswered = true;
+    return sendMessage(this.#host, this.#stream, message, isFirst) && !this.#host.waitsForDrain(this);
   }
 
   end(error: StatusError | undefined): void {
     if (this.#isOver) return;
     this.#over();
-    const { connection } = this.#host;
-    const others = error ? this.#failure(error) : [];
-    if (this.#hasAnswered) connection.end(this.#stream, error ? { fixed: [], others } : okTrailers);
-    else {
-      const { grpc } = this.#host.sharedHeaders;
-      connection.respond(this.#stream, 200, error ? grpc : [...grpc, okStatus], others, true);
-    }
+    sendStatus(this.#host, this.#stream, error && this.#failure(error), this.#hasAnswered);
   }
 
   #failure(error: StatusError): readonly string[] {
@@ -367,11 +355,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     try {
       return this.#route.method.requestDeserialize(bytes) as unknown;
     } catch (error) {
-      this.fail({
-        code: Status.internal,
-        fault: 'bad-request',
-        details: `the request is not a valid message of this method: ${(error as Error).message}`,
-      });
+      this.fail(undecodable(error as Error));
       return undefined;
     }
   }
@@ -389,11 +373,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
     try {
       bytes = method.responseSerialize(response);
     } catch (thrown) {
-      this.end({
-        code: Status.internal,
-        fault: 'handler-failed',
-        details: `the response could not be encoded: ${(thrown as Error).message}`,
-      });
+      this.end(unencodable(thrown as Error));
       return true;
     }
     answers.learn(bytes.length);
@@ -424,11 +404,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
   }
 
   #handlerThrew(error: unknown): void {
-    this.end({
-      code: Status.unknown,
-      fault: 'handler-failed',
-      details: `the handler failed: ${(error as Error).message}`,
-    });
+    this.end(handlerThrew(error as Error));
     this.#host.handlerFailed(error, this.#route.method.path);
   }
 

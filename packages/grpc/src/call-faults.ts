@@ -1,7 +1,7 @@
 import type { BodyFault } from './message-reader.js';
 import { Status, type StatusError } from './status.js';
 
-// The errors of calls whose request or deadline is at fault.
+// The errors of calls whose request, deadline or handler is at fault.
 
 /** The deadline passed before the handler was called. */
 export const tooLate: StatusError = {
@@ -28,6 +28,19 @@ export const cutOff: StatusError = {
   fault: 'bad-request',
   details: 'the call ended in the middle of a message',
 };
+
+export function undecodable({ message }: Error): StatusError {
+  const details = `the request is not a valid message of this method: ${message}`;
+  return { code: Status.internal, fault: 'bad-request', details };
+}
+
+export function unencodable({ message }: Error): StatusError {
+  return { code: Status.internal, fault: 'handler-failed', details: `the response could not be encoded: ${message}` };
+}
+
+export function handlerThrew({ message }: Error): StatusError {
+  return { code: Status.unknown, fault: 'handler-failed', details: `the handler failed: ${message}` };
+}
 
 /** The error for a body that cannot be read. */
 export function faultStatus(fault: BodyFault, maxBytes: number): StatusError {

@@ -1,0 +1,33 @@
+/** The response of a call on the wire: headers, messages and the status (gRPC over HTTP/2, "Responses"). */
+import type { CallHost, StreamOwner } from './call-host.js';
+import type { FixedHeader } from './core/header-encoder.js';
+import type { Stream, Trailers } from './core/stream.js';
+
+const okStatus: FixedHeader = { name: 'grpc-status', value: '0' };
+
+const okTrailers: Trailers = { fixed: [okStatus], others: [] };
+
+/** The prefix of the current message: not compressed, and its length ("Length-Prefixed-Message"). */
+const prefix = new Uint8Array(5);
+
+/** Sends a message, and before the first one the headers. Returns false if the sender should wait. */
+export function sendMessage(host: CallHost, stream: Stream<StreamOwner>, message: Buffer, isFirst: boolean): boolean {
+  if (isFirst) host.connection.respond(stream, 200, host.sharedHeaders.grpc, [], false);
+  const { length } = message;
+  prefix[1] = length >>> 24;
+  prefix[2] = length >>> 16;
+  prefix[3] = length >>> 8;
+  prefix[4] = length;
+  return host.connection.sendPrefixed(stream, prefix, message);
+}
+
+/** Ends the response. `failure` are the headers of an error. Without an earlier message, the status is in the only headers. */
+export function sendStatus(
+  { connection, sharedHeaders: { grpc } }: CallHost,
+  stream: Stream<StreamOwner>,
+  failure: readonly string[] | undefined,
+  hasMessage: boolean,
+): void {
+  if (hasMessage) connection.end(stream, failure ? { fixed: [], others: failure } : okTrailers);
+  else connection.respond(stream, 200, failure ? grpc : [...grpc, okStatus], failure ?? [], true);
+}
