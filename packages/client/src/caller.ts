@@ -108,7 +108,7 @@ export class Caller {
     const { signal, deadlineMs } = limit;
     const tried = new Set<Link>();
     /** The last failure of each server that could not be reached. */
-    const nobodies = new Map<Link, Failure>();
+    const unreached = new Map<Link, Failure>();
     let isLeaderless = false;
     let mayBeApplied = false;
     let waitMs = firstWaitMs;
@@ -134,15 +134,15 @@ export class Caller {
         if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
         // The time of a failed connection does not predict the response time of another server.
-        const tookMs = failure.isNobody ? 0 : performance.now() - beganMs;
-        if (!signal?.aborted && !this.isClosed) this.#hasHeard ||= !failure.isNobody;
-        if (failure.isNobody) nobodies.set(link, failure);
+        const tookMs = failure.isUnreached ? 0 : performance.now() - beganMs;
+        if (!signal?.aborted && !this.isClosed) this.#hasHeard ||= !failure.isUnreached;
+        if (failure.isUnreached) unreached.set(link, failure);
         const isInDoubt = repeat === 'once' && failure.kind === 'unknown';
         if (!this.#hasHeard && !isInDoubt && !signal?.aborted && !this.isClosed) {
           // If only a change of the configuration can help, fail at once.
-          const isHopeless = !this.#topology.hasOther(new Set(nobodies.keys())) && isLasting(nobodies);
+          const isHopeless = !this.#topology.hasOther(new Set(unreached.keys())) && isLasting(unreached);
           const isAllTried = !this.#topology.hasOther(tried) && performance.now() - startMs >= firstContactMs;
-          if (isHopeless || isAllTried) throw this.#nobody(nobodies, failure);
+          if (isHopeless || isAllTried) throw this.#noServer(unreached, failure);
         }
         isLeaderless ||= failure.error.reason === 'no-leader';
         if (repeat === 'prepare')
@@ -311,7 +311,7 @@ export class Caller {
         return;
       } catch (error) {
         if (!(error instanceof AttemptError)) throw error;
-        if (!this.isClosed) this.#hasHeard ||= !error.failure.isNobody;
+        if (!this.isClosed) this.#hasHeard ||= !error.failure.isUnreached;
       }
     }
   }
@@ -333,10 +333,10 @@ export class Caller {
   }
 
   /** The error if no server can be reached. Fails early, because the address is probably wrong or no server runs. */
-  #nobody(nobodies: ReadonlyMap<Link, Failure>, last: Failure): ClientError {
+  #noServer(unreached: ReadonlyMap<Link, Failure>, last: Failure): ClientError {
     const { addresses } = this.#options;
     // Prefer an error that persists until the configuration is changed.
-    const told = [...nobodies.values()].find((one) => one.fault?.isLasting) ?? last;
+    const told = [...unreached.values()].find((one) => one.fault?.isLasting) ?? last;
     const { error, fault } = told;
     if (fault?.isLasting && addresses.length === 1) return error;
     const why = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;

@@ -30,8 +30,8 @@ test('a call counts as not done only if the library says that it was not sent', 
 test('a response that no gRPC server would send has the reason not-grpc, but temporary errors of a proxy do not', () => {
   const reason = (details: string, code = status.INTERNAL, contentType?: string): unknown[] => {
     const error = { code, details, metadata: new Metadata() } as ServiceError;
-    const { kind, isNobody, fault } = toFailure(error, 'h:1', undefined, contentType);
-    return [kind, isNobody ?? false, fault?.reason, fault?.isLasting];
+    const { kind, isUnreached, fault } = toFailure(error, 'h:1', undefined, contentType);
+    return [kind, isUnreached ?? false, fault?.reason, fault?.isLasting];
   };
   assert.deepEqual(reason('Received HTTP status code 404', status.UNIMPLEMENTED), ['undone', true, 'not-grpc', true]);
   assert.deepEqual(reason('Received HTTP status code 401', status.UNAUTHENTICATED), ['undone', true, 'not-grpc', true]);

@@ -53,7 +53,7 @@ export interface Failure {
   /** The server cannot be reached or does not answer. Prefer other servers for some time. */
   readonly isLinkDown: boolean;
   /** Whether there was no connection at all. */
-  readonly isNobody?: boolean;
+  readonly isUnreached?: boolean;
   /** Why there was no connection, if it is known. */
   readonly fault?: ConnectFault | undefined;
 }
@@ -143,7 +143,7 @@ export function noConnection(
 ): Failure {
   const message = fault ? `${address} ${fault.text}` : `${address}: no connection could be made`;
   const error = new ClientError('unavailable', message, { cause, reason: fault?.reason });
-  return { kind, isLinkDown: true, isNobody: true, fault, error };
+  return { kind, isLinkDown: true, isUnreached: true, fault, error };
 }
 
 function fromServer(code: ErrorCode, error: ServiceError, address: string): Failure {

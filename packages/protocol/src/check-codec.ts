@@ -1,5 +1,5 @@
 import { type ByteReader, BytesError, type ByteWriter, Copies, copyBytes } from '@dcache/base';
-import { type Check, type Condition, ConditionType } from './command.js';
+import { type Check, type Condition, ConditionType, ifAbsent } from './command.js';
 
 /*
  * The checks of a transaction:
@@ -14,7 +14,6 @@ import { type Check, type Condition, ConditionType } from './command.js';
 
 const maxSharedBytes = 255;
 const noKey = new Uint8Array();
-const absent: Condition = { type: ConditionType.absent, revision: 0 };
 
 export function writeCondition(writer: ByteWriter, { type, revision }: Condition): void {
   writer.u8(checkedConditionType(type)).varint(revision);
@@ -23,7 +22,7 @@ export function writeCondition(writer: ByteWriter, { type, revision }: Condition
 export function readCondition(reader: ByteReader): Condition {
   const type = checkedConditionType(reader.u8());
   const revision = reader.varint();
-  return type === ConditionType.absent && revision === 0 ? absent : { type, revision };
+  return type === ConditionType.absent && revision === 0 ? ifAbsent : { type, revision };
 }
 
 function checkedConditionType(type: number): ConditionType {

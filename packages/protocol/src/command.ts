@@ -48,6 +48,9 @@ export interface Condition {
   readonly revision: number;
 }
 
+export const ifAbsent: Condition = { type: ConditionType.absent, revision: 0 };
+export const ifPresent: Condition = { type: ConditionType.present, revision: 0 };
+
 /**
  * Identifies a write of a client, so that a repeated one is applied once. (Thesis §6.3) A client can have several
  * writes in progress. `lowestUnanswered` tells which replies are no longer needed.

@@ -29,6 +29,8 @@ export {
   type Found,
   type IdempotencyStamp,
   idempotencyBytes,
+  ifAbsent,
+  ifPresent,
   type LoadCommand,
   noTtl,
   type OpenSessionCommand,

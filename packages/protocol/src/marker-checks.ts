@@ -9,7 +9,7 @@
  */
 
 import { concatBytes } from '@dcache/base';
-import { type Atomic, type Check, ConditionType, type TransactionCommand } from './command.js';
+import { type Atomic, type Check, ifAbsent, type TransactionCommand } from './command.js';
 
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xfe, 0x64, 0x62, 0xfe, 0xff);
 
@@ -42,5 +42,5 @@ export function atomicOf({ atomic, checks }: TransactionCommand): Atomic | undef
 
 function markerCheck(marker: number, content: Uint8Array = new Uint8Array()): Check {
   const key = concatBytes([prefix, Uint8Array.of(marker), content]);
-  return { key, condition: { type: ConditionType.absent, revision: 0 } };
+  return { key, condition: ifAbsent };
 }

@@ -185,7 +185,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     return this.#queries.ask(this.#use(), name, payload, options);
   }
 
-  /** Marks a failed member as left, so that nobody waits for it. `prune` removes it at once. */
+  /** Marks a failed member as left, so that no member waits for it. `prune` removes it at once. */
   async forceLeave(name: string, options: { readonly prune?: boolean } = {}): Promise<void> {
     const { driver, core } = this.#use();
     await this.#gossiped((done) =>

@@ -2,7 +2,7 @@
 export type KeyHash = (bytes: Uint8Array, at: number, length: number) => number;
 
 /**
- * HalfSipHash-1-3 with a 64-bit key that is derived from `seed`. Without the seed, nobody can choose keys with equal
+ * HalfSipHash-1-3 with a 64-bit key that is derived from `seed`. Without the seed, no client can choose keys with equal
  * hashes. (Aumasson, Bernstein: SipHash, INDOCRYPT 2012. HalfSipHash is the 32-bit version by Aumasson. Hash tables
  * usually use SipHash with one round per word and three at the end.)
  */

@@ -37,7 +37,7 @@ export class SegmentPool {
     this.#slabSegments = Math.ceil(slabBytes / segmentBytes);
   }
 
-  /** The memory of segments that nobody uses. */
+  /** The memory of segments that no owner uses. */
   get freeBytes(): number {
     return this.#freeSegments * this.segmentBytes;
   }

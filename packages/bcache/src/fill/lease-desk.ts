@@ -108,7 +108,7 @@ export class LeaseDesk {
     return answer ?? 'alone';
   }
 
-  /** A late copy of a request was granted. Nobody would release this lease, and the other nodes would wait for it. */
+  /** A late copy of a request was granted. No fill would release this lease, and the other nodes would wait for it. */
   #giveBack(id: number): void {
     const asked = this.#asked.get(id);
     if (asked !== undefined && !this.#held.has(fullKey(asked.space, asked.key)))

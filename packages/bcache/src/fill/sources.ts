@@ -135,7 +135,7 @@ export class Sources {
         return taken;
       } finally {
         end();
-        // Nobody waits any more. A lease that is granted after this must not block the other nodes.
+        // No caller waits any more. A lease that is granted after this must not block the other nodes.
         if (taken !== 'granted')
           void answer.then((late) => late === 'granted' && desk.release(space.name, key, LeaseOutcome.failed));
       }

@@ -100,7 +100,7 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
 }
 
 /**
- * Checks `host:port`. The host is required: without one, other systems listen on all addresses, and nobody should do
+ * Checks `host:port`. The host is required: without one, other systems listen on all addresses, and no program should do
  * this by accident. Use `0.0.0.0` for that.
  */
 function checkListen(listen: unknown): string {

@@ -161,7 +161,7 @@ export class Coordinator {
     return this.#count(name, key, change);
   }
 
-  /** Processes a message. After `close`, requests are refused at once, so that nobody waits until this node has left. */
+  /** Processes a message. After `close`, requests are refused at once, so that no other node waits until this node has left. */
   step(from: string, message: UpdateMessage): void {
     if (this.#isClosed) {
       const { type, id } = message;

@@ -1,4 +1,4 @@
-import { type Condition, ConditionType } from '../command.js';
+import { type Condition, ConditionType, ifAbsent, ifPresent } from '../command.js';
 import { DcacheError } from '../errors.js';
 
 /*
@@ -66,10 +66,10 @@ export function parseWriteCondition(match: Header, noneMatch: Header): Condition
   if (ifNoneMatch !== undefined) {
     if (ifNoneMatch !== '*' || ifMatch !== undefined)
       throw new DcacheError('bad-argument', 'a write takes either If-None-Match: * or If-Match with * or one ETag');
-    return { type: ConditionType.absent, revision: 0 };
+    return ifAbsent;
   }
   if (ifMatch === undefined) return undefined;
-  if (ifMatch === '*') return { type: ConditionType.present, revision: 0 };
+  if (ifMatch === '*') return ifPresent;
   const revisions = new Set(ifMatch.map(revisionOf).filter((revision) => revision !== undefined));
   if (revisions.size > 1)
     throw new DcacheError(

@@ -182,10 +182,10 @@ function readConsumers(reader: PayloadReader, type: number): Pick<DumpedGroup, '
     return { name, seenMs, activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined };
   });
   // A consumer without a name gets these. Others can claim them at once, because their time is 0.
-  const nobody = new Uint8Array();
-  const hasReleased = type >= streamTypes.withReleased && readOwned(nobody) > 0;
+  const noName = new Uint8Array();
+  const hasReleased = type >= streamTypes.withReleased && readOwned(noName) > 0;
   if (hasReleased && consumers.every((one) => one.name.length > 0))
-    consumers.push({ name: nobody, seenMs: 0, activeMs: undefined });
+    consumers.push({ name: noName, seenMs: 0, activeMs: undefined });
   if (times.size > 0) throw new PayloadError('a pending entry without a consumer');
   return { pending, consumers };
 }

@@ -83,7 +83,7 @@ export class Subscriptions {
     clients.delete(client);
     if (clients.size > 0) return;
     this.#clients[kind].delete(name);
-    // Nobody receives the messages that still arrive.
+    // No client receives the messages that still arrive.
     this.onInterest?.(kind, name, false).catch(() => {});
   }
 

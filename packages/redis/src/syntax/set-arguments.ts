@@ -1,12 +1,9 @@
 /** The options of the commands that set strings. */
 import { equalBytes } from '@dcache/base';
-import { type Condition, ConditionType, type Expiry, keepExpiry } from '@dcache/protocol/commands';
+import { type Condition, type Expiry, ifAbsent, ifPresent, keepExpiry } from '@dcache/protocol/commands';
 import { syntaxError, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
 import { expiryOf, isExpiryWord, never } from './expiry-arguments.js';
-
-export const absent: Condition = { type: ConditionType.absent, revision: 0 };
-const present: Condition = { type: ConditionType.present, revision: 0 };
 
 /** The option IFEQ or IFNE. */
 export interface Comparison {
@@ -49,7 +46,7 @@ export function setOptions(command: 'set' | 'msetex', args: Arguments, from: num
   }
   return {
     expiry: time ? expiryOf(command, lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never,
-    condition: condition === 'NX' ? absent : condition === 'XX' ? present : undefined,
+    condition: condition === 'NX' ? ifAbsent : condition === 'XX' ? ifPresent : undefined,
     compared,
     wantsOld,
   };

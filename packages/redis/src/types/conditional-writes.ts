@@ -1,9 +1,17 @@
 /** Commands of Redis 8 and Valkey that delete or set strings under a condition. */
-import { CommandType, ExpiryType, ok, parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
+import {
+  CommandType,
+  ExpiryType,
+  ifAbsent,
+  ok,
+  parseInteger,
+  RespError,
+  type RespReply,
+} from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { word, wrongType } from '../syntax/arguments.js';
-import { absent, holdsFor, type SetOptions, setOptions } from '../syntax/set-arguments.js';
+import { holdsFor, type SetOptions, setOptions } from '../syntax/set-arguments.js';
 import { replaceAny, setMany, withWrite } from './strings.js';
 
 function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespReply {
@@ -45,7 +53,7 @@ function isOneCommand(args: Arguments): boolean {
 function setEach(args: Arguments, entries: Entries): RespReply {
   const { pairs, expiry, condition } = manyOptions(args, entries.nowMs);
   for (let at = 1; condition && at < pairs.length; at += 2)
-    if ((entries.find(pairs[at]!) === undefined) !== (condition === absent)) return 0;
+    if ((entries.find(pairs[at]!) === undefined) !== (condition === ifAbsent)) return 0;
   for (let at = 1; at < pairs.length; at += 2) replaceAny(entries, pairs[at]!, pairs[at + 1]!, expiry);
   return 1;
 }

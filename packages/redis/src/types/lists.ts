@@ -1,8 +1,8 @@
 import { CollectionType, noBytes } from '@dcache/base';
 import {
-  ConditionType,
   type ItemRange,
   ItemsOperationType,
+  ifPresent,
   type ListEnd,
   nullArray,
   ok,
@@ -38,7 +38,7 @@ function pushing(name: string, summary: string, at: ListEnd, onlyPresent: boolea
     summary,
     toCommand: ([, key, ...added]) => {
       const elements = at === 0 ? added.reverse() : added;
-      const condition = onlyPresent ? { condition: { type: ConditionType.present, revision: 0 } } : {};
+      const condition = onlyPresent ? { condition: ifPresent } : {};
       const operation = { type: ItemsOperationType.insert, at, elements } as const;
       return changeOf(key!, list, at === 0 ? 'lpush' : 'rpush', operation, condition);
     },

@@ -9,6 +9,7 @@ import {
   type Expiry,
   ExpiryType,
   type Found,
+  ifAbsent,
   isInteger64,
   keepExpiry,
   ok,
@@ -29,7 +30,7 @@ import { forEachKey } from '../command/each-key.js';
 import { checkRefused, count, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
 import { expiryOf, isExpiryWord, never } from '../syntax/expiry-arguments.js';
-import { absent, holdsFor, setOptions } from '../syntax/set-arguments.js';
+import { holdsFor, setOptions } from '../syntax/set-arguments.js';
 import { lcs } from './lcs.js';
 
 /**
@@ -62,7 +63,7 @@ function setAnew(args: Arguments, entries: Entries): RespReply {
   if ((wantsOld || compared) && found?.collection) throw wrongType();
   const old = wantsOld || compared ? found?.value : undefined;
   const isWanted =
-    (!condition || (found === undefined) === (condition === absent)) && (!compared || holdsFor(compared, old));
+    (!condition || (found === undefined) === (condition === ifAbsent)) && (!compared || holdsFor(compared, old));
   if (isWanted) replaceAny(entries, key!, value!, expiry);
   return wantsOld ? old : isWanted ? ok : undefined;
 }
@@ -209,7 +210,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     syntax: 'setnx key value',
     flags: 'write denyoom fast',
     summary: 'Sets a key that is missing.',
-    toCommand: ([, key, value]) => setCommand(key!, value!, never, absent),
+    toCommand: ([, key, value]) => setCommand(key!, value!, never, ifAbsent),
     toReply: (reply) => Number(withWrite(reply) === ok),
   },
   setting('setex', 'Sets the value of a key and its TTL in seconds.', 'EX'),
@@ -276,7 +277,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     syntax: 'msetnx (key value) ...',
     flags: 'write denyoom',
     summary: 'Sets several keys if none of them exists.',
-    toCommand: (args) => setMany(args, absent),
+    toCommand: (args) => setMany(args, ifAbsent),
     toReply: (reply) => Number(withWrite(reply) === ok),
   },
   {

@@ -190,7 +190,7 @@ test('before a suspicion expires, the member is asked again, and an answer preve
   assert.equal(solo.record('a')?.state, NodeState.dead, 'once it is silent the verdict comes');
 });
 
-test('a process that was paused suspects nobody for that time', () => {
+test('a process that was paused suspects no member for that time', () => {
   const solo = pool('a', 'b', 'c', 'd');
   const claim: SwimMessage = { type: 'suspect', node: 'a', incarnation: 1, from: 'b' };
   solo.hear(claim, { ...claim, from: 'c' }, { ...claim, from: 'd' });

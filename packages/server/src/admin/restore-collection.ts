@@ -2,10 +2,11 @@ import { type Collection, type CollectionType, type Item, item, utf8 } from '@dc
 import {
   atomically,
   CommandType,
-  ConditionType,
   databaseOf,
   ExpireOnly,
   ExpiryType,
+  ifAbsent,
+  ifPresent,
   keyIn,
   type Reply,
   ReplyType,
@@ -48,7 +49,7 @@ export async function restoreCollection(
   });
   const timed = (at: Uint8Array): readonly TransactionWrite[] =>
     expiresAtMs === 0 ? [] : [expire(at, ExpiryType.at, expiresAtMs)];
-  const checks = [{ key, condition: { type: ConditionType.absent, revision: 0 } }];
+  const checks = [{ key, condition: ifAbsent }];
   let isFirst = true;
   for (const items of batchesOf(collection)) {
     if (items.some(({ member, value }) => Math.max(member.length, value.length) > maxItemBytes)) {
@@ -63,7 +64,7 @@ export async function restoreCollection(
     }
     if (isFirst) writes.push(expire(temporary, ExpiryType.after, incompleteMs));
     // A full cache can refuse the items, or evict the earlier ones. The rest alone would be a wrong value.
-    const started = isFirst ? [] : [{ key: temporary, condition: { type: ConditionType.present, revision: 0 } }];
+    const started = isFirst ? [] : [{ key: temporary, condition: ifPresent }];
     const reply = await write({ type: CommandType.transaction, checks: started, writes, atomic: atomically });
     if (!wasWritten(reply)) {
       await write({ type: CommandType.delete, key: temporary });

@@ -92,7 +92,7 @@ export class Instance {
         this.#ending.abort();
       },
     });
-    // It leaves also with a folder: nobody knows whether this instance returns, and the others must keep a majority.
+    // It leaves also with a folder: it is unknown whether this instance returns, and the others must keep a majority.
     const leave = async (): Promise<void> =>
       folder && !(await othersHaveMajority(server)) ? server.stop() : server.leave();
     let leaving: Promise<void> | undefined;

@@ -7,6 +7,7 @@ import {
   ConditionType,
   DcacheError,
   type Found,
+  ifAbsent,
   type ReadOptions,
   type Reply,
   ReplyType,
@@ -146,9 +147,8 @@ export class EngineCache implements CommandHandler, RequestTarget {
         return this.#apply(checks, writes, this.#onceFor(session));
       }
       case CommandType.load: {
-        const absent: Condition = { type: ConditionType.absent, revision: 0 };
         const replies = await Promise.all(
-          command.entries.map((entry) => this.write({ ...entry, type: CommandType.set, condition: absent })),
+          command.entries.map((entry) => this.write({ ...entry, type: CommandType.set, condition: ifAbsent })),
         );
         return { type: ReplyType.ok, revision: 0, count: replies.filter(({ type }) => type === ReplyType.ok).length };
       }

@@ -51,7 +51,7 @@ export class ThreadRespClient {
   readonly #unread: UnreadReplies;
   /** Undefined while the main thread serves the connection. */
   #plain: PlainState | undefined;
-  /** Bytes of the client that nobody has processed. */
+  /** Bytes of the client that no thread has processed. */
   #held: Uint8Array | undefined;
   /** Reads the store as it was when the first `#freshBytes` of the held bytes had arrived, or later. */
   #view: FindView | undefined;

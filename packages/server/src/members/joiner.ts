@@ -16,7 +16,7 @@ const maxFaults = 8;
 const isSelf = 'this is the address of this node itself';
 
 /**
- * Joins the gossip pool, and continues while nobody answers, because other nodes may start later. Each address is tried
+ * Joins the gossip pool, and continues while no member answers, because other nodes may start later. Each address is tried
  * until it answers. Otherwise, nodes that found only each other could wait forever for a cluster, if its founder starts
  * last and has no addresses. Also searches again for nodes that failed or left: a founder that left and returned alone
  * may have founded another cluster, and no other part would notice.

@@ -172,7 +172,7 @@ test('a node is added only after it has proved its identity', async () => {
   await log.apply();
   await log.apply();
   clock.pass(10_000);
-  assert.deepEqual(said(log), ['add-learner 3', 'promote 3'], 'who is refused keeps nobody else out');
+  assert.deepEqual(said(log), ['add-learner 3', 'promote 3'], 'a refused node keeps no other one out');
   assert.deepEqual([...connectedTo].sort(), [2, 3], 'the leader asks for the proof itself');
   unproved.delete(2);
   membership.look();

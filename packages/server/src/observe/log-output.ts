@@ -74,7 +74,7 @@ export class LogOutput {
     setImmediate(() => this.#writeNext());
   }
 
-  /** Writes the waiting lines before this process ends. Gives up after a second, because then nobody reads them. */
+  /** Writes the waiting lines before this process ends. Gives up after a second, because then no process reads them. */
   flushSync(): void {
     const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : lastMs);
     if (this.#inThread > 0) {

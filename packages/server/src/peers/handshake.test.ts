@@ -76,7 +76,7 @@ test('a refusal contains the gossip port after the proof, and then the name, whe
   assert.deepEqual(told(0x23, 0x28, 2, 0x6e, 0x36, 7, 7), { port: 9_000, name: 'n6' }, 'of a later version');
   assert.deepEqual(told(0x23, 0x28), { port: 9_000, name: '' }, 'of an earlier one');
   assert.equal(told(), undefined, 'of one still earlier');
-  assert.equal(told(0, 0, 2, 0x6e, 0x36), undefined, 'nobody has his gossip at port 0');
+  assert.equal(told(0, 0, 2, 0x6e, 0x36), undefined, 'no node has its gossip at port 0');
   assert.deepEqual(decodeHelloAnswer(tell('n'.repeat(128))).gossip, { port: 9_000, name: 'n'.repeat(128) });
   assert.throws(() => told(0x23, 0x28, 0x81, 1, ...Buffer.alloc(129)), /a name of 129 bytes; at most 128/);
   for (const cut of [[0x23], [0x23, 0x28, 3, 0x6e, 0x36]]) assert.throws(() => told(...cut), BytesError);

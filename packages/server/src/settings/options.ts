@@ -71,7 +71,7 @@ export interface ServerOptions {
   /** Time limit for a request that waits for a leader or an answer, in milliseconds. Default 5,000. */
   readonly requestTimeoutMs?: number;
   /**
-   * CPU time after which a Redis script is ended, in milliseconds. The node serves nobody else meanwhile. Up to 30 µs for each
+   * CPU time after which a Redis script is ended, in milliseconds. The node serves no other client meanwhile. Up to 30 µs for each
    * key that the script uses for the first time do not count. Default 1,000.
    */
   readonly scriptTimeoutMs?: number;

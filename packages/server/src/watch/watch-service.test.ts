@@ -63,7 +63,7 @@ test('a watch can continue at a position from another node, and a position that 
   await refused('', 'not-ready', /belongs to no cluster yet/);
 });
 
-test('a client that does not read is informed about missing changes, and delays nobody', async () => {
+test('a client that does not read is informed about missing changes, and delays no other client', async () => {
   const { machine, service } = new Watched();
   const slow = await service.open(all, undefined);
   let take = (): void => {};

@@ -1,5 +1,5 @@
 import { type CollectionDraft, type CollectionType, collectionFlags, noBytes, objectBytes } from '@dcache/base';
-import { type Check, type Condition, ConditionType, DcacheError, databaseOf } from '@dcache/protocol/commands';
+import { type Check, ConditionType, DcacheError, databaseOf, ifAbsent } from '@dcache/protocol/commands';
 import { hasExpired, type SetMeta } from '@dcache/store';
 import { type Find, type Stored, storedOf } from '../found.js';
 import { nameOf } from '../key-name.js';
@@ -34,8 +34,6 @@ const maxLongKeyBytes = 8 * 1_048_576;
 
 /** The revision of an entry that is not in the log yet. */
 const pending = -1;
-
-const absent: Condition = { type: ConditionType.absent, revision: 0 };
 
 /**
  * Entries that are read from `find` and changed in memory. The first read of a key adds a check of its revision. Collections are changed
@@ -184,7 +182,10 @@ export class OverlayEntries implements EntryTable {
     const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
     const found = isCleared ? undefined : this.#find(key);
     if (!isCleared)
-      this.checks.push({ key, condition: found ? { type: ConditionType.revision, revision: found.revision } : absent });
+      this.checks.push({
+        key,
+        condition: found ? { type: ConditionType.revision, revision: found.revision } : ifAbsent,
+      });
     const held = found && storedOf(found);
     this.#meter?.keep(key.length + (held?.value.length ?? 0));
     const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };

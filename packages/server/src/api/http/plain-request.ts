@@ -46,7 +46,7 @@ export class PlainRequest {
     return this.bodyStart + this.bodyBytes;
   }
 
-  /** Names in lower case. Requests share the object, so nobody may change it. */
+  /** Names in lower case. Requests share the object, so no handler may change it. */
   get headers(): HttpHeaders {
     const { headers, lengthText } = this.lines;
     if (this.#lengthText === lengthText) return headers;
