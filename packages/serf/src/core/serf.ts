@@ -44,7 +44,7 @@ export interface ClockTimes {
 }
 
 /**
- * A member of a Serf pool, without sockets or a clock. Call `tick` at `nextTickMs`, and `step` for each message. Then
+ * A member of a Serf pool, without sockets or a clock. Call `tick` at `planTick()`, and `step` for each message. Then
  * process the effects that `take` returns. All calls are synchronous. With the same calls and random numbers, the
  * results are the same.
  */
