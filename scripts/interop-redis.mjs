@@ -2,7 +2,7 @@
 // Downloads them in Debian's source package of redis to a temporary folder. `interop-redis.txt` lists the excluded
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
 // The commands that Redis 7.0 lacks get the tests of Redis 8.0. Arguments choose some units, such as `scripting`, or `newer`.
-// With `--follower`, the tests of Redis 7.0 use a follower of three nodes.
+// Some units also run through a follower of three nodes. With `--follower`, all chosen units of Redis 7.0 do. That takes too long for CI.
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -48,14 +48,19 @@ const units = [
 const newerUnits = ['type/hash-field-expire', 'type/hash', 'type/zset', 'type/stream', 'scan'];
 const newerTests = /^ *test .*(HGETDEL|ZRANK\/ZREVRANK basics|XREAD last element|XREAD: read last|NOVALUES)/;
 /**
- * These units also run through a follower of three nodes. Most others send too many single commands for that, and `tracking` fails
- * on the additional invalidations of a follower.
+ * These units always run through a follower of three nodes, too. The others send up to hundreds of thousands of single commands, or
+ * depend on timing.
  */
-const followerUnits = ['multi', 'pubsub', 'type/stream-cgroups', 'scripting', 'functions'];
+const followerUnits = [
+  ...['multi', 'pubsub', 'type/stream-cgroups', 'scripting', 'functions'],
+  ...['type/incr', 'keyspace', 'dump', 'introspection-2', 'info-command', 'protocol'],
+];
+/** Scripts run on the leader. So a follower cannot show their commands to monitors, and tracks all keys that they are given. */
+const excludedOnFollower = ['/^MONITOR can log commands issued by', '/^Tracking only occurs for scripts when'];
 /** Excludes tests that need another setup or test-only commands. */
 const withoutTags = '-needs:debug -needs:repl -needs:reset -needs:config-maxmemory -external:skip';
-/** On two cores, the units of each node take up to five minutes. */
-const limitMs = 1_200_000;
+/** On two cores, the units of each node take up to five minutes, and several times as long through a follower. */
+const limitMs = process.argv.includes('--follower') ? 7_200_000 : 1_200_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-redis-suite-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -118,7 +123,6 @@ try {
 const excluded = readFileSync(new URL('interop-redis.txt', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => line !== '' && !line.startsWith('#'));
-writeFileSync(join(folder, 'excluded'), excluded.join('\n'));
 
 // The tests of the debugger are marked as needing DEBUG and their own server, but they use neither.
 edit(source, 'scripting', (text) =>
@@ -147,6 +151,7 @@ async function passes(names, title, { sources = source, isFollower = false } = {
   // The suite empties its temporary folder, and uses the 32 ports below `--baseport`.
   const cwd = mkdtempSync(join(folder, 'suite-'));
   cpSync(sources, cwd, { recursive: true });
+  writeFileSync(join(cwd, 'excluded'), [...excluded, ...(isFollower ? excludedOnFollower : [])].join('\n'));
   const basePort = (await freePort({ count: 32 })) + 32;
   const args = [
     ...[
@@ -163,7 +168,7 @@ async function passes(names, title, { sources = source, isFollower = false } = {
       '--ignore-encoding',
       '--ignore-digest',
       '--skipfile',
-      join(folder, 'excluded'),
+      join(cwd, 'excluded'),
       '--tags',
       withoutTags,
     ],

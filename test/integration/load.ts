@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Node } from './harness.js';
 
 /** Clients that write increasing numbers, and record which writes were acknowledged. */
@@ -7,11 +8,13 @@ export class Load {
   /** Key -> the last acknowledged number, and the last sent one. */
   readonly #keys = new Map<string, { acknowledged: number; sent: number }>();
   readonly #clients: Promise<void>[] = [];
+  readonly #pauseMs: number;
   #isStopped = false;
   acknowledged = 0;
 
-  /** `prefix` makes the keys of several loads different. */
-  constructor(nodes: readonly Node[], clients: number, prefix = 'load') {
+  /** `prefix` makes the keys of several loads different. `pauseMs` before each write leaves a starting node CPU time. */
+  constructor(nodes: readonly Node[], clients: number, prefix = 'load', pauseMs = 0) {
+    this.#pauseMs = pauseMs;
     this.#nodes = nodes;
     for (let i = 0; i < clients; i++) this.#clients.push(this.#client(`${prefix}-${i}`, i));
   }
@@ -42,6 +45,7 @@ export class Load {
     const state = { acknowledged: 0, sent: 0 };
     this.#keys.set(key, state);
     for (let turn = number; !this.#isStopped; turn++) {
+      if (this.#pauseMs > 0) await pause(this.#pauseMs);
       const node = this.#nodes[turn % this.#nodes.length]!;
       const value = ++state.sent;
       try {

@@ -90,11 +90,11 @@ export class RedisLoad {
       const { list, stream } = this.#queues;
       list.taken.push(...idsIn(await wire.send('LRANGE', 'load:list', '0', '-1')));
       stream.taken.push(...idsIn(await wire.send(...'XREADGROUP GROUP g c STREAMS load:queue >'.split(' '))));
-      for (const [type, { added, taken }] of Object.entries(this.#queues)) {
+      for (const [type, { added, taken, unknown }] of Object.entries(this.#queues)) {
         const unique = new Set(taken);
         const doubled = taken.toSorted().filter((id, at, all) => id === all[at - 1] && !this.#mayReturn.has(id));
         const lost = added.filter((id) => !unique.has(id));
-        assert.deepEqual({ type, doubled, lost }, { type, doubled: [], lost: [] });
+        assert.deepEqual({ type, doubled, lost: lost.slice(unknown) }, { type, doubled: [], lost: [] });
       }
     } finally {
       wire.close();
@@ -112,7 +112,8 @@ export class RedisLoad {
   }
 
   #queue(node: Node, type: 'list' | 'stream', add: (id: string) => string, take: string): void {
-    const { added, taken } = this.#queues[type];
+    const queue = this.#queues[type];
+    const { added, taken } = queue;
     this.#repeat(
       node,
       add(''),
@@ -124,11 +125,15 @@ export class RedisLoad {
       mayReturn = type === 'list' && node.bin !== dcacheBin;
       return words(take);
     };
-    this.#repeat(node, take, commands, (reply) => {
+    const succeeded = (reply: string): boolean => {
       const ids = idsIn(reply);
       taken.push(...ids);
       if (mayReturn) for (const id of ids) this.#mayReturn.add(id);
       return ids.length > 0;
+    };
+    // Version 0.2.0 also answers with an error if it cannot return the elements.
+    this.#repeat(node, take, commands, succeeded, (error) => {
+      if (error.startsWith(mayReturn ? '-' : '-UNKNOWN')) queue.unknown += take.includes('COUNT') ? 5 : 1;
     });
   }
 
@@ -138,6 +143,7 @@ export class RedisLoad {
     what: string,
     commands: (id: string) => Commands,
     succeeded: (reply: string, id: string) => boolean,
+    failed: (error: string) => void = () => {},
   ): void {
     const name = `${what} on ${node.name}`;
     this.#rounds.set(name, 0);
@@ -149,6 +155,7 @@ export class RedisLoad {
         const error = replies.find((reply) => reply.startsWith('-') || isAway(reply));
         if (error && !isAway(error)) this.#errors.add(`${name}: ${error}`);
         if (error) {
+          failed(error);
           wire.close();
           wire = new RespWire(node.rpcPort);
         } else if (succeeded(replies.at(-1)!, id)) this.#rounds.set(name, this.#rounds.get(name)! + 1);
@@ -160,6 +167,7 @@ export class RedisLoad {
   }
 }
 
-function newQueue(): { readonly added: string[]; readonly taken: string[] } {
-  return { added: [], taken: [] };
+/** `unknown` is the number of items that commands with an unknown outcome may have taken. */
+function newQueue(): { readonly added: string[]; readonly taken: string[]; unknown: number } {
+  return { added: [], taken: [], unknown: 0 };
 }

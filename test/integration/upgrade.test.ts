@@ -68,6 +68,7 @@ test('a cluster of the released version can be upgraded node by node under load,
 }, async () => {
   const nodes: Node[] = [];
   const cluster = new Cluster(nodes);
+  let load: Load | undefined;
   let redisLoad: RedisLoad | undefined;
   try {
     const old = await builtRelease();
@@ -82,7 +83,7 @@ test('a cluster of the released version can be upgraded node by node under load,
       run(process.execPath, [bin, '--addr', addressOf(node), ...args]);
     assert.equal((await cli(old.client, first, 'set', 'before', 'kept')).code, 0);
 
-    const load = new Load(nodes, 4);
+    load = new Load(nodes, 4, 'load', 25);
     redisLoad = await RedisLoad.start(nodes);
     await using near = new Client({ address: nodes.map(addressOf), near: { maxBytes: 1_000_000, level: 'lease' } });
     let count = 0;
@@ -108,7 +109,7 @@ test('a cluster of the released version can be upgraded node by node under load,
       node.bin = dcacheBin;
       node.start();
       await cluster.formed(3);
-      await eventually('writes go on', () => load.acknowledged > before + 20);
+      await eventually('writes go on', () => load!.acknowledged > before + 20);
       // In the first round, the released version leads.
       await redisLoad.progress();
       // Now a new version leads members with the old one. It must not write new commands to the log.
@@ -140,7 +141,7 @@ test('a cluster of the released version can be upgraded node by node under load,
     assert.notEqual(await first.exited(), 0);
     assert.match(first.output, /has the bits \d+; this version takes|unknown (event|operation)/);
   } finally {
-    await Promise.all([redisLoad?.stop(), cluster.destroy()]);
+    await Promise.all([load?.stop(), redisLoad?.stop(), cluster.destroy()]);
   }
 });
 
