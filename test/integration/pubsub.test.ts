@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster } from './harness.js';
+import { Cluster, ofCluster } from './harness.js';
 import { RespWire } from './resp-wire.js';
 
 describe('a cluster whose clients tell each other something', () => {
@@ -66,6 +66,33 @@ describe('a cluster whose clients tell each other something', () => {
     assert.deepEqual(heard, ['user:* user:1 yes']);
     subscriber.disconnect();
   });
+
+  test(
+    'a message arrives between the single writes that its publisher has sent before and after it',
+    ofCluster,
+    async () => {
+      for (const port of ports) {
+        const [subscriber, writer] = [new RespWire(port), new RespWire(port)];
+        try {
+          await writer.send('CONFIG', 'SET', 'notify-keyspace-events', 'K$');
+          const key = `between ${port}`;
+          for (const channel of [key, `__keyspace@0__:${key}`]) await subscriber.send('SUBSCRIBE', channel);
+          for (let round = 0; round < 5; round++) {
+            for (const name of ['SET', 'PUBLISH', 'SET']) await writer.send(name, key, 'message');
+            const heard = [await subscriber.next(), await subscriber.next(), await subscriber.next()];
+            assert.deepEqual(
+              heard.map((one) => one.split('\r\n').at(-2)),
+              ['set', 'message', 'set'],
+            );
+          }
+        } finally {
+          subscriber.close();
+          writer.close();
+        }
+      }
+      await clients[0]!.config('SET', 'notify-keyspace-events', '');
+    },
+  );
 
   test('a script that was loaded on one node can be run on every node by its digest', async () => {
     const digest = String(await clients[0]!.script('LOAD', 'return 7'));

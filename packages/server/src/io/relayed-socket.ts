@@ -17,6 +17,7 @@ export interface RelayedRespConnection {
     readonly access: string | undefined;
     readonly hasPublished: boolean;
     readonly writer: { readonly version: RespVersion };
+    revision: number;
     lastCommand: string;
     lastMs: number;
   };

@@ -58,6 +58,8 @@ export class ThreadHandle {
   #listening: ((fault: string | undefined) => void)[] = [];
   #reported: (() => void)[] = [];
   #hasEnded = false;
+  /** The highest revision of the writes that the thread has sent itself. */
+  #revision = 0;
 
   constructor(options: ThreadHandleOptions) {
     this.#options = options;
@@ -89,7 +91,7 @@ export class ThreadHandle {
   readonly #handlers: Handlers<ToMain> = {
     open: (id, client) => this.#open(id, client),
     call: (id, call) => this.#openCall(id, call),
-    data: (id, bytes) => this.#change(id, (target) => target.receive(bytes)),
+    data: (id, bytes) => this.#change(id, (target) => this.#receive(target, bytes)),
     accepted: (id, bytes) => this.#change(id, (target) => target.accepted(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
@@ -102,7 +104,10 @@ export class ThreadHandle {
         this.#options.requests.submit(
           command,
           {
-            resolve: (reply) => this.#settle(number, reply),
+            resolve: (reply) => {
+              this.#revision = Math.max(this.#revision, reply.revision);
+              this.#settle(number, reply);
+            },
             reject: (error) => this.#settle(number, toDcacheError(error)),
           },
           this.#deadlineOf(timeoutMs),
@@ -187,6 +192,13 @@ export class ThreadHandle {
     if (!(target instanceof RelayedSocket)) return;
     this.#changed.add(target);
     this.#outbox.schedule();
+  }
+
+  #receive(target: RelayEnd, bytes: Uint8Array): void {
+    // A message of this client must follow the writes that the thread has sent for it.
+    const client = target instanceof RelayedSocket ? target.respConnection?.client : undefined;
+    if (client) client.revision = Math.max(client.revision, this.#revision);
+    target.receive(bytes);
   }
 
   #openCall(id: number, call: CallStart): void {
