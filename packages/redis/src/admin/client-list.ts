@@ -45,7 +45,7 @@ export function describe(client: RespClient, node: Node): string {
     idle: Math.floor((nowMs - lastMs) / 1_000),
     flags: client.server.monitors.has(client)
       ? 'O'
-      : client.waiting || client.isPaused
+      : client.isBlocked
         ? 'b'
         : transaction
           ? 'x'

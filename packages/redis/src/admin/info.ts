@@ -94,7 +94,7 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
       ...(server.maxClients === undefined ? {} : { maxclients: server.maxClients }),
       client_recent_max_input_buffer: largest(buffered.map(({ requests }) => requests)),
       client_recent_max_output_buffer: largest(buffered.map(({ replies }) => replies)),
-      blocked_clients: clients.filter(({ waiting, isPaused }) => waiting || isPaused).length,
+      blocked_clients: clients.filter(({ isBlocked }) => isBlocked).length,
       tracking_clients: tracking.clients,
     }),
     Memory: () => ({

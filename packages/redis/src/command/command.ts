@@ -229,6 +229,8 @@ export interface Transaction {
 export interface Waiting {
   /** In the form of the store. */
   readonly keys?: readonly Uint8Array[] | undefined;
+  /** A read has not looked at its keys yet. It does not count as blocked, because `$` would still skip a new entry. */
+  isStarting?: boolean;
   /** Ends the wait as if its time were over, or with an error. */
   unblock(isError: boolean): void;
   /**
@@ -314,6 +316,10 @@ export class RespClient implements TrackedClient {
     this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));
     this.access = parts.access;
     this.role = parts.server.role;
+  }
+
+  get isBlocked(): boolean {
+    return this.isPaused || (this.waiting !== undefined && !this.waiting.isStarting);
   }
 
   get isSubscribed(): boolean {

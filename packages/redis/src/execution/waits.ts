@@ -29,6 +29,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   };
   client.waiting = {
     keys: plan.keys,
+    isStarting: step.command.kind === 'read',
     unblock: (isError) => finish(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : nullArray),
     leave: (reason) => {
       // Redis answers at once if there are items, before it notices the end of the input.
@@ -75,6 +76,7 @@ async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boo
       );
       if (reply !== nullArray || stop.isStopped) return reply;
       args = fixed;
+      owner.client.waiting!.isStarting = false;
     }
     // An item that is taken goes to one client, so the data limits the memory. A read goes to all that wait.
     const maxBytes = command.kind === 'read' ? freeBytes : Number.MAX_SAFE_INTEGER;

@@ -167,3 +167,12 @@ test('the reply to a script that publishes, and the write behind it, wait until 
   assert.equal(said, ':1\r\n:2\r\n+OK\r\n');
   socket.destroy();
 });
+
+test('a client counts as blocked in XREAD only when it will get the next entry', async () => {
+  const { start, run } = make();
+  const { client, reply } = start(...'xread BLOCK 0 STREAMS s $'.split(' '));
+  assert.equal(client.isBlocked, false);
+  await until('it is blocked', () => client.isBlocked);
+  await run('xadd s 1-1 a b');
+  assert.equal(await reply, 's 1-1 a b');
+});
