@@ -8,6 +8,8 @@ import {
   type Steps,
 } from '@dcache/base';
 import { HEADER_BYTES } from './collection/collection-header.js';
+import { growthInTrees } from './collection/collections.js';
+import { hasItemTrees } from './collection/entry-parts.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import type { Engine } from './engine.js';
 import { ENTRY_OVERHEAD_BYTES } from './options.js';
@@ -41,6 +43,7 @@ export abstract class CollectionStore {
   growthOf(key: Uint8Array, type: CollectionType, added: readonly Item[]): number {
     const engine = this.engine;
     const id = engine.find(key);
+    if (id !== 0 && hasItemTrees(engine.record.flags)) return growthInTrees(type, key.length, added);
     return engine.collections.growthOf(id === 0 ? undefined : engine.collectionOf(id), type, key.length, added);
   }
 

@@ -13,15 +13,19 @@ export class Digest {
   #termA = 0;
   #termB = 0;
 
-  /** Continues with the `halves` of another digest. */
+  /** Continues with the halves of another digest. */
   constructor(a = 0, b = 0) {
     this.#a = a | 0;
     this.#b = b | 0;
   }
 
-  /** Both halves, unsigned. */
-  get halves(): readonly [number, number] {
-    return [this.#a >>> 0, this.#b >>> 0];
+  /** The halves, as signed numbers. */
+  get a(): number {
+    return this.#a;
+  }
+
+  get b(): number {
+    return this.#b;
   }
 
   /** Hashes three numbers as a term. Each is converted to an integer below 2^53. */

@@ -78,6 +78,10 @@ export class Engine {
   collectionCount: number = 0;
   readonly #content: Digest = new Digest();
   readonly compactor: Compactor;
+  /** The entry that `lookUp` has found last, or 0, and the hash and the last byte of its key. */
+  #lastId = 0;
+  #lastHash = 0;
+  #lastByte = 0;
 
   constructor(settings: Settings, local: Local, ghostsFrom: number = 0) {
     this.settings = settings;
@@ -112,8 +116,22 @@ export class Engine {
 
   /** Returns the id of the entry with this key, or 0 if there is none or it has expired. */
   find(key: Uint8Array): number {
-    const id = this.lookUp(key, this.local.hash(key, 0, key.length));
+    const id = this.#isLast(key) ? this.#lastId : this.lookUp(key, this.local.hash(key, 0, key.length));
     return id === 0 || this.isDue(id) ? 0 : id;
+  }
+
+  hashOfKey(key: Uint8Array): number {
+    return this.#isLast(key) ? this.#lastHash >>> 0 : this.local.hash(key, 0, key.length);
+  }
+
+  /** An update uses its key several times, and a comparison costs less than a hash. */
+  #isLast(key: Uint8Array): boolean {
+    return lastByteOf(key) === this.#lastByte && this.#lastId !== 0 && this.#hasKey(this.#lastId, key);
+  }
+
+  #hasKey(id: number, key: Uint8Array): boolean {
+    const bytes = this.read(id);
+    return this.record.keyBytes === key.length && equalAt(bytes, this.record.keyAt, key);
   }
 
   /** Whether there is an entry with this key, expired or not. */
@@ -268,8 +286,11 @@ export class Engine {
   /** Returns the id of the entry with this key, expired or not, or 0. */
   lookUp(key: Uint8Array, hash: number): number {
     for (let id = this.table.first(hash); id !== 0; id = this.table.next()) {
-      const bytes = this.read(id);
-      if (this.record.keyBytes === key.length && equalAt(bytes, this.record.keyAt, key)) return id;
+      if (!this.#hasKey(id, key)) continue;
+      this.#lastId = id;
+      this.#lastHash = hash | 0;
+      this.#lastByte = lastByteOf(key);
+      return id;
     }
     return 0;
   }
@@ -314,6 +335,7 @@ export class Engine {
     const isInPlace = length === oldLength && !arena.isSeen(segment);
     // This throws if the process is out of memory, so it must come before any change.
     if (!isInPlace) arena.reserve(length, Stream.fresh);
+    if (id === this.#lastId) this.#lastHash = hash | 0;
     this.#contentTerm(id, oldLength).subtract();
     index?.lock(hash);
     if (isInPlace) {
@@ -378,6 +400,7 @@ export class Engine {
     this.table.remove(hash, id);
     this.index?.remove(hash, this.sharedId(id), offset);
     this.entries.give(id);
+    this.#lastId = 0;
     this.arena.free(segment, offset, length);
     this.liveBytes -= size;
     this.compactor.owe(length);
@@ -425,4 +448,8 @@ export class Engine {
     this.liveBytes += bytes;
     if (this.liveBytes > this.peakBytes) this.peakBytes = this.liveBytes;
   }
+}
+
+function lastByteOf(key: Uint8Array): number {
+  return key.length === 0 ? 0 : key[key.length - 1]!;
 }

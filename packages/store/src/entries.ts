@@ -123,14 +123,16 @@ export class Entries {
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
     const before = revisionOf(page, at);
-    const [older, newer] = [page[at + OLDER]!, page[at + NEWER]!];
+    const older = page[at + OLDER]!;
+    const newer = page[at + NEWER]!;
     setRevision(page, at, revision);
     const next = newer === 0 ? -1 : this.revision(newer);
     const bits = bitsOf(page, at) & hashedBits;
     this.digest.ofNumbers(before, next, bits).subtract();
     this.digest.ofNumbers(revision, next, bits).add();
     if (older === 0) return;
-    const [olderRevision, olderBits] = [this.revision(older), this.bits(older) & hashedBits];
+    const olderRevision = this.revision(older);
+    const olderBits = this.bits(older) & hashedBits;
     this.digest.ofNumbers(olderRevision, before, olderBits).subtract();
     this.digest.ofNumbers(olderRevision, revision, olderBits).add();
   }

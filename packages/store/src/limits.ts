@@ -23,7 +23,7 @@ export function set(
   const { maxBytes, maxKeyBytes, maxValueBytes, eviction } = engine.settings;
   const size = key.length + value.length + ENTRY_OVERHEAD_BYTES;
   if (key.length > maxKeyBytes || value.length > maxValueBytes || size > maxBytes) return 'too-large';
-  const hash = engine.local.hash(key, 0, key.length);
+  const hash = engine.hashOfKey(key);
   let id = engine.findOrExpire(key, hash);
   if (hasExpired(expiresAtMs, engine.nowMs)) {
     if (id !== 0) engine.remove(id, hash);

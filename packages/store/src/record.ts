@@ -80,9 +80,9 @@ export function markDead(bytes: Uint8Array, at: number): void {
   bytes[at]! |= DEAD;
 }
 
-/** Whether `key` is at position `at`. */
+/** Whether `key` is at position `at`. Keys usually differ at their end. */
 export function equalAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean {
-  for (let i = 0; i < key.length; i++) if (bytes[at + i] !== key[i]) return false;
+  for (let i = key.length - 1; i >= 0; i--) if (bytes[at + i] !== key[i]) return false;
   return true;
 }
 

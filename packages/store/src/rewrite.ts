@@ -17,7 +17,7 @@ export function edit(
 ): void {
   const { collections } = engine;
   assert(!collections.memory.isAttempting, 'an attempt cannot change entries');
-  const hash = engine.local.hash(key, 0, key.length);
+  const hash = engine.hashOfKey(key);
   let id = engine.findOrExpire(key, hash);
   const old = id === 0 ? undefined : engine.collectionOf(id);
   const wasInTrees = id !== 0 && hasTrees(engine.record.flags);
@@ -36,7 +36,7 @@ export function edit(
       engine.touch(id);
       engine.replace(id, hash, key, value, revision, engine.expiresAtMs(id), flags);
     }
-    if (hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
+    if (!wasInTrees && hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
   }
   engine.compactor.run();
 }

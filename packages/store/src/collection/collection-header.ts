@@ -47,18 +47,17 @@ export class CollectionHeader {
   }
 
   copy(): CollectionHeader {
-    return new CollectionHeader(this.count, this.bytes, new Digest(...this.digest.halves));
+    return new CollectionHeader(this.count, this.bytes, new Digest(this.digest.a, this.digest.b));
   }
 
   /** Returns the value of the entry, which is valid until the next call for any header. */
   encode(): Uint8Array {
-    const [a, b] = this.digest.halves;
     writeWord(encoded, 0, Math.floor(this.count / 2 ** 32));
     writeWord(encoded, 4, this.count);
     writeWord(encoded, 8, Math.floor(this.bytes / 2 ** 32));
     writeWord(encoded, 12, this.bytes);
-    writeWord(encoded, 16, a);
-    writeWord(encoded, 20, b);
+    writeWord(encoded, 16, this.digest.a);
+    writeWord(encoded, 20, this.digest.b);
     return encoded;
   }
 }

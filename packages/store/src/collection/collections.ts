@@ -6,7 +6,16 @@ import type { RecordView } from '../record.js';
 import type { SegmentPool } from '../segment-pool.js';
 import { CollectionHeader, HEADER_BYTES, itemSize } from './collection-header.js';
 import { combiningItems } from './combine.js';
-import { type EncodedPart, type EncodedValue, type Part, partsOf, valueOfItems, withTimes } from './entry-parts.js';
+import {
+  type EncodedPart,
+  type EncodedValue,
+  hasTimes,
+  hasTrees,
+  type Part,
+  partsOf,
+  valueOfItems,
+  withTimes,
+} from './entry-parts.js';
 import { PackedItems } from './packed-items.js';
 import { PageMemory } from './page-memory.js';
 import {
@@ -77,14 +86,29 @@ export class Collections implements TreeMemory {
     bytes: Uint8Array,
     nowMs: number,
   ): StoredCollection | undefined {
-    if (collectionTypeOf(flags) === undefined) return undefined;
-    const itemsOf = ({ type, isInTrees, at, end }: Part, index: PartIndex): PackedItems | TreeItems =>
-      isInTrees
-        ? new TreeItems(trees.tree, type, CollectionHeader.read(bytes, at), this.#rootsIn(rootsPage(id), id, index))
-        : new PackedItems(type, bytes, at, end);
+    const type = collectionTypeOf(flags);
+    if (type === undefined) return undefined;
+    const { tree } = trees;
+    const page = hasTrees(flags) ? rootsPage(id) : undefined;
+    if (!hasTimes(flags)) {
+      const whole = { type, isInTrees: page !== undefined, at: valueAt, end };
+      return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, whole, 0), undefined, nowMs);
+    }
     const parts = partsOf(flags, bytes, valueAt, end);
-    const times = parts[1] && new StoredCollection(trees, itemsOf(parts[1], 1));
-    return new StoredCollection(trees, itemsOf(parts[0], 0), times, nowMs);
+    const times = new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[1]!, 1));
+    return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[0], 0), times, nowMs);
+  }
+
+  #itemsOf(
+    tree: Tree,
+    rootsPage: Uint32Array | undefined,
+    id: number,
+    bytes: Uint8Array,
+    { type, isInTrees, at, end }: Part,
+    index: PartIndex,
+  ): PackedItems | TreeItems {
+    if (!isInTrees) return new PackedItems(type, bytes, at, end);
+    return new TreeItems(tree, type, CollectionHeader.read(bytes, at), this.#rootsIn(rootsPage!, id, index));
   }
 
   /** An empty collection. */
@@ -180,15 +204,13 @@ export class Collections implements TreeMemory {
     keyBytes: number,
     added: readonly Item[],
   ): number {
-    const entry = keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES;
+    const items = collection?.items ?? new PackedItems(type);
+    if (items instanceof TreeItems) return growthInTrees(type, keyBytes, added);
     let packed = 0;
     for (const one of added) packed += packedSize(one);
-    const items = collection?.items ?? new PackedItems(type);
-    if (items instanceof PackedItems && staysPacked(items, added.length, packed)) return entry + packed;
-    let bytes = entry;
-    for (const { member, value } of added) bytes += itemSize(type, member.length, value.length);
-    if (items instanceof PackedItems)
-      items.each(({ member, value }) => (bytes += itemSize(type, member.length, value.length)));
+    if (staysPacked(items, added.length, packed)) return keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES + packed;
+    let bytes = growthInTrees(type, keyBytes, added);
+    items.each(({ member, value }) => (bytes += itemSize(type, member.length, value.length)));
     return bytes;
   }
 
@@ -220,6 +242,13 @@ export class Collections implements TreeMemory {
     const at = this.#roots.at(id) + 2 * index;
     return { ordered: page[at]!, scores: page[at + 1]! };
   }
+}
+
+/** `Collections.growthOf` for a collection whose items are in trees. */
+export function growthInTrees(type: CollectionType, keyBytes: number, added: readonly Item[]): number {
+  let bytes = keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES;
+  for (const { member, value } of added) bytes += itemSize(type, member.length, value.length);
+  return bytes;
 }
 
 function packed(collection: StoredCollection): StoredCollection {

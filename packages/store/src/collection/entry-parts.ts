@@ -42,6 +42,11 @@ export function hasTrees(flags: number): boolean {
   return (flags & (IN_TREES | TIMES_IN_TREES)) !== 0 && collectionTypeOf(flags) !== undefined;
 }
 
+/** Whether the items of a collection are in trees. */
+export function hasItemTrees(flags: number): boolean {
+  return (flags & IN_TREES) !== 0 && collectionTypeOf(flags) !== undefined;
+}
+
 /** Whether it is a hash with expiring fields. */
 export function hasTimes(flags: number): boolean {
   return (flags & HAS_TIMES) !== 0 && collectionTypeOf(flags) === CollectionType.hash;
@@ -73,6 +78,7 @@ export function partsOf(
 /** Logical size of the value of an entry, with its items in trees. */
 export function logicalBytes(flags: number, bytes: Uint8Array, valueAt: number, valueBytes: number): number {
   if (!hasTrees(flags)) return valueBytes;
+  if (!hasTimes(flags)) return valueBytes + treeBytesAt(bytes, valueAt);
   let sum = valueBytes;
   for (const part of partsOf(flags, bytes, valueAt, valueAt + valueBytes))
     if (part?.isInTrees) sum += treeBytesAt(bytes, part.at);

@@ -1,4 +1,4 @@
-import { CollectionType, copyBytes, type Item } from '@dcache/base';
+import { CollectionType, copyBytes, type Item, putBytes } from '@dcache/base';
 import { Digest } from '../digest.js';
 
 /** The hash of an element of a list, in two halves. */
@@ -24,9 +24,9 @@ export class ItemDigest {
     const length = member.length + (isSorted ? SCORE_BYTES : value.length);
     const content = length <= SHORT_BYTES ? this.#short : new DataView(new ArrayBuffer(length));
     const bytes = length <= SHORT_BYTES ? this.#shortBytes : new Uint8Array(content.buffer);
-    bytes.set(member);
+    putBytes(bytes, 0, member);
     if (isSorted) content.setFloat64(member.length, score);
-    else bytes.set(value, member.length);
+    else putBytes(bytes, member.length, value);
     digest.ofBytes(content, 0, length, member.length, 0);
     if (sign === 1) digest.add();
     else digest.subtract();
@@ -60,10 +60,15 @@ export class ItemDigest {
   /** Adds or removes the term of two neighbours. Undefined is an end of the list. */
   link(digest: Digest, before: PairHash | undefined, after: PairHash | undefined, sign: 1 | -1): void {
     if (!before && !after) return;
-    const [a, b] = before ?? END;
-    const [c, d] = after ?? END;
-    digest.ofNumbers(a + (b & 0xf_ffff) * 2 ** 32, c + (d & 0xf_ffff) * 2 ** 32, (b >>> 20) * 4_096 + (d >>> 20));
+    const one = before ?? END;
+    const other = after ?? END;
+    digest.ofNumbers(lowBits(one), lowBits(other), (one[1] >>> 20) * 4_096 + (other[1] >>> 20));
     if (sign === 1) digest.add();
     else digest.subtract();
   }
+}
+
+/** The lowest 52 bits of a hash. */
+function lowBits(hash: PairHash): number {
+  return hash[0] + (hash[1] & 0xf_ffff) * 2 ** 32;
 }

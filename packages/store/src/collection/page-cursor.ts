@@ -23,10 +23,13 @@ export class PageCursor {
   readonly memory: PageMemory;
   protected halves: Uint16Array = new Uint16Array(0);
   protected base = 0;
+  /** The position of the page in `halves`. */
+  #page = 0;
   /** The segment of the page, and the positions of the current item in it. */
   bytes: Uint8Array = noBytes;
   view: DataView = new DataView(noBytes.buffer);
-  head = 0;
+  /** Signed, because V8 keeps larger numbers in objects of their own. */
+  #head = 0;
   keyAt = 0;
   keyBytes = 0;
   valueAt = 0;
@@ -37,6 +40,10 @@ export class PageCursor {
     this.memory = memory;
   }
 
+  get head(): number {
+    return this.#head >>> 0;
+  }
+
   /** Selects a page. */
   protected use(id: number): void {
     const { memory } = this;
@@ -45,32 +52,33 @@ export class PageCursor {
     this.view = memory.views[segment]!;
     this.halves = memory.halves[segment]!;
     this.base = memory.at(id);
+    this.#page = this.base >> 1;
   }
 
   protected get count(): number {
-    return this.halves[this.base / 2 + ITEMS]!;
+    return this.halves[this.#page + ITEMS]!;
   }
 
   /** 0 for a page with items. */
   protected get level(): number {
-    return this.halves[this.base / 2 + LEVEL]!;
+    return this.halves[this.#page + LEVEL]!;
   }
 
   /** Whether an item of the page may have a long value. */
   protected get hasLong(): boolean {
-    return this.halves[this.base / 2 + HAS_LONG] !== 0;
+    return this.halves[this.#page + HAS_LONG] !== 0;
   }
 
   /** The free bytes of the page. */
   protected get room(): number {
-    return this.memory.pageBytes - this.halves[this.base / 2 + USED]! - 2 * SLOT_WORDS * this.count;
+    return this.memory.pageBytes - this.halves[this.#page + USED]! - 2 * SLOT_WORDS * this.count;
   }
 
   /** Selects an item. */
   protected item(place: number): void {
     const { bytes, halves } = this;
     const slot = this.#slot(place);
-    this.head = halves[slot]! * 65_536 + halves[slot + 1]!;
+    this.#head = (halves[slot]! << 16) | halves[slot + 1]!;
     let at = this.base + halves[slot + 2]!;
     let first = bytes[at++]!;
     if (first >= 0x80) first = (first & 0x7f) | (bytes[at++]! << 7);
@@ -128,7 +136,7 @@ export class PageCursor {
     valueAt = 0,
   ): void {
     const { bytes, halves, base } = this;
-    const page = base / 2;
+    const page = this.#page;
     const position = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
     const slot = this.#slot(place);
@@ -150,7 +158,7 @@ export class PageCursor {
   /** Removes an item and closes the gap. */
   protected cut(place: number): void {
     const { halves, base } = this;
-    const page = base / 2;
+    const page = this.#page;
     const used = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
     this.item(place);
@@ -159,9 +167,11 @@ export class PageCursor {
     const length = itemBytes(this.keyBytes, this.valueBytes) - 2 * SLOT_WORDS;
     if (position + length < used) this.bytes.copyWithin(base + position, base + position + length, base + used);
     const end = this.#slot(count - 1);
-    if (slot > end) halves.copyWithin(end + SLOT_WORDS, end, slot);
+    if (slot - end > LOOP_WORDS) halves.copyWithin(end + SLOT_WORDS, end, slot);
+    else for (let i = slot - 1; i >= end; i--) halves[i + SLOT_WORDS] = halves[i]!;
+    // Without a branch, because the processor could not predict it.
     for (let i = this.#slot(0) + 2; i > end + SLOT_WORDS; i -= SLOT_WORDS)
-      if (halves[i]! > position) halves[i]! -= length;
+      halves[i]! -= length & ((position - halves[i]!) >> 31);
     halves[page + USED] = used - length;
     halves[page + ITEMS] = count - 1;
   }
@@ -172,8 +182,8 @@ export class PageCursor {
       for (let last = this.count - 1; last >= place; last--) this.cut(last);
       return;
     }
-    this.halves[this.base / 2 + USED] = HEAD_BYTES;
-    this.halves[this.base / 2 + ITEMS] = 0;
+    this.halves[this.#page + USED] = HEAD_BYTES;
+    this.halves[this.#page + ITEMS] = 0;
   }
 
   /**
@@ -200,7 +210,7 @@ export class PageCursor {
   }
 
   #slot(place: number): number {
-    return (this.base + this.memory.pageBytes) / 2 - SLOT_WORDS * (place + 1);
+    return this.#page + (this.memory.pageBytes >> 1) - SLOT_WORDS * (place + 1);
   }
 }
 

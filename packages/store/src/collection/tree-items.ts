@@ -1,4 +1,4 @@
-import { CollectionType, concatBytes, finish, type Item, noBytes, type Ranks, type Steps } from '@dcache/base';
+import { CollectionType, concatBytes, finish, type Item, item, noBytes, type Ranks, type Steps } from '@dcache/base';
 import type { CollectionHeader } from './collection-header.js';
 import { copyOf } from './item-copy.js';
 import { countItem, countSelected, countSize, digest } from './item-count.js';
@@ -103,14 +103,16 @@ export class TreeItems implements Items {
   }
 
   search(element: Uint8Array, rank: number, step: 1 | -1, max: number = Number.POSITIVE_INFINITY): number | undefined {
-    this.#tree.seekRank(this.#ordered, rank);
+    this.#seekRank(rank);
     const distance = this.#tree.distanceTo(element, step, max);
     return distance === undefined ? undefined : rank + step * distance;
   }
 
   range(rank: number, count: number, step: 1 | -1 = 1): Item[] {
+    this.#seekRank(rank);
+    // An array that grows begins with room for 17 items.
+    if (count === 1) return [orderedItem(this.#tree, this.type)];
     const items: Item[] = [];
-    this.#tree.seekRank(this.#ordered, rank);
     do items.push(orderedItem(this.#tree, this.type));
     while (items.length < count && this.#tree.step(step));
     return items;
@@ -156,7 +158,23 @@ export class TreeItems implements Items {
   }
 
   removeAt(rank: number, count: number): void {
-    finish(this.removingAt(rank, count));
+    if (count === 1 && this.type === CollectionType.list) this.#removeElement(rank);
+    else finish(this.removingAt(rank, count));
+  }
+
+  /** Queues remove one element at a time, and steps would cost more than that. */
+  #removeElement(rank: number): void {
+    const before = this.#hashAt(rank - 1);
+    const after = this.#hashAt(rank + 1);
+    this.#seekRank(rank);
+    digest.link(this.header.digest, this.#linkSelected(before, -1), after, -1);
+    digest.link(this.header.digest, before, after, 1);
+    this.#ordered = this.#tree.remove(this.#ordered);
+  }
+
+  /** Only allowed while the header counts the items of the ordered tree. */
+  #seekRank(rank: number): void {
+    this.#tree.seekRank(this.#ordered, rank, this.size);
   }
 
   *removingAt(rank: number, count: number): Steps<void> {
@@ -279,15 +297,16 @@ export class TreeItems implements Items {
   insertAll(rank: number, elements: readonly Uint8Array[]): void {
     if (this.#isMany(elements.length)) return this.#insertMany(rank, elements);
     const { header, type } = this;
-    const [before, after] = [this.#hashAt(rank - 1), this.#hashAt(rank)];
+    const before = this.#hashAt(rank - 1);
+    const after = this.#hashAt(rank);
     digest.link(header.digest, before, after, -1);
     let last = before;
-    for (const [at, element] of elements.entries()) {
+    for (const element of elements) {
       const hash = digest.hashOf(element);
       digest.link(header.digest, last, hash, 1);
       last = hash;
+      this.#seekRank(rank++);
       countSize(header, type, 0, element.length, 1);
-      this.#tree.seekRank(this.#ordered, rank + at);
       this.#ordered = this.#tree.insert(this.#ordered, 0, noBytes, 0, element);
     }
     digest.link(header.digest, last, after, 1);
@@ -337,8 +356,9 @@ export class TreeItems implements Items {
   /** The hash of an element of a list, or undefined beyond its ends. */
   #hashAt(rank: number): PairHash | undefined {
     if (rank < 0 || rank >= this.size) return undefined;
-    this.#tree.seekRank(this.#ordered, rank);
-    return digest.hashOf(this.#tree.value());
+    const tree = this.#tree;
+    this.#seekRank(rank);
+    return tree.isLong ? digest.hashOf(tree.value()) : digest.hashAt(tree.view, tree.valueAt, tree.valueBytes);
   }
 
   #putMember(one: Item): boolean {
@@ -347,16 +367,7 @@ export class TreeItems implements Items {
     const head = this.#headOf(one.member);
     const exists = tree.seek(this.#ordered, head, key, key.length);
     if (exists) countSelected(this.header, this.type, tree, -1);
-    const value = withMember(one.member, one.value);
-    if (exists && !tree.isLong && tree.valueBytes === value.length)
-      this.#ordered = tree.overwrite(this.#ordered, value);
-    else {
-      if (exists) {
-        this.#ordered = tree.remove(this.#ordered);
-        tree.seek(this.#ordered, head, key, key.length);
-      }
-      this.#ordered = tree.insert(this.#ordered, head, key, key.length, value);
-    }
+    this.#ordered = this.#write(this.#ordered, exists, head, key, withMember(one.member, one.value));
     countItem(this.header, this.type, one, 1);
     return !exists;
   }
@@ -365,24 +376,35 @@ export class TreeItems implements Items {
     const tree = this.#tree;
     const { member, score } = one;
     const key = memberKey(member);
-    const exists = this.#seek(member);
-    if (exists) {
-      const old = memberItem(this.#tree, this.type, member);
-      if (old.score === score) return false;
-      countItem(this.header, this.type, old, -1);
-      this.#scores = tree.remove(this.#scores);
-      this.#seekOrder(old.score, key);
-      this.#ordered = tree.remove(this.#ordered);
-      this.#seek(member);
-    }
+    const head = this.#headOf(member);
+    const exists = tree.seek(this.#scores, head, key, key.length);
+    const oldScore = exists ? scoreIn(tree) : undefined;
+    if (oldScore === score) return false;
     scoreKey.set(score);
     scoreKey.writeWhole(scoreValue);
-    this.#scores = tree.insert(this.#scores, this.#headOf(member), key, key.length, withMember(member, scoreValue));
+    const value = withMember(member, scoreValue);
+    this.#scores = this.#write(this.#scores, exists, head, key, value);
+    if (oldScore !== undefined) {
+      countItem(this.header, this.type, item(member, noBytes, oldScore), -1);
+      this.#seekOrder(oldScore, key);
+      this.#ordered = tree.remove(this.#ordered);
+    }
     this.#seekOrder(score, key);
     const length = SCORE_REST_BYTES + key.length;
     this.#ordered = tree.insert(this.#ordered, scoreKey.head, orderKey, length, withMember(member, noBytes));
     countItem(this.header, this.type, one, 1);
     return !exists;
+  }
+
+  /** Writes the value for the key that `seek` has selected. Returns the new root. */
+  #write(root: number, exists: boolean, head: number, key: Uint8Array, value: Uint8Array): number {
+    const tree = this.#tree;
+    if (exists && !tree.isLong && tree.valueBytes === value.length) return tree.overwrite(root, value);
+    if (exists) {
+      root = tree.remove(root);
+      tree.seek(root, head, key, key.length);
+    }
+    return tree.insert(root, head, key, key.length, value);
   }
 
   /** The head of the key of a member. A stream is ordered by the members themselves. */

@@ -1,4 +1,4 @@
-import { assert, equalBytes } from '@dcache/base';
+import { assert, equalBytes, putBytes } from '@dcache/base';
 import { equalAt } from '../record.js';
 import { copyOf } from './item-copy.js';
 import { itemBytes, PageCursor, writeNumber } from './page-cursor.js';
@@ -57,8 +57,8 @@ export class Tree extends PageCursor {
     }
   }
 
-  /** Selects the item with `rank` others before it, or the end of the tree. */
-  seekRank(root: number, rank: number): void {
+  /** Selects the item with `rank` others before it, or the end of the tree. With the `size` of the tree, it counts from the nearer end. */
+  seekRank(root: number, rank: number, size?: number): void {
     let id = root;
     for (this.#depth = 0; ; this.#depth++) {
       this.use(id);
@@ -66,12 +66,23 @@ export class Tree extends PageCursor {
       if (this.level === 0) break;
       const last = this.count - 1;
       let place = 0;
-      for (; ; place++) {
-        this.item(place);
-        const below = this.number(this.valueAt + 4);
-        if (rank < below || place === last) break;
-        rank -= below;
-      }
+      let below = 0;
+      if (size !== undefined && rank > size >>> 1) {
+        for (place = last; ; place--) {
+          this.item(place);
+          below = this.number(this.valueAt + 4);
+          size -= below;
+          if (rank >= size) break;
+        }
+        rank -= size;
+      } else
+        for (; ; place++) {
+          this.item(place);
+          below = this.number(this.valueAt + 4);
+          if (rank < below || place === last) break;
+          rank -= below;
+        }
+      size = below;
       this.#places[this.#depth] = place;
       id = this.number(this.valueAt);
     }
@@ -105,7 +116,7 @@ export class Tree extends PageCursor {
     const place = this.#places[this.#depth]! + step;
     if (place >= 0 && place < this.count) this.#places[this.#depth] = place;
     else if (!this.#nextLeaf(step)) return false;
-    this.#select(this.#depth);
+    this.item(this.#places[this.#depth]!);
     return true;
   }
 
@@ -160,7 +171,7 @@ export class Tree extends PageCursor {
   overwrite(root: number, value: Uint8Array): number {
     const owned = this.#own(root, 0);
     this.item(this.#places[this.#depth]!);
-    this.bytes.set(value, this.valueAt);
+    putBytes(this.bytes, this.valueAt, value);
     return owned;
   }
 
@@ -329,7 +340,7 @@ export class Tree extends PageCursor {
     if (at === this.count) return root;
     this.item(at);
     const { head, keyBytes } = this;
-    const separator = this.bytes.slice(this.keyAt, this.keyAt + keyBytes);
+    const { bytes: parent, keyAt } = this;
     const next = this.number(this.valueAt);
     const moved = this.number(this.valueAt + 4);
     this.use(next);
@@ -340,7 +351,7 @@ export class Tree extends PageCursor {
     this.use(id);
     const end = this.count;
     // The key of the first child was ignored, so it may be too high.
-    if (!isLeaf) this.put(end, head, separator, keyBytes, bytes, CHILD_BYTES, false, 0, valueAt);
+    if (!isLeaf) this.put(end, head, parent, keyBytes, bytes, CHILD_BYTES, false, keyAt, valueAt);
     this.#copy(next, isLeaf ? 0 : 1, id, isLeaf ? end : end + 1);
     this.memory.free(next);
     this.#changeBelow(depth - 1, moved);
