@@ -1,6 +1,7 @@
 import { assert } from '@dcache/base';
 import { entrySize } from './core/entry-size.js';
 import type { Entry } from './core/message.js';
+import { ArchivedEntry, EntryArchive } from './entry-archive.js';
 import { LogWindow } from './log-window.js';
 
 /** Approximate overhead of an entry in bytes, for limits. */
@@ -11,39 +12,84 @@ export function entryWeight(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
 }
 
+/** The latest entries are still being sent and applied, so they are not archived. Limit for their weight. */
+const recentBytes = 524_288;
+
 /** Consecutive entries of a log in memory. */
-export class EntryLog extends LogWindow<Entry | undefined> {
+export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
+  readonly #archive = new EntryArchive();
+  /** The entries up to this index have been given to the archive, and the weight of those after them. */
+  #archivedIndex = 0;
+  #recentBytes = 0;
+
   constructor() {
     super(1, undefined);
   }
 
   /** The entry at `index`, or undefined if it is not here. */
   at(index: number): Entry | undefined {
-    return index < this.firstIndex ? undefined : this.items[this.position(index)];
+    const item = index < this.firstIndex ? undefined : this.items[this.position(index)];
+    return item instanceof ArchivedEntry ? item.restore() : item;
   }
 
   /** As `LogReader.entries`. */
   slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo < this.firstIndex) return undefined;
     if (hi > this.lastIndex + 1) assert(false, `entries up to ${hi} were asked for; the last is ${this.lastIndex}`);
-    const from = this.position(lo);
-    let to = from;
+    const entries: Entry[] = [];
     let bytes = 0;
-    for (const end = from + hi - lo; to < end; to++) {
-      bytes += entrySize(this.items[to]!);
-      if (bytes > maxBytes && to > from) break;
+    for (let index = lo; index < hi; index++) {
+      const entry = this.at(index)!;
+      bytes += entrySize(entry);
+      if (bytes > maxBytes && index > lo) break;
+      entries.push(entry);
     }
-    return this.items.slice(from, to) as Entry[];
+    return entries;
   }
 
   /** Adds entries, and replaces those with the same or higher indexes. The first leaves no gap and is not compacted. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       this.assertFits(entry.index);
-      if (entry.index <= this.lastIndex) this.truncateFrom(entry.index);
+      if (entry.index <= this.lastIndex) {
+        this.#forgetRecent(entry.index, this.lastIndex);
+        this.#archivedIndex = Math.min(this.#archivedIndex, entry.index - 1);
+        this.truncateFrom(entry.index);
+      }
       this.items.push(entry);
       this.added(entryWeight(entry));
+      this.#recentBytes += entryWeight(entry);
     }
+  }
+
+  /** Copies older entries up to `index` to the archive. `at` and `slice` then return other objects for them. */
+  archive(index: number): void {
+    while (this.#recentBytes > recentBytes && this.#archivedIndex < index) {
+      const at = this.position(++this.#archivedIndex);
+      this.#recentBytes -= this.weightAt(at);
+      this.items[at] = this.#archive.add(this.items[at] as Entry);
+    }
+  }
+
+  override compact(index: number): void {
+    const last = Math.min(index, this.lastIndex);
+    this.#forgetRecent(this.firstIndex, last);
+    this.#archivedIndex = Math.max(this.#archivedIndex, last);
+    super.compact(index);
+    this.#archive.release(last);
+  }
+
+  override reset(index: number, term: number): void {
+    super.reset(index, term);
+    this.#archive.release(Number.POSITIVE_INFINITY);
+    this.#archivedIndex = index;
+    this.#recentBytes = 0;
+  }
+
+  /** Call it before the entries from `first` to `last` are removed. */
+  #forgetRecent(first: number, last: number): void {
+    for (let index = Math.max(first, this.#archivedIndex + 1); index <= last; index++)
+      this.#recentBytes -= this.weightAt(this.position(index));
   }
 
   protected termAt(at: number): number {
@@ -51,6 +97,7 @@ export class EntryLog extends LogWindow<Entry | undefined> {
   }
 
   protected weightAt(at: number): number {
-    return entryWeight(this.items[at]!);
+    const item = this.items[at]!;
+    return item instanceof ArchivedEntry ? item.length + entryOverheadBytes : entryWeight(item);
   }
 }

@@ -118,6 +118,7 @@ export class MemoryStorage implements LogStorage {
 
   append(entries: readonly Entry[], hardState: HardState | undefined): undefined {
     this.#log.append(entries);
+    this.#log.archive(this.#log.lastIndex);
     if (hardState !== undefined) this.#hardState = hardState;
   }
 

@@ -190,6 +190,7 @@ export class StoredEntries {
 
   /** Removes written entries from memory above the limit. */
   #evict(firstWaiting: number): void {
+    this.#cache.archive(firstWaiting - 1);
     if (this.#cache.sizeBytes <= this.#cacheBytes) return;
     this.#cache.compact(Math.min(this.#cache.firstIndexWithin(this.#cacheBytes), firstWaiting) - 1);
   }
