@@ -17,3 +17,4 @@
 export { MuxError, type MuxErrorCode } from './errors.js';
 export { firstByte, http1, http2, type Match, type Matcher, preface, resp, tls } from './matchers.js';
 export { Mux, type MuxOptions, type MuxStats, type Route, type SharedCount } from './mux.js';
+export { shareReadBuffer } from './shared-reads.js';

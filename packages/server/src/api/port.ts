@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Logger } from '@dcache/base';
-import { http1, http2, Mux, preface, type Route, resp, type SharedCount, tls } from '@dcache/mux';
+import { http1, http2, Mux, preface, type Route, resp, type SharedCount, shareReadBuffer, tls } from '@dcache/mux';
 import type { PortStats } from '../observe/port-stats.js';
 import { peerPreface } from '../peers/handshake.js';
 import type { InputGuard } from '../security/input-guard.js';
@@ -130,6 +130,7 @@ class ClientShare {
         this.#count.change(-1);
         this.#hasSaid = false;
       });
+      shareReadBuffer(socket);
       accept(this.#guard.socket(socket));
     };
   }

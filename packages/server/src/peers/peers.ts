@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { type Address, formatAddress, parseAddress } from '@dcache/base';
+import { shareReadBuffer } from '@dcache/mux';
 import {
   type Message,
   type NodeId,
@@ -219,6 +220,7 @@ export class Peers implements Transport, FrameSender {
       socket.destroy();
       return;
     }
+    shareReadBuffer(socket);
     const link: PeerConnection = new PeerConnection(
       socket,
       {

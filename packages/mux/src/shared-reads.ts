@@ -1,0 +1,41 @@
+import { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+
+/*
+ * Node.js allocates a buffer for each read of a socket. Its option `onread` avoids that, but an accepted socket has no options.
+ * So this file sets the fields that the option would set. If a runtime lacks them, sockets read as usual (ADR 128).
+ */
+
+const shared = Buffer.allocUnsafeSlow(65_536);
+/** Up to this length, a loop is faster than a call that copies. */
+const loopBytes = 64;
+
+const fields = Object.getOwnPropertySymbols(new Socket());
+const bufferField = fields.find(({ description }) => description === 'kBuffer');
+const callbackField = fields.find(({ description }) => description === 'kBufferCb');
+
+/** Returns whether the socket may read more. */
+function deliver(this: Socket, length: number): boolean {
+  // A chunk that has to wait gets its own memory. Otherwise a few bytes would keep a whole pool.
+  const isWanted = this.readableFlowing === true && this.readableLength === 0;
+  const chunk = isWanted ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
+  if (length > loopBytes) shared.copy(chunk, 0, 0, length);
+  else for (let at = 0; at < length; at++) chunk[at] = shared[at]!;
+  return (isWanted && this.emit('data', chunk)) || this.push(chunk);
+}
+
+/**
+ * Lets a TCP socket read into the one buffer of this thread, which saves a fifth of the time of a small request. The socket remains a
+ * stream of bytes: its chunks are copies. Does nothing for other streams, such as those of TLS. Do not call `setEncoding` afterwards.
+ */
+export function shareReadBuffer(stream: Duplex): void {
+  const socket = stream as Socket & Record<symbol, unknown> & { _handle?: { useUserBuffer?(buffer: Buffer): void } };
+  if (!bufferField || !callbackField || stream.constructor !== Socket) return;
+  if (!socket._handle?.useUserBuffer || socket[bufferField]) return;
+  socket[bufferField] = shared;
+  socket[callbackField] = deliver;
+  // With `onread`, a paused socket would stop reading at once, and so not notice that its client has gone.
+  const { pause, resume, read } = Duplex.prototype;
+  Object.assign(socket, { pause, resume, read });
+  socket._handle.useUserBuffer(shared);
+}
