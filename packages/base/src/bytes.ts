@@ -267,6 +267,9 @@ export class ByteWriter {
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #at: number;
+  /** The buffer of `#bytes` once a view was needed, and its position there. `subarray` is slower than the constructor. */
+  #buffer: ArrayBufferLike | undefined = undefined;
+  #start = 0;
   /** See `invalid`. The caller must then discard what it has read. */
   onInvalid: ((fault: string) => void) | undefined = undefined;
 
@@ -333,7 +336,11 @@ export class ByteReader {
   /** Returns a view of the next `length` bytes. */
   raw(length: number): Uint8Array {
     if (this.remaining < length) this.#need(length, `${length} bytes`);
-    const view = this.#bytes.subarray(this.#at, this.#at + length);
+    if (this.#buffer === undefined) {
+      this.#buffer = this.#bytes.buffer;
+      this.#start = this.#bytes.byteOffset;
+    }
+    const view = new Uint8Array(this.#buffer, this.#start + this.#at, length);
     this.#at += length;
     return view;
   }

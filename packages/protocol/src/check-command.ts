@@ -1,4 +1,4 @@
-import { ByteWriter } from '@dcache/base';
+import { ByteWriter, objectBytes } from '@dcache/base';
 import { type Command, CommandType, type EntryWrite } from './command.js';
 import { writeCommand } from './command-codec.js';
 import { hasTypePrefix } from './content-type.js';
@@ -15,11 +15,10 @@ import { type Update, UpdateType } from './update.js';
  * client gets the error. Throws a `DcacheError` with the code `too-large` or `bad-argument`.
  */
 export function checkCommand(command: Command, limits: Limits): void {
-  const isLong = command.type === CommandType.transaction && command.writes.length > 4;
   try {
-    rehearsal.reset();
-    if (!isLong || !encodable.has(command)) writeCommand(rehearsal, command);
-    if (isLong) encodable.add(command);
+    rehearsal.start();
+    if (command !== lastEncodable) writeCommand(rehearsal, command);
+    lastEncodable = rehearsal.skippedBytes < maxKeptBytes ? command : undefined;
   } catch (cause) {
     throw new DcacheError('bad-argument', `the write is invalid: ${(cause as Error).message}; nothing was done`, {
       cause,
@@ -30,15 +29,24 @@ export function checkCommand(command: Command, limits: Limits): void {
 
 /** Runs all checks of an encoder, but copies no keys and values. */
 class Rehearsal extends ByteWriter {
-  override raw(): this {
+  skippedBytes = 0;
+
+  start(): void {
     this.reset();
+    this.skippedBytes = 0;
+  }
+
+  override raw({ length }: Uint8Array): this {
+    this.reset();
+    this.skippedBytes += length + objectBytes;
     return this;
   }
 }
 
 const rehearsal = new Rehearsal();
-/** A transaction is checked at each stage of its way, but encoded only at the first. */
-const encodable = new WeakSet<Command>();
+/** A command is checked at each stage of its way, one after the other. Only a large one is encoded each time, so that it is not kept. */
+let lastEncodable: Command | undefined;
+const maxKeptBytes = 1_048_576;
 
 function checkSizes(command: Command, limits: Limits): void {
   switch (command.type) {

@@ -161,7 +161,6 @@ export {
   type StepOutcome,
 } from './resp/job-codec.js';
 export {
-  encodeRespReply,
   noReply,
   nullArray,
   ok,
@@ -175,7 +174,6 @@ export {
   RespPush,
   RespReplies,
   type RespReply,
-  RespReplyWriter,
   RespSet,
   type RespShape,
   RespSimple,
@@ -183,6 +181,7 @@ export {
   type RespVersion,
 } from './resp/reply.js';
 export { ReplyReader } from './resp/reply-reader.js';
+export { encodeRespReply, RespReplyWriter } from './resp/reply-writer.js';
 export {
   RespProtocolError,
   type RespRequestLimits,

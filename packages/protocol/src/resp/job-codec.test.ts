@@ -6,7 +6,8 @@ import fc from 'fast-check';
 import { ConditionType } from '../command.js';
 import { DcacheError } from '../errors.js';
 import { decodeJobRequest, decodeJobResults, encodeJobRequest, encodeJobResults, type RemoteJob } from './job-codec.js';
-import { encodeRespReply, nullArray, ok, RespDouble, RespError, RespMap, type RespReply } from './reply.js';
+import { nullArray, ok, RespDouble, RespError, RespMap, type RespReply } from './reply.js';
+import { encodeRespReply } from './reply-writer.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
 const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));

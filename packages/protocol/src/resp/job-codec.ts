@@ -4,7 +4,8 @@ import type { Check } from '../command.js';
 import { DcacheError } from '../errors.js';
 import { smallBytes } from '../limits.js';
 import { readError } from '../reply-codec.js';
-import { encodeRespReply, nullArray, RespDouble, RespEncoded, RespError, type RespReply, RespSimple } from './reply.js';
+import { nullArray, RespDouble, RespEncoded, RespError, type RespReply, RespSimple } from './reply.js';
+import { encodeRespReply } from './reply-writer.js';
 
 /*
  * The messages with which a node gives the jobs of its clients to the leader:

@@ -1,13 +1,9 @@
 import { nullArray, RespBigNumber, RespDouble, RespMap, RespSet, RespVerbatim } from './reply.js';
+import { Kind } from './reply-kind.js';
 import { ServerError, type ServerReply, toReply } from './server-reply.js';
 
 const lineFeed = 0x0a;
 const noBytes = Buffer.alloc(0);
-const Kind = {
-  ...{ bulk: 0x24, array: 0x2a, simple: 0x2b, error: 0x2d, integer: 0x3a },
-  // Only RESP3 has these.
-  ...{ null: 0x5f, boolean: 0x23, double: 0x2c, bigNumber: 0x28, verbatim: 0x3d, map: 0x25, set: 0x7e },
-} as const;
 
 /** An array whose elements have not all arrived. */
 interface Open {

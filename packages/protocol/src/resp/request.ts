@@ -38,9 +38,15 @@ const maxArguments = 1_048_576;
 const maxSkippedBytes = 536_870_912;
 /** Approximate memory of an argument in addition to its bytes. */
 const argumentOverheadBytes = 100;
+/** Further parts of a command are copied if they are smaller. */
+const maxCopiedBytes = 4_096;
+/** Room for more arguments is allocated when they arrive. */
+const maxAllocatedArguments = 16;
 /** Limits for a client that is not authenticated. Sufficient for AUTH and HELLO. */
 const strangerArguments = 10;
 const strangerBytes = 16_384;
+
+const noArguments: Uint8Array[] = [];
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -69,8 +75,9 @@ export class RespRequestReader {
   #wantedBytes = 0;
   /** Whether the next line is incomplete. */
   #waitsForLine = false;
-  /** Arguments of the incomplete command, and the number of missing ones. -1 between commands. */
-  #arguments: Uint8Array[] = [];
+  /** Arguments of the incomplete command, their number, and that of the missing ones, which is -1 between commands. */
+  #arguments = noArguments;
+  #count = 0;
   #missing = -1;
   #argumentBytes = 0;
   /** Number of bytes to skip for an argument, and the length of the longest skipped argument of this command. */
@@ -83,7 +90,7 @@ export class RespRequestReader {
 
   /** The approximate memory of the bytes and arguments that `next` has not returned. */
   get heldBytes(): number {
-    const argumentBytes = this.#argumentBytes + this.#arguments.length * argumentOverheadBytes;
+    const argumentBytes = this.#argumentBytes + this.#count * argumentOverheadBytes;
     return this.#bytes.length - this.#at + this.#laterBytes + argumentBytes;
   }
 
@@ -92,7 +99,10 @@ export class RespRequestReader {
     return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#laterBytes);
   }
 
-  push(bytes: Uint8Array): void {
+  push(received: Uint8Array): void {
+    // A command can arrive in a million parts, and each one would keep the pool that it is from.
+    const isPinned = received.length < maxCopiedBytes && this.heldBytes > 0;
+    const bytes = isPinned ? new Uint8Array(received) : received;
     const skipped = Math.min(this.#skipsBytes, bytes.length);
     this.#skipsBytes -= skipped;
     const chunk = skipped === 0 ? bytes : bytes.subarray(skipped);
@@ -133,17 +143,20 @@ export class RespRequestReader {
       if (count === undefined) return undefined;
       if (count > maxArguments) throw new RespProtocolError('invalid multibulk length');
       if (this.isStranger && count > strangerArguments) throw new RespProtocolError('unauthenticated multibulk length');
-      if (count > 0) this.#missing = count;
+      if (count <= 0) continue;
+      this.#missing = count;
+      this.#arguments = new Array<Uint8Array>(Math.min(count, maxAllocatedArguments));
     }
     while (this.#missing > 0 || this.#skipsBytes > 0) {
       if (this.#skipsBytes > 0) return undefined;
       const argument = this.#argument();
       if (argument === undefined) return undefined;
-      this.#arguments.push(argument);
+      this.#arguments[this.#count++] = argument;
       this.#missing--;
     }
     const whole = this.#arguments;
-    this.#arguments = [];
+    this.#arguments = noArguments;
+    this.#count = 0;
     this.#argumentBytes = 0;
     this.#missing = -1;
     if (this.#skippedBytes === 0) return whole;

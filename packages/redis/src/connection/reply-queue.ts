@@ -64,7 +64,9 @@ export class ReplyQueue {
 
   /** Gives the place that `open` has returned to another slot. */
   replace(opened: Slot, slot: Slot): void {
-    this.#slots[this.#slots.lastIndexOf(opened)] = slot;
+    let at = this.#slots.length - 1;
+    while (this.#slots[at] !== opened) at--;
+    this.#slots[at] = slot;
   }
 
   add(reply: RespReply, isSilent = false): void {
@@ -100,7 +102,8 @@ export class ReplyQueue {
       this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
       this.lastBytes = bytes;
     }
-    if (count === 1) this.#slots.shift();
+    // Unlike a new length of 0, `pop` keeps the memory of the array.
+    if (count === this.#slots.length) while (count-- > 0) this.#slots.pop();
     else if (count > 0) this.#slots.splice(0, count);
   }
 }

@@ -10,6 +10,7 @@ import { WriteRun, writeAlone } from './write-run.js';
 
 /** Maximum number of steps that wait. */
 const maxSteps = 256;
+const noResults: readonly Reply[] = [];
 
 /** The error of a command behind one that has failed. A write would overtake it, and a read would wait for a leader again. */
 export const overtaking = (): DcacheError =>
@@ -76,7 +77,9 @@ export class StepQueue {
   }
 
   add(step: Step): void {
-    this.#steps.push(step);
+    // An array that grows begins with room for 17 items.
+    if (this.#steps.length === 0) this.#steps = [step];
+    else this.#steps.push(step);
     this.#bytes += step.bytes;
   }
 
@@ -98,6 +101,7 @@ export class StepQueue {
     this.#singles = Math.max(0, this.#singles - 1);
     const first = steps[0]!;
     if (first.kind === 'alone') return this.#await(runAlone(first));
+    if (first.kind === 'write' && steps.length === 1 && !first.members) return this.#write(steps);
     if (first.kind === 'engine') return this.#await(Promise.all(leading(steps, 'engine').map(runAlone)));
     const reads = leading(steps, 'read');
     const next = steps[reads.length]?.kind;
@@ -106,18 +110,23 @@ export class StepQueue {
     if (steps.length > 1 || first.members) while (plan.count < steps.length && plan.takes(steps[plan.count]!));
     if (reads.length > 0 && plan.count <= reads.length) return this.#await(readTogether(reads));
     const part = plan.count === steps.length || steps.length === 1 ? steps : steps.slice(0, plan.count);
+    if (!plan.isJob && first.kind !== 'job') return this.#write(part);
     this.isRunning = true;
-    if (!plan.isJob && first.kind !== 'job') return new WriteRun(part, this.#written).start();
     const fail = (error: unknown): void => {
       for (const step of part) if (!step.isDone) step.fail(error);
     };
     this.#await(runJob(part, this.#hints).catch(fail));
   }
 
+  #write(steps: readonly Step[]): void {
+    this.isRunning = true;
+    new WriteRun(steps, this.#written).start();
+  }
+
   readonly #written = (reply: Reply | undefined): void => {
     if (reply) {
       this.#valueBytes = reply.value?.length ?? 0;
-      for (const { value } of reply.results ?? [])
+      for (const { value } of reply.results ?? noResults)
         if (value) this.#valueBytes = Math.max(this.#valueBytes, value.length);
     } else if (!this.#steps[0]!.isDone) this.#singles = this.#steps.length;
     this.#resume();

@@ -1,4 +1,3 @@
-import { flatten } from '@dcache/base';
 import {
   RespEncoded,
   RespError,
@@ -19,13 +18,16 @@ export const overheadBytes = 64;
 export function bytesOf(reply: RespReply): number {
   if (reply instanceof Uint8Array) return reply.length + overheadBytes;
   if (typeof reply === 'string') return reply.length + overheadBytes;
+  if (typeof reply !== 'object') return overheadBytes;
+  if (Array.isArray(reply)) return sumOf(reply);
   if (reply instanceof RespVerbatim || reply instanceof RespSimple) return reply.text.length + overheadBytes;
   if (reply instanceof RespError) return reply.message.length + overheadBytes;
   if (reply instanceof RespPush || reply instanceof RespSet) return sumOf(reply.items);
   if (reply instanceof RespEncoded) return reply.bytes + overheadBytes;
   if (reply instanceof RespReplies) return sumOf(reply.all);
-  if (reply instanceof RespMap || reply instanceof RespPairs) return sumOf(flatten(reply.pairs));
-  return Array.isArray(reply) ? sumOf(reply) : overheadBytes;
+  if (reply instanceof RespMap || reply instanceof RespPairs)
+    return sumOf(reply.pairs) - reply.pairs.length * overheadBytes;
+  return overheadBytes;
 }
 
 function sumOf(replies: readonly RespReply[]): number {

@@ -1,0 +1,195 @@
+import { putBytes, utf8 } from '@dcache/base';
+import { formatDouble } from './double.js';
+import {
+  noReply,
+  nullArray,
+  RespBigNumber,
+  RespDouble,
+  RespEncoded,
+  RespError,
+  RespMap,
+  RespPairs,
+  RespPush,
+  RespReplies,
+  type RespReply,
+  RespSet,
+  type RespShape,
+  RespSimple,
+  RespVerbatim,
+  type RespVersion,
+} from './reply.js';
+import { Kind } from './reply-kind.js';
+
+/** Larger values are not copied. */
+const largeBytes = 16_384;
+/** A full buffer of this size is not enlarged. The replies continue in another one. */
+const partBytes = 65_536;
+const noBuffer: Uint8Array = Buffer.alloc(0);
+
+/** Encodes replies in order. Small ones are combined, so that all replies of one turn are sent in one write. */
+export class RespReplyWriter {
+  version: RespVersion = 2;
+  /** The bytes before those in `#buffer`, and their number. */
+  #parts: Uint8Array[] | undefined;
+  #partsBytes = 0;
+  #buffer = noBuffer;
+  #at = 0;
+  /** The size of the next buffer. The replies of a connection often have the same size each time. */
+  #expectedBytes = 0;
+
+  /** Number of bytes that `take` would return. */
+  get length(): number {
+    return this.#partsBytes + this.#at;
+  }
+
+  write(reply: RespReply): void {
+    if (typeof reply === 'number') this.#number(Kind.integer, reply);
+    else if (reply instanceof RespSimple) this.#line(Kind.simple, reply.text);
+    else if (reply instanceof Uint8Array) this.#bulk(Kind.bulk, reply);
+    else if (Array.isArray(reply)) this.#items(Kind.array, reply);
+    else if (typeof reply === 'string') this.#bulk(Kind.bulk, utf8(reply));
+    else if (typeof reply === 'bigint') this.#line(Kind.integer, String(reply));
+    else if (reply === undefined || reply === nullArray) {
+      if (this.version === 3) this.#line(Kind.null, '');
+      else this.#line(reply === undefined ? Kind.bulk : Kind.array, '-1');
+    } else if (typeof reply === 'boolean') {
+      if (this.version === 3) this.#line(Kind.boolean, reply ? 't' : 'f');
+      else this.#number(Kind.integer, Number(reply));
+    } else if (reply !== noReply) this.#writeOther(reply);
+  }
+
+  /** Begins a compound reply with this number of items. Their elements follow with `writeItem`. */
+  open(shape: RespShape, count: number): void {
+    if (this.version === 2) this.#number(Kind.array, shape === 'map' || shape === 'pairs' ? 2 * count : count);
+    else this.#number(shape === 'map' ? Kind.map : shape === 'set' ? Kind.set : Kind.array, count);
+  }
+
+  /** Writes the one or two elements of an item of a compound reply. */
+  writeItem(shape: RespShape, elements: readonly RespReply[]): void {
+    if (shape === 'pairs' && this.version === 3) this.write(elements);
+    else for (const one of elements) this.write(one);
+  }
+
+  /** Returns and removes all bytes, in as few parts as possible. */
+  take(): readonly Uint8Array[] {
+    this.#expectedBytes = Math.min(this.#at, largeBytes);
+    this.#endPart();
+    const parts = this.#parts ?? [];
+    this.#parts = undefined;
+    this.#partsBytes = 0;
+    return parts;
+  }
+
+  #writeOther(reply: object): void {
+    const isOld = this.version === 2;
+    if (reply instanceof RespDouble) {
+      const text = reply.text ?? formatDouble(reply.value);
+      if (isOld) this.#number(Kind.bulk, text.length);
+      this.#line(isOld ? undefined : Kind.double, text);
+    } else if (reply instanceof RespMap && reply.isNested && isOld) this.write(reply.pairs);
+    else if (reply instanceof RespMap || reply instanceof RespPairs) {
+      const shape = reply instanceof RespMap ? 'map' : 'pairs';
+      this.open(shape, reply.pairs.length);
+      for (const pair of reply.pairs) this.writeItem(shape, pair);
+    } else if (reply instanceof RespSet) this.#items(isOld ? Kind.array : Kind.set, reply.items);
+    else if (reply instanceof RespPush) this.#items(isOld ? Kind.array : Kind.push, reply.items);
+    else if (reply instanceof RespError) this.#text(Kind.error, reply.message);
+    else if (reply instanceof RespReplies) for (const one of reply.all) this.write(one);
+    else if (reply instanceof RespEncoded) for (const part of reply.parts) this.#uncopied(part);
+    else if (reply instanceof RespVerbatim)
+      this.#bulk(isOld ? Kind.bulk : Kind.verbatim, utf8(isOld ? reply.text : `txt:${reply.text}`));
+    else if (reply instanceof RespBigNumber) {
+      if (isOld) this.write(reply.digits);
+      else this.#text(Kind.bigNumber, reply.digits);
+    }
+  }
+
+  #items(kind: number, items: readonly RespReply[]): void {
+    this.#number(kind, items.length);
+    for (const item of items) this.write(item);
+  }
+
+  #bulk(kind: number, value: Uint8Array): void {
+    this.#number(kind, value.length);
+    if (value.length >= largeBytes) this.#uncopied(value);
+    else this.#copy(value);
+    this.#line(undefined, '');
+  }
+
+  /** Writes a line whose text may come from a client. */
+  #text(kind: number, text: string): void {
+    this.#reserve(1)[this.#at++] = kind;
+    this.#copy(utf8(text.replace(/[\r\n]/g, ' ')));
+    this.#line(undefined, '');
+  }
+
+  #number(kind: number, value: number): void {
+    if (value < 0 || (value | 0) !== value) return this.#line(kind, String(value));
+    let digits = 1;
+    for (let rest = value; rest >= 10; rest = (rest / 10) | 0) digits++;
+    const buffer = this.#reserve(digits + 3);
+    const start = this.#at;
+    buffer[start] = kind;
+    for (let at = start + digits; at > start; at--, value = (value / 10) | 0) buffer[at] = 0x30 + (value % 10);
+    buffer[start + digits + 1] = 0x0d;
+    buffer[start + digits + 2] = 0x0a;
+    this.#at = start + digits + 3;
+  }
+
+  /** Each character of `text` is one byte. */
+  #line(kind: number | undefined, text: string): void {
+    const buffer = this.#reserve(text.length + (kind === undefined ? 2 : 3));
+    let at = this.#at;
+    if (kind !== undefined) buffer[at++] = kind;
+    for (let i = 0; i < text.length; i++) buffer[at++] = text.charCodeAt(i);
+    buffer[at++] = 0x0d;
+    buffer[at++] = 0x0a;
+    this.#at = at;
+  }
+
+  #copy(bytes: Uint8Array): void {
+    putBytes(this.#reserve(bytes.length + 2), this.#at, bytes);
+    this.#at += bytes.length;
+  }
+
+  #uncopied(part: Uint8Array): void {
+    this.#endPart();
+    this.#add(part);
+    this.#expectedBytes = 0;
+  }
+
+  /** Returns the buffer, with room for this number of bytes at `#at`. */
+  #reserve(bytes: number): Uint8Array {
+    return this.#at + bytes <= this.#buffer.length ? this.#buffer : this.#grow(bytes);
+  }
+
+  #grow(bytes: number): Uint8Array {
+    const doubled = Math.min(2 * this.#buffer.length, partBytes);
+    if (this.#buffer.length >= partBytes) this.#endPart();
+    const larger = Buffer.allocUnsafe(Math.max(this.#at + bytes, doubled, this.#expectedBytes));
+    if (this.#at > 0) larger.set(this.#buffer.subarray(0, this.#at));
+    this.#buffer = larger;
+    return larger;
+  }
+
+  #endPart(): void {
+    const buffer = this.#buffer;
+    if (this.#at > 0) this.#add(this.#at === buffer.length ? buffer : buffer.subarray(0, this.#at));
+    this.#buffer = noBuffer;
+    this.#at = 0;
+  }
+
+  #add(part: Uint8Array): void {
+    if (this.#parts) this.#parts.push(part);
+    else this.#parts = [part];
+    this.#partsBytes += part.length;
+  }
+}
+
+/** Encodes one reply. */
+export function encodeRespReply(reply: RespReply, version: RespVersion): Uint8Array {
+  const writer = new RespReplyWriter();
+  writer.version = version;
+  writer.write(reply);
+  return Buffer.concat(writer.take());
+}
