@@ -10,6 +10,7 @@ import {
 import { isRefused, nameOf } from '@dcache/state';
 import type { RespServer } from '../command/command.js';
 import type { Job } from '../command/job.js';
+import type { Transact } from '../node/cache.js';
 import { checkRefused } from '../syntax/arguments.js';
 import { isOfOneWrite } from '../syntax/errors.js';
 import { type BatchedJob, JobBatch } from './job-batch.js';
@@ -66,17 +67,19 @@ export class JobQueue {
     this.#isAsking = true;
     const server = this.#server();
     let batch: JobBatch | undefined;
-    const done = server.cache.transact((find, nowMs) => {
+    const compute: Transact = (find, nowMs) => {
       batch ??= this.#nextBatch();
       const taken = batch.runs;
       const write = batch.compute(find, nowMs);
       this.#keepRest(batch, taken);
       return write;
-    });
-    done.then(
-      (reply) => this.#applied(batch!, reply),
-      (error: unknown) => this.#failed(batch ?? this.#nextBatch(), error, batch === undefined),
-    );
+    };
+    server.cache
+      .transact(compute, () => this.#jobs.length)
+      .then(
+        (reply) => this.#applied(batch!, reply),
+        (error: unknown) => this.#failed(batch ?? this.#nextBatch(), error, batch === undefined),
+      );
   }
 
   #nextBatch(): JobBatch {

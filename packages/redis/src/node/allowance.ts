@@ -138,7 +138,7 @@ export function withAllowances(cache: RespCache): RespCache {
     submit: (command, receiver) => cache.submit(command, receiver),
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),
-    transact: (compute) => cache.transact(compute),
+    transact: (compute, clients) => cache.transact(compute, clients),
     check: () => cache.check?.(),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.jobs && { jobs: cache.jobs }),

@@ -32,9 +32,9 @@ export interface RespCache extends RespData {
   /**
    * On the leader: calls `compute` when the store has all writes of the log, and appends its write before any other. It can be called
    * again; then only the last result counts. Resolves with the reply, or with undefined if there was no write. Rejects with a
-   * `NotAppendedError` if another node leads.
+   * `NotAppendedError` if another node leads. `clients` returns how many requests wait for it, so that the leader can wait for more.
    */
-  transact(compute: Transact): Promise<Reply | undefined>;
+  transact(compute: Transact, clients: () => number): Promise<Reply | undefined>;
   /** Throws a `DcacheError` while the node refuses requests. */
   check?(): void;
   /** The revision of the last write that this node has applied. */

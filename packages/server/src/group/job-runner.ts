@@ -33,14 +33,14 @@ export class JobRunner {
   }
 
   /** See `RespCache.transact`. */
-  transact(compute: Transact): Promise<Reply | undefined> {
-    if (this.link.leader !== 'earlier') return this.#onLeader(compute);
+  transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
+    if (this.link.leader !== 'earlier') return this.#onLeader(compute, clients);
     const done = this.#last.then(() => this.#onFollower(compute));
     this.#last = done.catch(() => {});
     return done;
   }
 
-  async #onLeader(compute: Transact): Promise<Reply | undefined> {
+  async #onLeader(compute: Transact, clients: () => number): Promise<Reply | undefined> {
     const { groupCommit, log, stateMachine } = this.#parts;
     let term = 0;
     let hasRead = false;
@@ -59,7 +59,7 @@ export class JobRunner {
       if (typeof write !== 'string') return write;
       // Only the log may expire an entry. Otherwise another node could still return it.
       return hasRead && isDue ? { type: CommandType.touch, keys: [] } : undefined;
-    });
+    }, clients);
     if (!hasRead) return reply;
     // The state was current if this node has still been the leader afterwards. (Thesis §6.4)
     if (!reply) await log.readBarrier(ReadLevel.linearizable);

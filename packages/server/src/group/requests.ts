@@ -41,12 +41,12 @@ export class Requests extends RequestGate {
   }
 
   /** See `RespCache.transact`. */
-  transact(compute: Transact): Promise<Reply | undefined> {
+  transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
     return this.counted(() =>
       this.#runner.transact((find, nowMs) => {
         const write = compute(find, nowMs);
         return typeof write === 'string' ? write : this.withDefaults(write);
-      }),
+      }, clients),
     );
   }
 

@@ -240,6 +240,20 @@ test('after large batches, a small one waits for more commands, but not long', a
   assert.equal(log.entries.length, 3);
 });
 
+test('a computed write waits for more clients, too', async () => {
+  const { log, commit } = make();
+  await commit.appendAll(Array.from({ length: 20 }, (_, i) => set(`key${i}`)));
+  let clients = 10;
+  const done = commit.appendComputed(
+    () => set(`for ${clients}`),
+    () => clients,
+  );
+  await turn();
+  clients = 20;
+  await done;
+  assert.deepEqual(keysOf(log.entries[1]!), ['for 20']);
+});
+
 test('a small batch does not wait if the turns of the event loop are long', async () => {
   const { log, clock, commit } = make();
   await commit.appendAll(Array.from({ length: 20 }, (_, i) => set(`key${i}`)));

@@ -37,6 +37,8 @@ export type Compute = (stampMs: number) => Command | undefined;
 /** A write that waits until it can be computed. */
 interface Computed {
   readonly compute: Compute;
+  /** The number of requests that wait for it. */
+  readonly clients: () => number;
   /** Those of all attempts, so that no near cache gets the keys again. */
   readonly admissions: Admission[];
   resolve(reply: Reply | undefined): void;
@@ -114,8 +116,10 @@ export class GroupCommit {
    * Calls `compute` when this node has applied its whole log, and appends the result at once. So no write comes between what it has
    * read and what it writes. If the result must wait, `compute` is called again later. Resolves with undefined if there is no write.
    */
-  appendComputed(compute: Compute): Promise<Reply | undefined> {
-    return new Promise((resolve, reject) => this.#enqueueComputed({ compute, admissions: [], resolve, reject }));
+  appendComputed(compute: Compute, clients: () => number = () => 1): Promise<Reply | undefined> {
+    return new Promise((resolve, reject) =>
+      this.#enqueueComputed({ compute, clients, admissions: [], resolve, reject }),
+    );
   }
 
   /** Like `append`, but without a promise. Every write of the log passes here, also those that other nodes have sent. */
@@ -185,10 +189,12 @@ export class GroupCommit {
 
   readonly #flush = (): void => {
     const hasComputed = this.#computed.length > 0;
-    if (!hasComputed && this.#gathering.expectsMore(this.#waiting.length)) return this.#parts.defer(this.#flush);
-    this.#scheduled = false;
     // The last pending entry schedules the next attempt.
-    if (hasComputed && this.#pending > 0 && this.#parts.isLeader()) return;
+    const isBlocked = hasComputed && this.#pending > 0 && this.#parts.isLeader();
+    const count = this.#computed.reduce((sum, { clients }) => sum + clients(), this.#waiting.length);
+    if (!isBlocked && this.#gathering.expectsMore(count)) return this.#parts.defer(this.#flush);
+    this.#scheduled = false;
+    if (isBlocked) return;
     if (hasComputed) this.#commitComputed();
     const waiting = this.#waiting;
     this.#waiting = [];
