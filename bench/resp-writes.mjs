@@ -33,6 +33,8 @@ const maxCommands = 200_000;
 /** V8 has compiled a path after about so many commands. */
 const warmCommands = 50_000;
 const maxWarmSeconds = 5;
+/** When the first connections close, V8 discards much of the compiled code. So the warm-up has several windows. */
+const warmWindows = 3;
 
 let seed = 1;
 const random = (below) => {
@@ -205,7 +207,8 @@ try {
       );
       const results = servers.map(() => []);
       for (const server of servers)
-        await measure(server, name, pipelines, depth, maxWarmSeconds, warmCommands * Math.min(depth, 4));
+        for (let left = warmWindows; left > 0; left--)
+          await measure(server, name, pipelines, depth, maxWarmSeconds, warmCommands * Math.min(depth, 2));
       for (let round = 0; round < rounds; round++)
         for (const [at, server] of servers.entries())
           results[at].push(await measure(server, name, pipelines, depth, seconds));
