@@ -51,6 +51,24 @@ test('connections get their own bytes in order, and chunks can be kept, while th
   await Promise.all([1, 2, 3].map(exchange));
 });
 
+test('chunks that are kept do not keep the memory of other connections', async (context) => {
+  const [quiet, busy] = [await pair(context), await pair(context)];
+  const read = async ([client, socket]: [Socket, Socket], bytes: number): Promise<Buffer> => {
+    const received = once(socket.resume(), 'data');
+    client.write(Buffer.alloc(bytes));
+    return (await received)[0];
+  };
+  const kept = new Set<ArrayBufferLike>();
+  for (let count = 0; count < 100; count++) {
+    kept.add((await read(quiet, 20)).buffer);
+    await read(busy, 1_000);
+  }
+  assert.deepEqual(
+    [...kept].map(({ byteLength }) => byteLength),
+    [4_096],
+  );
+});
+
 test('a paused socket reads little, but notices that its client has gone', async (context) => {
   const [flooding, full] = await pair(context);
   flooding.on('error', () => {}).write(Buffer.alloc(50_000_000));

@@ -9,19 +9,35 @@ import { Duplex } from 'node:stream';
 const shared = Buffer.allocUnsafeSlow(65_536);
 /** Up to this length, a loop is faster than a call that copies. */
 const loopBytes = 64;
+const slabBytes = 4_096;
 
 const fields = Object.getOwnPropertySymbols(new Socket());
 const bufferField = fields.find(({ description }) => description === 'kBuffer');
 const callbackField = fields.find(({ description }) => description === 'kBufferCb');
 
-/** Returns whether the socket may read more. */
-function deliver(this: Socket, length: number): boolean {
-  // A chunk that has to wait gets its own memory. Otherwise a few bytes would keep a whole pool.
-  const isWanted = this.readableFlowing === true && this.readableLength === 0;
-  const chunk = isWanted ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
-  if (length > loopBytes) shared.copy(chunk, 0, 0, length);
-  else for (let at = 0; at < length; at++) chunk[at] = shared[at]!;
-  return (isWanted && this.emit('data', chunk)) || this.push(chunk);
+/**
+ * Returns the function that emits the reads of one socket, and tells whether it may read more. Small chunks share a slab that belongs
+ * to this socket. In the pool of Node.js, each chunk that is kept would keep up to 64 KiB of other connections.
+ */
+function deliverer(): (this: Socket, length: number) => boolean {
+  let slab: ArrayBufferLike | undefined;
+  let usedBytes = slabBytes;
+  const allocate = (length: number): Buffer => {
+    if (length > slabBytes / 2) return Buffer.allocUnsafeSlow(length);
+    if (usedBytes + length > slabBytes) {
+      slab = Buffer.allocUnsafeSlow(slabBytes).buffer;
+      usedBytes = 0;
+    }
+    usedBytes += length;
+    return Buffer.from(slab!, usedBytes - length, length);
+  };
+  return function deliver(length) {
+    const chunk = allocate(length);
+    if (length > loopBytes) shared.copy(chunk, 0, 0, length);
+    else for (let at = 0; at < length; at++) chunk[at] = shared[at]!;
+    const isWanted = this.readableFlowing === true && this.readableLength === 0;
+    return (isWanted && this.emit('data', chunk)) || this.push(chunk);
+  };
 }
 
 /**
@@ -33,7 +49,7 @@ export function shareReadBuffer(stream: Duplex): void {
   if (!bufferField || !callbackField || stream.constructor !== Socket) return;
   if (!socket._handle?.useUserBuffer || socket[bufferField]) return;
   socket[bufferField] = shared;
-  socket[callbackField] = deliver;
+  socket[callbackField] = deliverer();
   // With `onread`, a paused socket would stop reading at once, and so not notice that its client has gone.
   const { pause, resume, read } = Duplex.prototype;
   Object.assign(socket, { pause, resume, read });

@@ -38,8 +38,6 @@ const maxArguments = 1_048_576;
 const maxSkippedBytes = 536_870_912;
 /** Approximate memory of an argument in addition to its bytes. */
 const argumentOverheadBytes = 100;
-/** Further parts of a command are copied if they are smaller. */
-const maxCopiedBytes = 4_096;
 /** Room for more arguments is allocated when they arrive. */
 const maxAllocatedArguments = 16;
 /** Limits for a client that is not authenticated. Sufficient for AUTH and HELLO. */
@@ -99,10 +97,7 @@ export class RespRequestReader {
     return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#laterBytes);
   }
 
-  push(received: Uint8Array): void {
-    // A command can arrive in a million parts, and each one would keep the pool that it is from.
-    const isPinned = received.length < maxCopiedBytes && this.heldBytes > 0;
-    const bytes = isPinned ? new Uint8Array(received) : received;
+  push(bytes: Uint8Array): void {
     const skipped = Math.min(this.#skipsBytes, bytes.length);
     this.#skipsBytes -= skipped;
     const chunk = skipped === 0 ? bytes : bytes.subarray(skipped);
