@@ -55,8 +55,11 @@ export class QuickGets {
     if (!client.server.hasCache) return 0;
     const views = client.server.cache.views();
     if (!(views instanceof Promise)) return views ? this.#answerGets(chunk, views, performance.now()) : 0;
-    // The general path counts the memory of more bytes.
-    if (chunk.length > maxAheadBytes) return 0;
+    // The general path counts the memory of more bytes, and reports a failure of the barrier.
+    if (chunk.length > maxAheadBytes) {
+      views.catch(() => {});
+      return 0;
+    }
     this.#held = chunk;
     const startMs = performance.now();
     const end = (find?: FindView): void =>

@@ -486,6 +486,13 @@ test('the general path answers GETs whose barrier has failed', async () => {
   assert.equal(one.said, general);
 });
 
+test('a long pipeline of GETs leaves no unhandled rejection if the barrier fails', async () => {
+  const { one, end } = visitWithBarrier();
+  await one.tell(getCommand('a'.repeat(200)).repeat(100));
+  await end('fail');
+  assert.ok(one.said.startsWith(general));
+});
+
 test('a GET that arrives later does not use the barrier of an earlier one, and keeps its place', async () => {
   const { one, end } = visitWithBarrier();
   await one.tell(getCommand('a'));
