@@ -1,4 +1,4 @@
-// The CPU time of writes through the Redis protocol, as a multiple of that of redis-server, with the same load on both in turn.
+// The CPU time of writes and of two reads through the Redis protocol, as a multiple of that of redis-server, with the same load on both in turn.
 // Prints a table: for pipelines of 16 and for single commands, the leader of three nodes and its slower follower. The figures are
 // means of the rounds, because a median would hide full garbage collections. Needs Linux.
 // Options: --rows SET,ZADD   --pipelines 16,1   --rounds 3   --seconds 1   --connections 50   --nodes 3
@@ -68,12 +68,17 @@ const rows = {
     ];
   },
   EVAL: () => [['EVAL', "return redis.call('INCR', KEYS[1])", '1', `counter:${random(10_000)}`]],
+  GET: () => [['GET', `key:${random(10_000)}`]],
+  LRANGE: () => [['LRANGE', 'items', '0', '99']],
 };
 
 /** Runs before each window of a row. */
 async function prepare(name, port) {
   if (name === 'LPUSH' || name === 'RPOP') await ask(port, ['DEL', 'list']);
   if (name === 'XADD') await ask(port, ['DEL', 'stream']);
+  if (name === 'GET')
+    await ask(port, ['MSET', ...Array.from({ length: 10_000 }, (_, at) => [`key:${at}`, value]).flat()]);
+  if (name === 'LRANGE') await ask(port, ['LPUSH', 'items', ...Array(3_000).fill(element)]);
   if (name !== 'RPOP') return;
   const fill = ['LPUSH', 'list', ...Array(3_000).fill(element)];
   for (let size = 0; size < maxCommands + 6_000; size += 3_000) await ask(port, fill);
