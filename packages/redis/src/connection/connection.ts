@@ -23,6 +23,7 @@ import { isPlain, type QuickConnection, QuickGets } from './quick-gets.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
 import { isPaused, isTooLate, nextReplies, outlives } from './run-rules.js';
 import { commands } from './table.js';
+import { isOnlyQueued } from './transactions.js';
 import { maxAheadBytes } from './unread-replies.js';
 import { runWithFaults } from './with-faults.js';
 
@@ -408,7 +409,8 @@ export class RespConnection implements QuickConnection {
   #flush(): void {
     this.#replies.write();
     this.#failed?.look();
-    if (this.#failed?.isWaiting) return;
+    if (this.#failed?.isWaiting || (this.#steps.isRunning && isOnlyQueued(this.#steps.first, this.#writer.length)))
+      return;
     if (this.#writer.length > 0) this.#output.write(this.#writer.take());
     this.#memory.unread.count(this.#output.waitingBytes);
     if (!this.#isEnding || this.#replies.length > 0 || this.#socket.writableEnded) return;

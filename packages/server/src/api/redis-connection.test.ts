@@ -126,6 +126,19 @@ for (const [commands, reply] of [
     assert.equal(one.said, reply);
   });
 
+test('a transaction that arrives as a whole gets all its replies at once, and other replies do not wait for it', async () => {
+  const one = visit();
+  const transaction = 'MULTI\r\nSET a 1\r\nSET b 2\r\nEXEC\r\n';
+  const queued = '+OK\r\n+QUEUED\r\n+QUEUED\r\n';
+  await one.tell(transaction);
+  assert.equal(one.said, '');
+  await one.answer();
+  const replies = `${queued}*2\r\n+OK\r\n+OK\r\n`;
+  assert.equal(one.said, replies);
+  await one.tell(`PING\r\n${transaction}`);
+  assert.equal(one.said, `${replies}+PONG\r\n${queued}`);
+});
+
 test('a change of the protocol does not affect the replies to earlier commands', async () => {
   const one = visit();
   await one.tell('HELLO 3\r\nUNSUBSCRIBE\r\nRESET\r\nUNSUBSCRIBE\r\n');
