@@ -1,7 +1,8 @@
 import { type Address, formatAddress, isUnspecified, parseAddress } from '@dcache/base';
 import { parseEngine } from './settings/engine-address.js';
-import { defaultAddr, type ServerOptions } from './settings/options.js';
+import type { ServerOptions } from './settings/options.js';
 import { type RedisPorts, redisPorts } from './settings/redis-ports.js';
+import { defaultAddr } from './settings/table.js';
 
 const formatNode = ({ host, port }: Address): string => formatAddress(host, port);
 

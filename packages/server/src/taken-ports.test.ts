@@ -19,7 +19,7 @@ test('a start that finds ports in use names all of them and their flags', async 
   try {
     await assert.rejects(start(), {
       code: 'address-in-use',
-      message: `127.0.0.1:${rpcPort} (rpcPort) and 127.0.0.1:${serfPort} (addr) are in use by another process; choose other ports, or stop that process`,
+      message: `127.0.0.1:${serfPort} (addr) and 127.0.0.1:${rpcPort} (rpcPort) are in use by another process; choose other ports, or stop that process`,
     });
     tcp.close();
     await once(tcp, 'close');

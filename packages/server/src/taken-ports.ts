@@ -3,15 +3,7 @@ import { createServer } from 'node:net';
 import { formatAddress } from '@dcache/base';
 import { listenAddresses } from '@dcache/serf';
 import type { ResolvedOptions } from './settings/options.js';
-import { redisPorts } from './settings/redis-ports.js';
-
-/** A port that the node binds, and the flag that changes it. */
-interface OwnPort {
-  readonly flag: string;
-  readonly host: string;
-  readonly port: number;
-  readonly hasUdp: boolean;
-}
+import { type OwnPort, ownPorts, type PortSettings } from './settings/options.js';
 
 /**
  * The error for a start that failed with `address-in-use`. It names all ports of the node that other processes use, so
@@ -20,22 +12,14 @@ interface OwnPort {
  */
 export async function describeTakenPorts(
   error: unknown,
-  settings: Pick<
-    ResolvedOptions,
-    'serfAddress' | 'rpcPort' | 'serfRpc' | 'engine' | (typeof redisPorts)[number]['option']
-  >,
+  settings: PortSettings & Pick<ResolvedOptions, 'engine'>,
 ): Promise<unknown> {
   if ((error as { code?: unknown } | undefined)?.code !== 'address-in-use') return error;
-  const { serfAddress, rpcPort, serfRpc, engine } = settings;
-  const { host } = serfAddress;
-  const ports: OwnPort[] = [{ flag: '--rpc-port', host, port: rpcPort, hasUdp: false }];
-  if (engine === undefined) ports.push({ flag: '--addr', host, port: serfAddress.port, hasUdp: true });
-  for (const { option, flag } of redisPorts)
-    ports.push({ flag: `--${flag}`, host, port: settings[option] ?? 0, hasUdp: false });
-  if (serfRpc) ports.push({ flag: '--serf-rpc', ...serfRpc, hasUdp: false });
+  // A node with an engine has no gossip.
+  const ports = ownPorts(settings).filter(({ flag }) => flag !== 'addr' || settings.engine === undefined);
   const taken: string[] = [];
   for (const port of ports)
-    if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (${port.flag})`);
+    if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (--${port.flag})`);
   // The other process may have ended meanwhile.
   if (taken.length === 0) return error;
   const [are, others] = taken.length === 1 ? ['is', 'another port'] : ['are', 'other ports'];
@@ -43,10 +27,10 @@ export async function describeTakenPorts(
   return Object.assign(new Error(message, { cause: error }), { code: 'address-in-use' });
 }
 
-async function isTaken({ host, port, hasUdp }: OwnPort): Promise<boolean> {
+async function isTaken({ flag, host, port }: OwnPort): Promise<boolean> {
   if (port === 0) return false;
   for (const address of await listenAddresses(host))
-    if ((await failsTcp(address, port)) || (hasUdp && (await failsUdp(address, port)))) return true;
+    if ((await failsTcp(address, port)) || (flag === 'addr' && (await failsUdp(address, port)))) return true;
   return false;
 }
 

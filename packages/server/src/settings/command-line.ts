@@ -1,7 +1,9 @@
 import { type CompletedCommand, completionScript, completionShells } from '@dcache/base';
 import { Command, Option } from 'commander';
-import type { SourceValues, Written } from './effective.js';
-import { camelCase, groups, type Setting, settingNamed, settings } from './settings.js';
+import type { SourceValues } from './effective.js';
+import { camelCase, settingNamed, settings } from './settings.js';
+import { groups, type Setting } from './table.js';
+import { parseBoolean, type Written } from './values.js';
 
 /** The parsed command line. */
 export interface CommandLine {
@@ -26,8 +28,6 @@ Three nodes on this machine:
   dcache --id node2 --http --grpc --serf-addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
   dcache --id node3 --http --grpc --serf-addr 127.0.0.1:9002 --rpc-port 9202 --join 127.0.0.1:9000`;
 
-const booleanFlags = settings.filter((setting) => setting.kind === 'boolean').map((setting) => setting.name);
-
 /**
  * Converts all accepted spellings to the form that the command-line library reads: `-id` and `--id`, aliases, and
  * booleans with a value such as `--in-memory=false`. Throws a `TypeError` for an invalid boolean.
@@ -38,11 +38,8 @@ export function normalizeArguments(args: readonly string[]): string[] {
     const [flag = '', name = ''] = /^--([a-z-]+)/.exec(doubled) ?? [];
     const setting = settingNamed(name);
     if (setting?.alias === name) return `--${setting.name}${doubled.slice(flag.length)}`;
-    const parts = /^--([a-z-]+)=(.*)$/.exec(doubled);
-    if (!parts || !booleanFlags.includes(parts[1]!)) return doubled;
-    if (/^(true|1|t|yes)$/i.test(parts[2]!)) return `--${parts[1]}`;
-    if (/^(false|0|f|no)$/i.test(parts[2]!)) return `--no-${parts[1]}`;
-    throw new TypeError(`--${parts[1]} is ${JSON.stringify(parts[2])}; it takes true or false`);
+    if (setting?.kind !== 'boolean' || doubled[flag.length] !== '=') return doubled;
+    return parseBoolean(doubled.slice(flag.length + 1), name) ? flag : `--no-${name}`;
   });
 }
 

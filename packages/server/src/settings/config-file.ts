@@ -1,10 +1,13 @@
 import { isUtf8 } from 'node:buffer';
-import { open } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
 import { basename, extname } from 'node:path';
-import type { SourceValues, Written } from './effective.js';
+import { buffer } from 'node:stream/consumers';
+import type { SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
 import { findJsonFault } from './json-fault.js';
-import { type Setting, settingNamed, settings } from './settings.js';
+import { settingNamed, settings } from './settings.js';
+import type { Setting } from './table.js';
+import type { Written } from './values.js';
 
 /** Maximum size of a configuration file, in bytes. All settings together need less. */
 const maxFileBytes = 1_048_576;
@@ -142,18 +145,8 @@ function isShared(keys: readonly string[]): boolean {
 
 /** Reads at most one byte more than is allowed, because a device or a pipe reports no size. */
 async function readLimited(path: string): Promise<Buffer> {
-  const file = await open(path);
-  try {
-    const parts: Buffer[] = [];
-    for (let length = 0; length <= maxFileBytes; ) {
-      const { bytesRead, buffer } = await file.read(Buffer.alloc(65_536));
-      if (bytesRead === 0) return Buffer.concat(parts);
-      parts.push(buffer.subarray(0, bytesRead));
-      length += bytesRead;
-    }
-  } finally {
-    await file.close();
-  }
+  const bytes = await buffer(createReadStream(path, { end: maxFileBytes }));
+  if (bytes.length <= maxFileBytes) return bytes;
   throw new Error(`it has more than ${maxFileBytes} bytes, which is the limit of a configuration file`);
 }
 

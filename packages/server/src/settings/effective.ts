@@ -1,9 +1,8 @@
 import { warnOfUnknownOptions } from '@dcache/base';
-import { parseBytes, parseDurationOption, type ServerOptions } from './options.js';
-import { camelCase, type Setting, settings } from './settings.js';
-
-/** A value as it was written. A list may have been written several times. */
-export type Written = string | readonly string[];
+import type { ServerOptions } from './options.js';
+import { defaultOf, optionName, serverSettings, settingNamed, settings } from './settings.js';
+import type { Setting } from './table.js';
+import { booleanOf, parseSetting, type Written } from './values.js';
 
 /** The sources of a value, in order of priority. */
 type Source = 'flag' | 'environment' | 'file' | 'default';
@@ -34,12 +33,11 @@ export function resolveSettings(sources: readonly SourceValues[]): Effective[] {
     }
     return undefined;
   };
-  const isOnDisk = off.test(String(said(settings.find(({ name }) => name === 'in-memory')!)?.written ?? ''));
-  return settings.map((setting) => {
-    const { byDefault, byDefaultOnDisk = byDefault } = setting;
-    const written = isOnDisk ? byDefaultOnDisk : byDefault;
-    return said(setting) ?? { setting, written, source: 'default', place: 'default' };
-  });
+  const inMemory = booleanOf(String(said(settingNamed('in-memory')!)?.written)) ?? true;
+  return settings.map(
+    (setting) =>
+      said(setting) ?? { setting, written: defaultOf(setting, inMemory), source: 'default', place: 'default' },
+  );
 }
 
 /**
@@ -77,56 +75,5 @@ export function toOptions(effective: readonly Effective[]): RunOptions {
 
 /** Warns about unknown options. Earlier versions accepted them, so existing programs may pass some. */
 export function checkOptionNames(options: ServerOptions): void {
-  const ofServer = settings.filter(({ name }) => !name.startsWith('log-'));
-  warnOfUnknownOptions('new Server', options, Object.fromEntries(ofServer.map((one) => [optionName(one), true])));
-}
-
-/** The option for a setting: `rpcPort` for `rpc-port`. Options for durations end in their unit. */
-export function optionName(setting: Setting): string {
-  const camel = camelCase(setting.alias ?? setting.name);
-  return setting.kind === 'duration' ? `${camel}Ms` : camel;
-}
-
-/** Spaces around a value come from files, quotes and lists, and are ignored. */
-export function parseSetting(setting: Setting, written: Written): unknown {
-  const { name, kind } = setting;
-  if (kind === 'list')
-    return [written].flat().flatMap((part) =>
-      part
-        .split(',')
-        .map((one) => one.trim())
-        .filter((one) => one !== ''),
-    );
-  if (typeof written !== 'string') throw new TypeError(`--${name} takes one value, got ${written.length}`);
-  const text = written.trim();
-  switch (kind) {
-    case 'boolean':
-      return parseBoolean(text, name);
-    case 'count':
-      if (!/^\d{1,15}(?:\.0+)?$/.test(text))
-        throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes a whole number`);
-      return Number(text);
-    case 'bytes':
-      return parseBytes(text, name);
-    case 'duration':
-      return parseDurationOption(text, name);
-    case 'text':
-      return setting.choices ? parseChoice(text, name, setting.choices) : text;
-  }
-}
-
-function parseChoice(text: string, name: string, choices: readonly string[]): string {
-  const choice = text.toLowerCase();
-  if (choices.includes(choice)) return choice;
-  throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes ${choices.join(', ')}`);
-}
-
-/** The spellings of booleans in the flag package of Go, and yes and no. */
-const on = /^(true|t|1|yes)$/i;
-const off = /^(false|f|0|no)$/i;
-
-function parseBoolean(text: string, name: string): boolean {
-  if (on.test(text)) return true;
-  if (off.test(text)) return false;
-  throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes true or false`);
+  warnOfUnknownOptions('new Server', options, Object.fromEntries(serverSettings.map((one) => [optionName(one), true])));
 }

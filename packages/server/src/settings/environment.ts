@@ -1,5 +1,6 @@
-import type { SourceValues, Written } from './effective.js';
+import type { SourceValues } from './effective.js';
 import { settings } from './settings.js';
+import type { Written } from './values.js';
 
 /** The variable for a setting: `DCACHE_RPC_PORT` for `rpc-port`. */
 function variableName(name: string): string {

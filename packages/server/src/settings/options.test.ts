@@ -3,7 +3,8 @@ import { hostname } from 'node:os';
 import { test } from 'node:test';
 import { parseAddress } from '@dcache/base';
 import { checkOptionNames } from './effective.js';
-import { parseBytes, parseDurationOption, resolveOptions, type ServerOptions } from './options.js';
+import { resolveOptions, type ServerOptions } from './options.js';
+import { parseBytes, parseDurationOption } from './values.js';
 
 test('a server without any protocol is refused', () => {
   assert.throws(() => resolveOptions({}), { name: 'TypeError', message: /--grpc, --http, --resp or several of them/ });

@@ -1,18 +1,10 @@
-import { hostname, tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { type Address, isUnspecified, parseAddress, parseSize } from '@dcache/base';
-import { defaultLimits, maxDurationMs, maxLimits, parseDuration, ReadLevel } from '@dcache/protocol/commands';
-import { type EvictionPolicy, evictionPolicies } from '@dcache/store';
+import { type Address, isUnspecified, parseAddress } from '@dcache/base';
+import type { ReadLevel } from '@dcache/protocol/commands';
+import type { EvictionPolicy } from '@dcache/store';
 import { parseEngine } from './engine-address.js';
 import { redisPorts, servesRedis } from './redis-ports.js';
-
-/** The default gossip address. */
-export const defaultAddr = '127.0.0.1:9000';
-
-/** The values of `lostMajority`. */
-export const lostMajorityChoices = ['renew', 'wait'] as const;
-export type LostMajority = (typeof lostMajorityChoices)[number];
-export const ioThreadsModes = ['auto', 'always'] as const;
+import { defaultOf, optionName, serverSettings } from './settings.js';
+import { checkedValue, parseSetting } from './values.js';
 
 /** The options of a server. All have defaults, but at least one protocol must be enabled. */
 export interface ServerOptions {
@@ -65,7 +57,7 @@ export interface ServerOptions {
    * What a cluster in memory does if a majority of its voters has restarted without data: `renew` begins again, empty;
    * `wait` keeps the old data until an operator decides. Default renew.
    */
-  readonly lostMajority?: LostMajority;
+  readonly lostMajority?: 'renew' | 'wait';
   /** Time to live of values that are written to this node without one, in milliseconds. 0 for no expiry. Default 0. */
   readonly defaultTtlMs?: number;
   /** Time limit for a request that waits for a leader or an answer, in milliseconds. Default 5,000. */
@@ -107,7 +99,7 @@ export interface ServerOptions {
    * When the I/O threads serve. Default `auto`: always with four or more cores and fewer threads than cores; otherwise only while they
    * make the node faster.
    */
-  readonly ioThreadsMode?: (typeof ioThreadsModes)[number];
+  readonly ioThreadsMode?: 'auto' | 'always';
   /** Keyspace notifications for Redis clients, as in the Redis setting of this name: `KEA` for all. Default none. */
   readonly notifyKeyspaceEvents?: string;
   /**
@@ -161,32 +153,15 @@ export interface ServerOptions {
   readonly removeFailedAfterMs?: number;
 }
 
-/** The default of `--data-dir`. The system may delete temporary folders. */
-export const defaultDataDir: string = join(tmpdir(), 'dcache');
+/** Options that stay undefined without a value. */
+type Optional = Extract<
+  keyof ServerOptions,
+  `${string}File` | 'encrypt' | 'serfRpcAuth' | 'engine' | (typeof redisPorts)[number]['option']
+>;
 
-/** Options that stay undefined without a value, and are kept as they are. */
-const optional = [
-  'encrypt',
-  'firstStartFile',
-  'keyringFile',
-  'authTokenFile',
-  'serverTlsCertFile',
-  'serverTlsKeyFile',
-  'serverTlsCaFile',
-  'peerTlsCertFile',
-  'peerTlsKeyFile',
-  'peerTlsCaFile',
-  'serfRpcAuth',
-  'engine',
-  'engineTlsCaFile',
-  'engineTlsCertFile',
-  'engineTlsKeyFile',
-] as const;
-type Optional = (typeof optional)[number] | (typeof redisPorts)[number]['option'];
+type FilledOptions = Required<Omit<ServerOptions, 'advertise' | 'serfRpc' | Optional>> & Pick<ServerOptions, Optional>;
 
-export interface ResolvedOptions
-  extends Required<Omit<ServerOptions, 'addr' | 'join' | 'advertise' | 'serfRpc' | Optional>>,
-    Pick<ServerOptions, Optional> {
+export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   /** As in `ServerContext`. */
   readonly token?: string | undefined;
   /** The limits that were given, without defaults. They are needed to report that an existing cluster has others. */
@@ -203,90 +178,57 @@ export interface ResolvedOptions
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError('a server must serve something: give --grpc, --http, --resp or several of them');
-  const inMemory = options.inMemory ?? true;
-  const serfAddress = address('addr', options.addr ?? defaultAddr);
-  const rpcPort = integer('rpc-port', options.rpcPort ?? 9200, 0, 65_535);
+  const filled = withDefaults(options);
+  const serfAddress = address('addr', filled.addr);
   const serfRpc = options.serfRpc === undefined ? undefined : address('serf-rpc', options.serfRpc);
-  const rolePorts = redisPorts.flatMap(({ option, flag }) =>
-    options[option] === undefined ? [] : [{ option, flag, port: integer(flag, options[option], 0, 65_535) }],
-  );
   if (options.sentinelPort !== undefined && options.redisPort === undefined)
     throw new TypeError('--sentinel-port needs --redis-port: the port to which the Sentinel sends its clients');
-  checkPorts(serfAddress, [{ flag: 'rpc-port', port: rpcPort }, ...rolePorts], serfRpc);
+  checkPorts(ownPorts({ ...filled, serfAddress, serfRpc }));
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
   if (options.standalone && options.join?.length)
     throw new TypeError('--standalone cannot be used with --join: such a node stays alone');
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
-  const bootstrapExpect = expectedNodes(options);
+  checkExpected(filled);
+  checkIoThreads(filled.ioThreads);
   return {
+    ...filled,
     serfAddress,
-    grpc: options.grpc ?? false,
-    http: options.http ?? false,
-    resp: options.resp ?? false,
-    bootstrap: Boolean(options.bootstrap || options.standalone || bootstrapExpect === 1),
-    bootstrapExpect,
-    standalone: options.standalone ?? false,
-    dataDir: options.dataDir ?? defaultDataDir,
-    id: name(options.id ?? hostname()),
-    inMemory,
-    join: (options.join ?? []).map((text) => address('join', text)),
-    rpcPort,
-    readConsistency: choice(
-      'read-consistency',
-      options.readConsistency ?? ReadLevel.linearizable,
-      Object.values(ReadLevel),
-    ),
-    maxValueBytes: integer(
-      'max-value-bytes',
-      options.maxValueBytes ?? defaultLimits.maxValueBytes,
-      1,
-      maxLimits.maxValueBytes,
-    ),
-    maxBytes: integer('max-bytes', options.maxBytes ?? 1_073_741_824, 1_048_576, Number.MAX_SAFE_INTEGER),
-    eviction: choice('eviction', options.eviction ?? 'sieve', evictionPolicies),
-    asked: { maxBytes: options.maxBytes, eviction: options.eviction },
-    lostMajority: choice('lost-majority', options.lostMajority ?? 'renew', lostMajorityChoices),
-    defaultTtlMs: integer('default-ttl', options.defaultTtlMs ?? 0, 0, maxDurationMs),
-    requestTimeoutMs: integer('request-timeout', options.requestTimeoutMs ?? 5_000, 1, 3_600_000),
-    drainMs: integer('drain', options.drainMs ?? 3_000, 0, maxDurationMs),
-    scriptTimeoutMs: integer('script-timeout', options.scriptTimeoutMs ?? 1_000, 1, 3_600_000),
-    slowRequestMs: integer('slow-request', options.slowRequestMs ?? 100, 0, maxDurationMs),
-    ...given(options),
-    ...Object.fromEntries(rolePorts.map(({ option, port }) => [option, port])),
-    advertise: advertised(options.advertise),
     serfRpc,
-    insecure: options.insecure ?? false,
-    engineReplicas: integer('engine-replicas', options.engineReplicas ?? 0, 0, 16),
-    trailingEntries: integer('trailing-entries', options.trailingEntries ?? 10_000, 0, Number.MAX_SAFE_INTEGER),
-    skipEntry: (options.skipEntry ?? []).map(entryName),
-    notifyKeyspaceEvents: events(options.notifyKeyspaceEvents ?? ''),
-    watchBytes: integer('watch-bytes', options.watchBytes ?? 16 * 1_048_576, 262_144, 2 ** 32),
-    clientMemory: integer('client-memory', options.clientMemory ?? 512 * 1_048_576, 16 * 1_048_576, 2 ** 40),
-    httpIdleTimeoutMs: integer('http-idle-timeout', options.httpIdleTimeoutMs ?? 620_000, 1_000, 86_400_000),
-    ioThreads: ioThreads(options.ioThreads ?? 0),
-    ioThreadsMode: choice('io-threads-mode', options.ioThreadsMode ?? 'auto', ioThreadsModes),
-    voters: integer('voters', options.voters ?? 5, 1, 99),
-    voter: options.voter ?? true,
-    zone: zone(options.zone ?? ''),
-    removeFailedAfterMs: integer(
-      'remove-failed-after',
-      options.removeFailedAfterMs ?? (inMemory ? 30_000 : 600_000),
-      0,
-      Number.MAX_SAFE_INTEGER,
-    ),
+    bootstrap: Boolean(filled.bootstrap || filled.standalone || filled.bootstrapExpect === 1),
+    id: name(filled.id),
+    zone: zone(filled.zone),
+    join: filled.join.map((text) => address('join', text)),
+    advertise: advertised(options.advertise),
+    asked: { maxBytes: options.maxBytes, eviction: options.eviction },
+    skipEntry: filled.skipEntry.map(entryName),
+    notifyKeyspaceEvents: events(filled.notifyKeyspaceEvents),
   };
 }
 
-function expectedNodes({ bootstrapExpect = 0, bootstrap, standalone, join }: ServerOptions): number {
-  if (integer('bootstrap-expect', bootstrapExpect, 0, 99) <= 1) return bootstrapExpect;
+/** Applies the defaults, ranges and choices of the table of settings. */
+function withDefaults(options: ServerOptions): FilledOptions {
+  const filled: Record<string, unknown> = {};
+  for (const setting of serverSettings) {
+    const option = optionName(setting);
+    const byDefault = defaultOf(setting, options.inMemory ?? true);
+    const given = options[option as keyof ServerOptions];
+    const value = byDefault === undefined ? given : (given ?? parseSetting(setting, byDefault));
+    // Scripts pass an unset variable as an empty string.
+    const isUnset = byDefault === undefined && (setting.kind === 'text' ? !value : value === undefined);
+    if (!isUnset) filled[option] = checkedValue(setting, value);
+  }
+  return filled as FilledOptions;
+}
+
+function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledOptions): void {
+  if (bootstrapExpect <= 1) return;
   if (bootstrap || standalone)
     throw new TypeError(
       `--bootstrap-expect and --${bootstrap ? 'bootstrap' : 'standalone'} exclude each other: the second one founds a cluster without waiting for other nodes`,
     );
-  if (!join?.length) throw new TypeError('--bootstrap-expect needs --join: the addresses at which the nodes meet');
-  return bootstrapExpect;
+  if (join.length === 0) throw new TypeError('--bootstrap-expect needs --join: the addresses at which the nodes meet');
 }
 
 function entryName(text: string): string {
@@ -294,23 +236,6 @@ function entryName(text: string): string {
   throw new TypeError(
     `--skip-entry takes an index and a checksum from the error of a node, such as 1234-0a1b2c3d; got ${text}`,
   );
-}
-
-/** `parseSize` for the flag `name`. Throws a `TypeError`. */
-export function parseBytes(text: string, name: string): number {
-  const bytes = parseSize(text);
-  if (bytes === undefined)
-    throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes bytes, such as 1048576, 64mb or 2gb`);
-  return bytes;
-}
-
-/** Parses a duration such as `30s` to milliseconds. */
-export function parseDurationOption(text: string, name: string): number {
-  try {
-    return parseDuration(text, `--${name}`);
-  } catch (error) {
-    throw new TypeError((error as Error).message);
-  }
 }
 
 function address(option: string, text: string): Address {
@@ -324,22 +249,35 @@ function address(option: string, text: string): Address {
   throw new TypeError(`--${option} is ${JSON.stringify(text)}; ${takes}`);
 }
 
-/** Refuses equal ports. Otherwise the error would say that another process uses the port. */
-function checkPorts(
-  serf: Address,
-  ports: readonly { flag: string; port: number }[],
-  serfRpc: Address | undefined,
-): void {
-  const taken: [option: string, address: Address][] = [
-    ['addr', serf],
-    ...ports.map(({ flag, port }): [string, Address] => [flag, { host: serf.host, port }]),
+/** A port that the node binds, and the flag that changes it. */
+export interface OwnPort extends Address {
+  readonly flag: string;
+}
+
+export type PortSettings = Pick<
+  ResolvedOptions,
+  'serfAddress' | 'rpcPort' | 'serfRpc' | (typeof redisPorts)[number]['option']
+>;
+
+/** The ports in these settings. Port 0 stands for a free one, or for none. */
+export function ownPorts(settings: PortSettings): OwnPort[] {
+  const { serfAddress, rpcPort, serfRpc } = settings;
+  const { host } = serfAddress;
+  return [
+    { flag: 'addr', ...serfAddress },
+    { flag: 'rpc-port', host, port: rpcPort },
+    ...redisPorts.map(({ flag, option }) => ({ flag, host, port: settings[option] ?? 0 })),
+    ...(serfRpc ? [{ flag: 'serf-rpc', ...serfRpc }] : []),
   ];
-  if (serfRpc) taken.push(['serf-rpc', serfRpc]);
-  for (const [i, [option, { host, port }]] of taken.entries())
-    for (const [other, { host: otherHost, port: otherPort }] of taken.slice(i + 1)) {
-      const meet = host === otherHost || isUnspecified(host) || isUnspecified(otherHost);
-      if (port !== 0 && port === otherPort && meet)
-        throw new TypeError(`--${option} and --${other} are both ${port}; give each a port of its own`);
+}
+
+/** Refuses equal ports. Otherwise the error would say that another process uses the port. */
+function checkPorts(ports: readonly OwnPort[]): void {
+  for (const [i, { flag, host, port }] of ports.entries())
+    for (const other of ports.slice(i + 1)) {
+      const meet = host === other.host || isUnspecified(host) || isUnspecified(other.host);
+      if (port !== 0 && port === other.port && meet)
+        throw new TypeError(`--${flag} and --${other.flag} are both ${port}; give each a port of its own`);
     }
 }
 
@@ -401,42 +339,20 @@ function zone(text: string): string {
   return text;
 }
 
-/** Checks a value of which there are only a few. */
-function choice<Value extends string>(option: string, text: string, choices: readonly Value[]): Value {
-  if (choices.includes(text as Value)) return text as Value;
-  throw new TypeError(`--${option} is ${text}; it takes ${choices.join(', ')}`);
-}
-
 function events(text: string): string {
   if (!/^[Ag$lshzxeKEtmdn]*$/.test(text))
     throw new TypeError(`--notify-keyspace-events is ${JSON.stringify(text)}; it takes letters of Ag$lshzxeKEtmdn`);
   return text;
 }
 
-function integer(option: string, value: number, min: number, max: number): number {
-  if (!Number.isSafeInteger(value) || value < min || value > max)
-    throw new TypeError(`--${option} is ${value}; it takes an integer from ${min} to ${max}`);
-  return value;
-}
-
 /** Several threads can only bind the same port with `reusePort`, which Node.js has since 22.12 and 23.1. */
-function ioThreads(count: number): number {
-  integer('io-threads', count, 0, 64);
+function checkIoThreads(count: number): void {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   const hasReusePort = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
   if (count > 0 && !hasReusePort)
     throw new TypeError(
       `--io-threads needs Node.js 22.12, 23.1 or later, and this is ${process.versions.node}; start the server with Node.js 24, or without this flag`,
     );
-  return count;
-}
-
-/**
- * The files and keys that were given. An empty string counts as not given, because scripts pass unset variables this
- * way.
- */
-function given(options: ServerOptions): Pick<ServerOptions, Optional> {
-  return Object.fromEntries(optional.filter((name) => options[name]).map((name) => [name, options[name]]));
 }
 
 /** `host`, `host:port` or `[v6]:port`. */

@@ -1,8 +1,9 @@
 import { hostname } from 'node:os';
 import { isLoopback, parseAddress, show } from '@dcache/base';
-import { optionName, parseSetting } from './effective.js';
-import { defaultAddr, type ServerOptions } from './options.js';
-import { settingNamed, settings } from './settings.js';
+import type { ServerOptions } from './options.js';
+import { optionName, settingNamed, settings } from './settings.js';
+import { defaultAddr } from './table.js';
+import { parseSetting } from './values.js';
 
 /** `ServerOptions`, in which numbers and lists may also be text as in the configuration: `'64mb'`, `'30s'`, `'a:9000,b:9000'`. */
 export type WrittenOptions = {

@@ -1,5 +1,6 @@
 import { shownDefault } from './command-line.js';
-import { groups, settings } from './settings.js';
+import { settings } from './settings.js';
+import { groups } from './table.js';
 
 /** The table of settings in `docs/configuration.md`. */
 export function settingsTable(): string {

@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { parseBytes } from '../settings/options.js';
+import { parseBytes } from '../settings/values.js';
 import { startRedis } from './redis.js';
 
 /** The port that Redis clients use by default. */

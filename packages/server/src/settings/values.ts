@@ -1,0 +1,79 @@
+import { parseSize } from '@dcache/base';
+import { parseDuration } from '@dcache/protocol/commands';
+import type { Setting } from './table.js';
+
+/** A value as it was written. A list may have been written several times. */
+export type Written = string | readonly string[];
+
+/** Spaces around a value come from files, quotes and lists, and are ignored. */
+export function parseSetting(setting: Setting, written: Written): unknown {
+  const { name, kind } = setting;
+  if (kind === 'list')
+    return [written].flat().flatMap((part) =>
+      part
+        .split(',')
+        .map((one) => one.trim())
+        .filter((one) => one !== ''),
+    );
+  if (typeof written !== 'string') throw new TypeError(`--${name} takes one value, got ${written.length}`);
+  const text = written.trim();
+  switch (kind) {
+    case 'boolean':
+      return parseBoolean(text, name);
+    case 'count':
+      if (!/^\d{1,15}(?:\.0+)?$/.test(text))
+        throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes a whole number`);
+      return Number(text);
+    case 'bytes':
+      return parseBytes(text, name);
+    case 'duration':
+      return parseDurationOption(text, name);
+    case 'text':
+      return setting.choices ? parseChoice(text, name, setting.choices) : text;
+  }
+}
+
+function parseChoice(text: string, name: string, choices: readonly string[]): string {
+  const choice = text.toLowerCase();
+  if (choices.includes(choice)) return choice;
+  throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes ${choices.join(', ')}`);
+}
+
+/** Reads the spellings of booleans in the flag package of Go, and yes and no. Undefined for any other text. */
+export function booleanOf(text: string): boolean | undefined {
+  if (/^(true|t|1|yes)$/i.test(text)) return true;
+  return /^(false|f|0|no)$/i.test(text) ? false : undefined;
+}
+
+export function parseBoolean(text: string, name: string): boolean {
+  const value = booleanOf(text);
+  if (value === undefined) throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes true or false`);
+  return value;
+}
+
+/** `parseSize` for the flag `name`. Throws a `TypeError`. */
+export function parseBytes(text: string, name: string): number {
+  const bytes = parseSize(text);
+  if (bytes === undefined)
+    throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes bytes, such as 1048576, 64mb or 2gb`);
+  return bytes;
+}
+
+/** Parses a duration such as `30s` to milliseconds. */
+export function parseDurationOption(text: string, name: string): number {
+  try {
+    return parseDuration(text, `--${name}`);
+  } catch (error) {
+    throw new TypeError((error as Error).message);
+  }
+}
+
+/** Throws a `TypeError` for a value outside of the range or the choices of its setting. */
+export function checkedValue({ name, range, choices }: Setting, value: unknown): unknown {
+  if (choices && !choices.includes(value as string))
+    throw new TypeError(`--${name} is ${value}; it takes ${choices.join(', ')}`);
+  if (!range) return value;
+  const [min, max] = range;
+  if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max) return value;
+  throw new TypeError(`--${name} is ${value}; it takes an integer from ${min} to ${max}`);
+}
