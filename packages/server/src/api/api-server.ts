@@ -7,6 +7,7 @@ import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
 import type { PortStats } from '../observe/port-stats.js';
+import { sumOfPorts } from '../observe/port-stats.js';
 import { RequestHistory } from '../observe/request-history.js';
 import type { Peers } from '../peers/peers.js';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.js';
@@ -217,10 +218,14 @@ export class ApiServer {
   }
 
   stats(): PortStats {
-    const main = this.#port?.stats() ?? { open: 0, accepted: {}, refused: 0, timedOut: 0, dropped: 0 };
+    const main: PortStats = this.#port?.stats() ?? sumOfPorts([]);
+    // The ports of the roles have a route for peers only to refuse them.
+    const roles = this.#roles.muxes
+      .map((mux) => mux.stats())
+      .map((one) => ({ ...one, accepted: { resp: one.accepted['resp'] ?? 0 } }));
+    const sum = sumOfPorts([main, ...roles]);
     // With threads, all open connections are in one count.
-    const isCounted = this.#port?.mainCounts !== undefined;
-    return this.#roles.muxes.reduce((sum, mux) => withPort(sum, mux.stats(), isCounted), main);
+    return main.threads ? { ...sum, open: main.open, threads: main.threads } : sum;
   }
 
   /** As `ClientPort.collect`. */
@@ -283,14 +288,4 @@ export class ApiServer {
     this.#port?.destroyConnections();
     this.#roles.destroyConnections();
   }
-}
-
-function withPort(sum: PortStats, port: PortStats, isCounted: boolean): PortStats {
-  return {
-    open: sum.open + (isCounted ? 0 : port.open),
-    accepted: { ...sum.accepted, resp: (sum.accepted['resp'] ?? 0) + (port.accepted['resp'] ?? 0) },
-    refused: sum.refused + port.refused,
-    timedOut: sum.timedOut + port.timedOut,
-    dropped: sum.dropped + port.dropped,
-  };
 }

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import type { Mux } from '@dcache/mux';
+import type { Mux, MuxStats } from '@dcache/mux';
 import { mainBytes } from '../api/client-resources.js';
 import { makePort } from '../api/port.js';
-import { type Counts, IoThreads, type IoThreadsOptions } from './io-threads.js';
+import { IoThreads, type IoThreadsOptions } from './io-threads.js';
 import { LoadMeter } from './load-meter.js';
 import { Count } from './shared-state.js';
 import { type Demand, nextDemand, noDemand, placeOf, withThreads } from './thread-demand.js';
@@ -22,7 +22,7 @@ export class DemandPort extends IoThreads {
   #demand: Demand = noDemand;
   /** The threads at the places below this number get new connections. They are wanted, and have started. */
   #serving = 0;
-  /** Counts the new connections, which go to the threads in turn. */
+  /** MuxStats the new connections, which go to the threads in turn. */
   #turn = 0;
   /** The places that have got a connection since the last decision. It may have ended already. */
   readonly #given = new Set<number>();
@@ -78,7 +78,7 @@ export class DemandPort extends IoThreads {
     return this.#serving;
   }
 
-  protected override counts(): readonly Counts[] {
+  protected override counts(): readonly MuxStats[] {
     return [this.#mux.stats(), ...super.counts()];
   }
 

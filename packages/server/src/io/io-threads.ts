@@ -1,11 +1,12 @@
 import type { Socket } from 'node:net';
-import type { Mux } from '@dcache/mux';
+import type { Mux, MuxStats } from '@dcache/mux';
 import type { StoreSharing } from '@dcache/store';
 import type { Apis } from '../api/api-server.js';
 import { type ClientPort, makePort, type PortOptions } from '../api/port.js';
 import type { Group } from '../group/group.js';
 import type { NodeBasis } from '../node-basis.js';
 import type { PortStats } from '../observe/port-stats.js';
+import { sumOfPorts } from '../observe/port-stats.js';
 import type { Order, RelayedClient, ThreadReport } from './messages.js';
 import { ReadGate } from './read-gate.js';
 import type { RelayedSocket } from './relayed-socket.js';
@@ -25,8 +26,6 @@ export interface IoThreadsOptions extends Apis, Pick<NodeBasis, 'settings' | 'me
   readonly cores: number;
 }
 
-export type Counts = Pick<ThreadReport, 'accepted' | 'refused' | 'timedOut' | 'dropped'>;
-
 /** The I/O threads of a node, with their counters. A subclass starts them, and decides how connections reach them. */
 export abstract class IoThreads implements ClientPort {
   protected readonly options: IoThreadsOptions;
@@ -39,7 +38,7 @@ export abstract class IoThreads implements ClientPort {
   /** The last report of each thread that runs. */
   readonly #reports = new Map<number, ThreadReport>();
   /** The sum of the counts of threads that have ended. */
-  #pastCounts: Counts = sumOf([]);
+  #pastCounts: MuxStats = sumOfPorts([]);
   readonly #gate: ReadGate;
   #stopTelling: (() => void) | undefined;
 
@@ -80,7 +79,7 @@ export abstract class IoThreads implements ClientPort {
     const { ioThreads } = this.options.settings;
     const places = [ioThreads, ...Array(ioThreads).keys()];
     return {
-      ...sumOf(this.counts()),
+      ...sumOfPorts(this.counts()),
       open: this.state.total(Count.open),
       threads: { serving: this.serving, clients: places.map((place) => this.state.at(place, Count.clients)) },
     };
@@ -116,8 +115,8 @@ export abstract class IoThreads implements ClientPort {
   }
 
   /** The counts of all parts that have accepted connections. */
-  protected counts(): readonly Counts[] {
-    return [this.#peers.stats(), this.#pastCounts, ...this.#reports.values()];
+  protected counts(): readonly MuxStats[] {
+    return [this.#peers.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)];
   }
 
   /** Sends a message to all threads. */
@@ -131,7 +130,7 @@ export abstract class IoThreads implements ClientPort {
     this.threads.delete(place);
     this.state.clear(place);
     const report = this.#reports.get(place);
-    if (report) this.#pastCounts = sumOf([this.#pastCounts, report]);
+    if (report) this.#pastCounts = sumOfPorts([this.#pastCounts, report.port]);
     this.#reports.delete(place);
     if (this.threads.size > 0) return;
     this.#stopTelling?.();
@@ -204,15 +203,4 @@ export abstract class IoThreads implements ClientPort {
     this.end(place);
     this.failed(place);
   }
-}
-
-function sumOf(all: readonly Counts[]): Counts {
-  const sum = (of: (counts: Counts) => number): number => all.reduce((total, counts) => total + of(counts), 0);
-  const names = new Set(all.flatMap(({ accepted }) => Object.keys(accepted)));
-  return {
-    accepted: Object.fromEntries([...names].map((name) => [name, sum(({ accepted }) => accepted[name] ?? 0)])),
-    refused: sum(({ refused }) => refused),
-    timedOut: sum(({ timedOut }) => timedOut),
-    dropped: sum(({ dropped }) => dropped),
-  };
 }

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
+import type { MuxStats } from '@dcache/mux';
 import type { ErrorCode, Found, ReadLevel, RespVersion } from '@dcache/protocol';
 import type { SharingStart } from '@dcache/store';
 import type { RequestCounts } from '../observe/metrics-requests.js';
@@ -84,11 +85,8 @@ export interface ThreadReport {
   readonly reads: Uint32Array | undefined;
   /** RESP connections that have run commands, with the last one. */
   readonly active: readonly (readonly [id: number, command: string])[];
-  /** As in `MuxStats`, since the start of the thread. */
-  readonly accepted: Readonly<Record<string, number>>;
-  readonly refused: number;
-  readonly timedOut: number;
-  readonly dropped: number;
+  /** Since the start of the thread. */
+  readonly port: MuxStats;
   /** HTTP and gRPC connections that the thread serves itself. */
   readonly connections: number;
 }

@@ -176,7 +176,7 @@ export class ThreadServer {
     this.#reader.update();
     this.#memory.dropped(this.#reader.droppedBytes);
     this.#slow.floorMs = this.#state.slowFloorMs;
-    const { accepted, refused, timedOut, dropped } = this.#mux.stats();
+
     const { errors } = resp.accounting;
     this.#link.send([
       'report',
@@ -187,10 +187,7 @@ export class ThreadServer {
         errors: [...errors],
         reads: this.#reader.takeReads(),
         active: [...resp.active],
-        accepted,
-        refused,
-        timedOut,
-        dropped,
+        port: this.#mux.stats(),
         connections: this.#http.size + this.#grpc.connections,
       },
       isAnswer,

@@ -10,3 +10,16 @@ export interface PortStats extends MuxStats {
     readonly clients: readonly number[];
   };
 }
+
+/** The sum of the counters of several ports, or of the threads that share one. */
+export function sumOfPorts(all: readonly MuxStats[]): MuxStats {
+  const sum = (of: (port: MuxStats) => number): number => all.reduce((total, port) => total + of(port), 0);
+  const names = new Set(all.flatMap(({ accepted }) => Object.keys(accepted)));
+  return {
+    open: sum(({ open }) => open),
+    accepted: Object.fromEntries([...names].map((name) => [name, sum(({ accepted }) => accepted[name] ?? 0)])),
+    refused: sum(({ refused }) => refused),
+    timedOut: sum(({ timedOut }) => timedOut),
+    dropped: sum(({ dropped }) => dropped),
+  };
+}
