@@ -1,24 +1,20 @@
 import type { Socket } from 'node:net';
+import type { MainConnection, PlainState, RelayEvents } from '@dcache/redis/thread';
 import { certificateOf } from '../security/tls.js';
 import type { MainLink, RelayTarget } from './main-link.js';
-import type { PlainState, RelayedProtocol } from './messages.js';
+import type { RelayedProtocol } from './messages.js';
 
 /** Bytes of a client that the main thread may hold before the client has to wait. */
 const windowBytes = 65_536;
 /** Answers that the client has accepted are reported together from this size on, in bytes. */
 const acceptedBytes = 8_192;
 
-export interface RelayOptions {
-  /** The main thread has room for more again. */
-  readonly onRoom: () => void;
-  /** The main thread has answered everything, and closes the connection. */
-  readonly onEnd: () => void;
-  readonly onProven?: () => void;
-  readonly onPlain?: (state: PlainState) => void;
+export interface RelayOptions extends RelayEvents {
+  readonly onProven?: (() => void) | undefined;
 }
 
 /** The I/O thread's end of a connection that the main thread serves. */
-export class ConnectionRelay implements RelayTarget {
+export class ConnectionRelay implements RelayTarget, MainConnection {
   readonly id: number;
   readonly #link: MainLink;
   readonly #socket: Socket;
@@ -27,7 +23,6 @@ export class ConnectionRelay implements RelayTarget {
   #waitingBytes = 0;
   #writtenBytes = 0;
   #hasEnded = false;
-  /** Set while the client has input that must wait for a write of this thread. The caller then calls `close` if necessary. */
   keepsOpen = false;
 
   constructor(link: MainLink, socket: Socket, protocol: RelayedProtocol, options: RelayOptions) {
@@ -42,14 +37,12 @@ export class ConnectionRelay implements RelayTarget {
     });
   }
 
-  /** Tells the main thread that the client has disconnected, after its last bytes. */
   close(last?: Uint8Array): void {
     if (last) this.send(last);
     this.#link.send(['close', this.id]);
     this.#link.forget(this.id);
   }
 
-  /** Whether the client has to wait before it sends more. */
   get isFull(): boolean {
     return this.#waitingBytes >= windowBytes;
   }
@@ -60,12 +53,10 @@ export class ConnectionRelay implements RelayTarget {
     this.#link.sendBytes(this.id, bytes);
   }
 
-  /** See `RespConnection.failPipeline`. */
   failPipeline(): void {
     this.#link.send(['failed', this.id]);
   }
 
-  /** The client sends nothing more. */
   end(): void {
     this.#link.send(['end', this.id]);
   }
@@ -111,7 +102,7 @@ export function relay(link: MainLink, socket: Socket, protocol: RelayedProtocol,
   const one = new ConnectionRelay(link, socket, protocol, {
     onRoom: () => socket.resume(),
     onEnd: () => void socket.end(),
-    ...(onProven ? { onProven } : {}),
+    onProven,
   });
   socket.on('error', () => socket.destroy());
   socket.on('end', () => one.end());

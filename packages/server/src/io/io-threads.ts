@@ -180,7 +180,7 @@ export abstract class IoThreads implements ClientPort {
     if (this.threads.has(place)) this.#reports.set(place, report);
     metrics.add(report.requests);
     for (const slow of report.slow) metrics.slow.add(slow);
-    resp?.add(report.commands, report.errors);
+    resp?.add(report.resp.commands, report.resp.errors);
     if (report.reads) group.stateMachine.store.noteReads(report.reads);
   }
 

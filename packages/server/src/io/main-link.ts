@@ -8,12 +8,12 @@ import {
   type ReadLevel,
   type Reply,
 } from '@dcache/protocol/commands';
+import type { PlainState } from '@dcache/redis/thread';
 import type {
   CallStart,
   CallStatus,
   Control,
   Handlers,
-  PlainState,
   RelayEnd,
   RelayedClient,
   ToMain,

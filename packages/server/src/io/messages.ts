@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import type { MuxStats } from '@dcache/mux';
-import type { ErrorCode, Found, ReadLevel, RespVersion } from '@dcache/protocol';
+import type { ErrorCode, Found, ReadLevel } from '@dcache/protocol';
+import type { PlainState, RespThreadCounts } from '@dcache/redis/thread';
 import type { SharingStart } from '@dcache/store';
 import type { RequestCounts } from '../observe/metrics-requests.js';
 import type { SlowRequest } from '../observe/slow-log.js';
@@ -49,12 +50,6 @@ export interface RelayedClient {
   readonly certificate: PeerCertificate | undefined;
 }
 
-/** The state of an idle RESP connection, if an I/O thread can run simple commands for it. */
-export interface PlainState {
-  readonly version: RespVersion;
-  readonly canWrite: boolean;
-}
-
 /** A gRPC call that the main thread runs. Then `data` has one message, without its prefix. */
 export interface CallStart {
   readonly path: string;
@@ -78,13 +73,10 @@ export interface CallStatus {
 export interface ThreadReport {
   readonly requests: RequestCounts;
   readonly slow: readonly SlowRequest[];
-  /** Commands of Redis clients, and their errors by the first word. */
-  readonly commands: number;
-  readonly errors: readonly (readonly [name: string, count: number])[];
+  readonly resp: RespThreadCounts;
   /** The result of `SharedReader.takeReads`. */
   readonly reads: Uint32Array | undefined;
-  /** RESP connections that have run commands, with the last one. */
-  readonly active: readonly (readonly [id: number, command: string])[];
+
   /** Since the start of the thread. */
   readonly port: MuxStats;
   /** HTTP and gRPC connections that the thread serves itself. */

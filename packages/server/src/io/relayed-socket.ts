@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import type { RespVersion } from '@dcache/protocol';
+import type { RespConnection } from '@dcache/redis';
 import type { PeerCertificate } from '../security/tls.js';
 import type { RelayEnd, RelayedClient, ToThread } from './messages.js';
 import { compact } from './outbox.js';
@@ -8,20 +8,6 @@ import { compact } from './outbox.js';
 const freeBytes = 16_384;
 /** Bytes of the client that this side accepts together. Less than what the I/O thread sends without an answer. */
 const roomBytes = 32_768;
-
-/** The state of a `RespConnection` that the I/O thread needs, and its calls to it. */
-export interface RelayedRespConnection {
-  readonly isPlainAndIdle: boolean;
-  failPipeline(): void;
-  readonly client: {
-    readonly access: string | undefined;
-    readonly hasPublished: boolean;
-    readonly writer: { readonly version: RespVersion };
-    revision: number;
-    lastCommand: string;
-    lastMs: number;
-  };
-}
 
 /**
  * The main thread's end of a connection that an I/O thread has accepted. It takes the place of a `Socket`: the protocols use
@@ -36,7 +22,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   /** Bytes of the client so far. */
   receivedBytes = 0;
   /** Set for a RESP connection. */
-  respConnection: RelayedRespConnection | undefined;
+  respConnection: Pick<RespConnection, 'isPlainAndIdle' | 'failPipeline' | 'client'> | undefined;
   readonly id: number;
   readonly #send: (message: ToThread) => void;
   /** Bytes that the consumer has not taken, and for which the I/O thread gets no room yet. */

@@ -4,14 +4,14 @@ import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { defaultLimits } from '@dcache/protocol';
-import { Accounting, GetFastPath } from '@dcache/redis/thread';
+import { RespThread } from '@dcache/redis/thread';
 import type { StoredValue } from '@dcache/store';
 import { HandClock, until } from '@dcache/testing';
 import { ClientResources } from '../api/client-resources.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { InputGuard } from '../security/input-guard.js';
+import { ConnectionRelay } from './connection-relay.js';
 import type { MainLink, RelayTarget } from './main-link.js';
-import { type RespThread, ThreadRespClient } from './resp-client.js';
 import { SharedState } from './shared-state.js';
 import type { ThreadCache } from './thread-cache.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
@@ -36,14 +36,13 @@ function threadWith(resources: ClientResources, clock: HandClock, onRelay: (id: 
     sendBytes: onRelay,
     forget: () => {},
   } as unknown as MainLink;
-  return {
-    ...{ link, resources, limits: defaultLimits, state: SharedState.create(1), commands: 0 },
+  return new RespThread({
+    ...{ resources, limits: defaultLimits, state: SharedState.create(1) },
     cache: { views: () => () => value } as unknown as ThreadCache,
     guard: new InputGuard(silentLogger, clock),
-    gets: new GetFastPath(),
-    accounting: new Accounting(new RequestMetrics(new ThreadSlowLog(0, clock))),
-    ...{ waiting: new Set(), active: new Map() },
-  };
+    metrics: new RequestMetrics(new ThreadSlowLog(0, clock)),
+    relay: (socket, events) => new ConnectionRelay(link, socket, 'resp', events),
+  });
 }
 
 /** A client that reads the replies only if `reads`. */
@@ -64,10 +63,11 @@ class TestSocket extends Duplex {
 test('the main thread answers when clients that do not read use the memory of the I/O thread', async () => {
   const clock = new HandClock();
   const relayed: number[] = [];
-  const thread = threadWith(new ClientResources({ maxBytes: 1_000_000, clock }), clock, (id) => relayed.push(id));
+  const resources = new ClientResources({ maxBytes: 1_000_000, clock });
+  const thread = threadWith(resources, clock, (id) => relayed.push(id));
   const connect = async (reads: boolean): Promise<TestSocket> => {
     const socket = new TestSocket(reads);
-    new ThreadRespClient(socket as unknown as Socket, thread);
+    thread.accept(socket as unknown as Socket);
     // The main thread says that the client has no special state.
     await new Promise((resolve) => setImmediate(resolve));
     socket.push(get);
@@ -80,5 +80,5 @@ test('the main thread answers when clients that do not read use the memory of th
   await until('the main thread has the second command', () => relayed.length > 0);
   assert.deepEqual(relayed, [1]);
   for (const socket of stalled) socket.destroy();
-  await until('the memory is free', () => thread.resources.answers.usedBytes === 0);
+  await until('the memory is free', () => resources.answers.usedBytes === 0);
 });

@@ -261,9 +261,9 @@ export class ThreadHandle {
     }
   }
 
-  #noteActive({ active }: ThreadReport): void {
+  #noteActive({ resp }: ThreadReport): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [id, command] of active) {
+    for (const [id, command] of resp.active) {
       const target = this.#targets.get(id);
       const client = target instanceof RelayedSocket ? target.respConnection?.client : undefined;
       if (!client) continue;

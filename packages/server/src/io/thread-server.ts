@@ -3,7 +3,7 @@ import { type Logger, systemClock } from '@dcache/base';
 import type { GrpcServer } from '@dcache/grpc';
 import type { Mux } from '@dcache/mux';
 import { defaultLimits, type Limits } from '@dcache/protocol/commands';
-import { Accounting, GetFastPath } from '@dcache/redis/thread';
+import { RespThread } from '@dcache/redis/thread';
 import { SharedReader, type SharingMessage } from '@dcache/store';
 import type { Authorize } from '../api/access.js';
 import { ClientResources, threadBytes } from '../api/client-resources.js';
@@ -15,7 +15,7 @@ import { KeyFrequencies } from '../observe/key-frequencies.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
 import { InputGuard } from '../security/input-guard.js';
-import { relay } from './connection-relay.js';
+import { ConnectionRelay, relay } from './connection-relay.js';
 import { grpcClients } from './grpc-clients.js';
 import { httpClients } from './http-clients.js';
 import { MainLink } from './main-link.js';
@@ -23,11 +23,11 @@ import {
   type Handlers,
   handle,
   type RelayedProtocol,
+  type ThreadReport,
   type ThreadStart,
   type ToMain,
   type ToThread,
 } from './messages.js';
-import { type RespThread, ThreadRespClient } from './resp-client.js';
 import { Count, SharedState } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';
 import type { ThreadParts } from './thread-parts.js';
@@ -88,15 +88,11 @@ export class ThreadServer {
     const resources = new ClientResources({ maxBytes: threadBytes(settings), clock });
     const authorize: Authorize | undefined = tokens && ((authorization, access) => tokens.check(authorization, access));
     const parts: ThreadParts = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
-    this.#resp = {
+    this.#resp = new RespThread({
       ...parts,
       guard,
-      gets: new GetFastPath(metrics.frequencies),
-      accounting: new Accounting(metrics),
-      waiting: new Set(),
-      active: new Map(),
-      commands: 0,
-    };
+      relay: (socket, events) => new ConnectionRelay(link, socket, 'resp', events),
+    });
     const relayAs = (protocol: RelayedProtocol) => (socket: Socket) => relay(link, socket, protocol);
     this.#grpc = grpcClients(parts);
     this.#http = httpClients({
@@ -105,16 +101,15 @@ export class ThreadServer {
       relay: relayAs('http'),
       checkHost: checkHostOf(settings, security),
     });
-    const { relaysAll } = start;
+    const served = (protocol: 'grpc' | 'http' | 'resp', here: { accept(socket: Socket): void }) => {
+      if (!settings[protocol]) return undefined;
+      return start.relaysAll ? relayAs(protocol) : (socket: Socket) => here.accept(socket);
+    };
     this.#mux = makePort({
       peers: (socket, onProven) => relay(link, socket, 'peer', onProven),
-      grpc: settings.grpc ? (relaysAll ? relayAs('grpc') : (socket) => this.#grpc.accept(socket)) : undefined,
-      http: settings.http ? (relaysAll ? relayAs('http') : (socket) => this.#http.accept(socket)) : undefined,
-      resp: settings.resp
-        ? relaysAll
-          ? relayAs('resp')
-          : (socket) => void new ThreadRespClient(socket, this.#resp)
-        : undefined,
+      grpc: served('grpc', this.#grpc),
+      http: served('http', this.#http),
+      resp: served('resp', this.#resp),
       longTarget: settings.http ? relayAs('long') : undefined,
       tls,
       guard,
@@ -152,9 +147,7 @@ export class ThreadServer {
       },
     };
     clock.every(reportMs, () => this.#report(false));
-    clock.every(halfMs, () => {
-      for (const client of this.#resp.waiting) client.forwardHalf();
-    });
+    clock.every(halfMs, () => this.#resp.forwardHalves());
   }
 
   /** Handles a message of the main thread. */
@@ -172,29 +165,19 @@ export class ThreadServer {
   }
 
   #report(isAnswer: boolean): void {
-    const resp = this.#resp;
     this.#reader.update();
     this.#memory.dropped(this.#reader.droppedBytes);
     this.#slow.floorMs = this.#state.slowFloorMs;
 
-    const { errors } = resp.accounting;
-    this.#link.send([
-      'report',
-      {
-        requests: this.#metrics.take(),
-        slow: this.#slow.take(),
-        commands: resp.commands,
-        errors: [...errors],
-        reads: this.#reader.takeReads(),
-        active: [...resp.active],
-        port: this.#mux.stats(),
-        connections: this.#http.size + this.#grpc.connections,
-      },
-      isAnswer,
-    ]);
-    resp.commands = 0;
-    resp.active.clear();
-    errors.clear();
+    const report: ThreadReport = {
+      requests: this.#metrics.take(),
+      slow: this.#slow.take(),
+      resp: this.#resp.takeCounts(),
+      reads: this.#reader.takeReads(),
+      port: this.#mux.stats(),
+      connections: this.#http.size + this.#grpc.connections,
+    };
+    this.#link.send(['report', report, isAnswer]);
   }
 }
 

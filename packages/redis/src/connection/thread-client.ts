@@ -1,37 +1,64 @@
 import type { Socket } from 'node:net';
-import type { Limits } from '@dcache/protocol';
-import { databaseOf, RespError, type RespReply, RespReplyWriter } from '@dcache/protocol/commands';
-import type { Accounting, Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '@dcache/redis/thread';
-import {
-  beginsWithGet,
-  type GetFastPath,
-  hasArity,
-  isUnavailable,
-  keyCommands,
-  keysIn,
-  maxAheadBytes,
-  maxNow,
-  requestReader,
-  singleWrite,
-  stringCommands,
-  textOf,
-  toError,
-  UnreadReplies,
-} from '@dcache/redis/thread';
+import { databaseOf, type Limits, RespError, type RespReply, RespReplyWriter } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
-import type { InputGuard } from '../security/input-guard.js';
-import { ConnectionRelay } from './connection-relay.js';
-import type { PlainState } from './messages.js';
-import type { ThreadParts } from './thread-parts.js';
+import type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '../command/command.js';
+import { maxNow } from '../execution/reads.js';
+import { singleWrite } from '../execution/single-write.js';
+import type { IoThread, MainConnection, PlainState } from '../node/thread.js';
+import { Accounting } from '../shared/accounting.js';
+import { beginsWithGet, GetFastPath } from '../shared/get-fast-path.js';
+import { textOf } from '../syntax/arguments.js';
+import { isUnavailable, toError } from '../syntax/errors.js';
+import { keysIn } from '../syntax/key-places.js';
+import { requestReader } from '../syntax/sizes.js';
+import { hasArity } from '../syntax/subcommands.js';
+import { keyCommands } from '../types/keys.js';
+import { stringCommands } from '../types/strings.js';
+import { maxAheadBytes, UnreadReplies } from './unread-replies.js';
 
-/** What the Redis clients of an I/O thread share. */
-export interface RespThread extends Pick<ThreadParts, 'link' | 'cache' | 'state' | 'limits' | 'resources'> {
-  readonly guard: InputGuard;
+/** What the Redis clients of an I/O thread have done since its last report. */
+export interface RespThreadCounts {
+  readonly commands: number;
+  /** By the first word of the error. */
+  readonly errors: readonly (readonly [name: string, count: number])[];
+  /** The connections that have run commands, with the last one. */
+  readonly active: readonly (readonly [id: number, command: string])[];
+}
+
+/** The Redis clients of an I/O thread, and what they share. */
+export class RespThread {
+  readonly #thread: SharedParts;
+
+  constructor(thread: IoThread) {
+    const { metrics } = thread;
+    const [gets, accounting] = [new GetFastPath(metrics.frequencies), new Accounting(metrics)];
+    this.#thread = { ...thread, gets, accounting, waiting: new Set(), active: new Map(), commands: 0 };
+  }
+
+  accept(socket: Socket): void {
+    new ThreadRespClient(socket, this.#thread);
+  }
+
+  /** Call it at intervals. The main thread gets the commands whose rest is late. */
+  forwardHalves(): void {
+    for (const client of this.#thread.waiting) client.forwardHalf();
+  }
+
+  takeCounts(): RespThreadCounts {
+    const { commands, active, accounting } = this.#thread;
+    const counts = { commands, errors: [...accounting.errors], active: [...active] };
+    this.#thread.commands = 0;
+    active.clear();
+    accounting.errors.clear();
+    return counts;
+  }
+}
+
+interface SharedParts extends IoThread {
   readonly gets: GetFastPath;
   readonly accounting: Accounting;
   /** Clients with a part of a command. */
   readonly waiting: Set<ThreadRespClient>;
-  /** Clients that have run commands since the last report, with the last one. */
   readonly active: Map<number, string>;
   commands: number;
 }
@@ -43,10 +70,10 @@ const commands = new Map([...stringCommands, ...keyCommands].map((command) => [c
  * A RESP connection of an I/O thread. Simple reads run here, and a simple write that ends the input. All else goes to the main
  * thread, which has a `RespConnection` for each client with all of its state. When that is idle again, it says so.
  */
-export class ThreadRespClient {
-  readonly #thread: RespThread;
+class ThreadRespClient {
+  readonly #thread: SharedParts;
   readonly #socket: Socket;
-  readonly #relay: ConnectionRelay;
+  readonly #relay: MainConnection;
   readonly #writer = new RespReplyWriter();
   readonly #unread: UnreadReplies;
   /** Undefined while the main thread serves the connection. */
@@ -64,11 +91,11 @@ export class ThreadRespClient {
   #hasEnded = false;
   #isEnding = false;
 
-  constructor(socket: Socket, thread: RespThread) {
+  constructor(socket: Socket, thread: SharedParts) {
     this.#thread = thread;
     this.#socket = socket;
     this.#unread = new UnreadReplies(socket, thread.resources);
-    this.#relay = new ConnectionRelay(thread.link, socket, 'resp', {
+    this.#relay = thread.relay(socket, {
       onRoom: () => this.#run(),
       onEnd: () => {
         this.#isEnding = true;
@@ -243,14 +270,14 @@ export class ThreadRespClient {
 
   /** Returns false if the main thread has to write. */
   #start(command: WriteCommand, args: Arguments): boolean {
-    const { limits, state, link } = this.#thread;
+    const { limits, state, cache } = this.#thread;
     if (!this.#plain!.canWrite) return false;
     const startMs = performance.now();
     let reply: Promise<RespReply>;
     try {
       const write = singleWrite(command, args, state.nowMs, limits, 0);
       if (!write) return false;
-      reply = link.write(write).then((result) => command.toReply(result, args));
+      reply = cache.write(write).then((result) => command.toReply(result, args));
     } catch {
       // The main thread finds the same fault and reports it.
       return false;
