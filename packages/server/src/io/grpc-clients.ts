@@ -58,7 +58,7 @@ class CallToMain implements RelayTarget {
     this.#call = call;
     this.#link = link;
     const timeoutMs = call.deadlineMs - clock.monotonicMs();
-    this.#id = link.call({ path, headers: call.metadata.headers, peer: call.getPeer(), connection, timeoutMs }, this);
+    this.#id = link.open({ path, headers: call.metadata.headers, peer: call.getPeer(), connection, timeoutMs }, this);
     call.on('data', (message: Buffer) => {
       this.#waitingBytes += message.length;
       link.sendBytes(this.#id, message);

@@ -1,15 +1,10 @@
-import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
-import type { SharingMessage } from '@dcache/store';
+import { parentPort, workerData } from 'node:worker_threads';
 import type { ThreadStart, ToThread } from './messages.js';
 import { ThreadServer } from './thread-server.js';
 
 // The entry of an I/O thread.
 const port = parentPort!;
-const start = workerData as ThreadStart;
-const server = new ThreadServer(start, {
-  post: (messages) => port.postMessage(messages),
-  receive: () => receiveMessageOnPort(start.storePort)?.message as SharingMessage | undefined,
-});
+const server = new ThreadServer(workerData as ThreadStart, (messages) => port.postMessage(messages));
 // The thread ends, because the main thread counts on each message.
 port.on('messageerror', (error) => {
   throw error;

@@ -32,8 +32,8 @@ export interface RelayTarget extends RelayEnd {
   plain?(receivedBytes: number, state: PlainState): void;
 }
 
-interface Waiting<Result> {
-  readonly resolve: (result: Result) => void;
+interface Waiting {
+  readonly resolve: (result: unknown) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -51,9 +51,8 @@ export class LargeValues extends Error {
 export class MainLink {
   readonly #outbox: Outbox<ToMain>;
   readonly #targets = new Map<number, RelayTarget>();
-  readonly #writes = new Map<number, Waiting<Reply>>();
-  readonly #reads = new Map<number, Waiting<readonly (Found | undefined)[]>>();
-  readonly #barriers = new Map<number, Waiting<void>>();
+  /** The writes, reads and barriers without an answer, by their numbers. */
+  readonly #waiting = new Map<number, Waiting>();
   /** The writes of this turn. */
   #writer: ByteWriter | undefined;
   /** The barrier that the reads of this turn wait for, its number, and how many they are. */
@@ -64,7 +63,8 @@ export class MainLink {
 
   constructor(post: (messages: readonly ToMain[]) => void) {
     this.#outbox = new Outbox(post, () => {
-      this.#flushWrites();
+      if (this.#writer) this.send(['writes', compact(this.#writer.finish())]);
+      this.#writer = undefined;
       if (this.#barrier) this.send(['barrier', this.#barrierNumber, this.#barrierReads]);
       this.#barrier = undefined;
       this.#barrierReads = 0;
@@ -75,19 +75,11 @@ export class MainLink {
     this.#outbox.add(message);
   }
 
-  /** Gives the main thread a connection. Returns its number. */
-  open(client: RelayedClient, target: RelayTarget): number {
+  /** Gives the main thread a connection or a call. Returns its number. */
+  open(start: RelayedClient | CallStart, target: RelayTarget): number {
     const id = ++this.#lastNumber;
     this.#targets.set(id, target);
-    this.send(['open', id, client]);
-    return id;
-  }
-
-  /** Lets the main thread run a call. Returns its number. */
-  call(call: CallStart, target: RelayTarget): number {
-    const id = ++this.#lastNumber;
-    this.#targets.set(id, target);
-    this.send(['call', id, call]);
+    this.send('protocol' in start ? ['open', id, start] : ['call', id, start]);
     return id;
   }
 
@@ -110,13 +102,7 @@ export class MainLink {
     this.#writer ??= new ByteWriter(4_096);
     writeNumbered(this.#writer, number, timeoutMs, command);
     this.#outbox.schedule();
-    return new Promise((resolve, reject) => this.#writes.set(number, { resolve, reject }));
-  }
-
-  #flushWrites(): void {
-    const writer = this.#writer;
-    this.#writer = undefined;
-    if (writer) this.send(['writes', compact(writer.finish())]);
+    return this.#answerTo(number);
   }
 
   /** Resolves when the store has all that was written before this turn. All reads of a turn wait together. */
@@ -126,7 +112,7 @@ export class MainLink {
     const number = ++this.#lastNumber;
     this.#barrierNumber = number;
     this.#outbox.schedule();
-    this.#barrier = new Promise((resolve, reject) => this.#barriers.set(number, { resolve, reject }));
+    this.#barrier = this.#answerTo(number);
     return this.#barrier;
   }
 
@@ -139,24 +125,30 @@ export class MainLink {
   ): Promise<readonly (Found | undefined)[]> {
     const number = ++this.#lastNumber;
     this.send(['read', number, keys.map(compact), level, timeoutMs, maxBytes]);
-    return new Promise((resolve, reject) => this.#reads.set(number, { resolve, reject }));
+    return this.#answerTo(number);
+  }
+
+  #answerTo<Result>(number: number): Promise<Result> {
+    return new Promise((resolve, reject) => this.#waiting.set(number, { resolve, reject } as Waiting));
+  }
+
+  #settle(number: number, outcome: unknown): void {
+    const waiting = this.#waiting.get(number);
+    this.#waiting.delete(number);
+    if (outcome instanceof Error) waiting?.reject(outcome);
+    else waiting?.resolve(outcome);
   }
 
   /** The functions for messages that concern requests or connections. */
   readonly handlers: Omit<Handlers<ToThread>, Control> = {
     outcomes: (bytes) => {
-      for (const [number, outcome] of decodeOutcomes(bytes))
-        if (outcome instanceof DcacheError) taken(this.#writes, number)?.reject(outcome);
-        else taken(this.#writes, number)?.resolve(outcome);
+      for (const [number, outcome] of decodeOutcomes(bytes)) this.#settle(number, outcome);
     },
-    passed: (number, hasPassed) => {
-      const waiting = taken(this.#barriers, number);
-      if (hasPassed) waiting?.resolve();
-      else waiting?.reject(new Error('the main thread has to read'));
-    },
-    found: (number, found) => taken(this.#reads, number)?.resolve(found),
-    unread: (number, code, message) => taken(this.#reads, number)?.reject(new DcacheError(code, message)),
-    large: (number, bytes) => taken(this.#reads, number)?.reject(new LargeValues(bytes)),
+    passed: (number, hasPassed) =>
+      this.#settle(number, hasPassed ? undefined : new Error('the main thread has to read')),
+    found: (number, found) => this.#settle(number, found),
+    unread: (number, code, message) => this.#settle(number, new DcacheError(code, message)),
+    large: (number, bytes) => this.#settle(number, new LargeValues(bytes)),
     data: (id, bytes) => this.#targets.get(id)?.receive(bytes),
     accepted: (id, bytes) => this.#targets.get(id)?.accepted(bytes),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
@@ -165,10 +157,4 @@ export class MainLink {
     proven: (id) => this.#targets.get(id)?.proven?.(),
     plain: (id, receivedBytes, state) => this.#targets.get(id)?.plain?.(receivedBytes, state),
   };
-}
-
-function taken<Result>(waiting: Map<number, Waiting<Result>>, number: number): Waiting<Result> | undefined {
-  const one = waiting.get(number);
-  waiting.delete(number);
-  return one;
 }

@@ -83,13 +83,17 @@ export interface ThreadReport {
   readonly connections: number;
 }
 
-export type ToMain =
-  | readonly [type: 'open', id: number, client: RelayedClient]
-  | readonly [type: 'call', id: number, call: CallStart]
+/** The messages to a `RelayEnd`. */
+type ToRelayEnd =
   | readonly [type: 'data', id: number, bytes: Uint8Array]
   | readonly [type: 'accepted', id: number, bytes: number]
   | readonly [type: 'end', id: number]
-  | readonly [type: 'close', id: number]
+  | readonly [type: 'close', id: number];
+
+export type ToMain =
+  | ToRelayEnd
+  | readonly [type: 'open', id: number, client: RelayedClient]
+  | readonly [type: 'call', id: number, call: CallStart]
   /** A write of the I/O thread has failed, and the rest of its pipeline follows. */
   | readonly [type: 'failed', id: number]
   /** See `write-codec.ts`. */
@@ -112,10 +116,7 @@ export type ToMain =
   | readonly [type: 'listening', fault: string | undefined];
 
 export type ToThread =
-  | readonly [type: 'data', id: number, bytes: Uint8Array]
-  | readonly [type: 'accepted', id: number, bytes: number]
-  | readonly [type: 'end', id: number]
-  | readonly [type: 'close', id: number]
+  | ToRelayEnd
   /** A call has ended. Undefined for the status OK. */
   | readonly [type: 'finished', id: number, status: CallStatus | undefined]
   /** A peer has proved its identity. */

@@ -95,10 +95,7 @@ export class ThreadHandle {
     accepted: (id, bytes) => this.#change(id, (target) => target.accepted(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
-    failed: (id) =>
-      this.#change(id, (target) => {
-        if (target instanceof RelayedSocket) target.respConnection?.failPipeline();
-      }),
+    failed: (id) => this.#change(id, (target) => respConnectionOf(target)?.failPipeline()),
     writes: (bytes) => {
       for (const { number, timeoutMs, command } of decodeWrites(bytes))
         this.#options.requests.submit(
@@ -152,19 +149,18 @@ export class ThreadHandle {
   /** Ends the thread and all of its connections. */
   async end(): Promise<void> {
     if (this.#hasEnded) return;
-    this.#hasEnded = true;
     this.#release();
     await this.#worker.terminate();
   }
 
   #exited(error: Error): void {
     if (this.#hasEnded) return;
-    this.#hasEnded = true;
     this.#release();
     this.#options.onFailure(error);
   }
 
   #release(): void {
+    this.#hasEnded = true;
     this.#options.sharing.close(this.#storePort);
     this.#storePort.close();
     for (const socket of this.#targets.values()) socket.receiveClose();
@@ -196,7 +192,7 @@ export class ThreadHandle {
 
   #receive(target: RelayEnd, bytes: Uint8Array): void {
     // A message of this client must follow the writes that the thread has sent for it.
-    const client = target instanceof RelayedSocket ? target.respConnection?.client : undefined;
+    const client = respConnectionOf(target)?.client;
     if (client) client.revision = Math.max(client.revision, this.#revision);
     target.receive(bytes);
   }
@@ -214,12 +210,7 @@ export class ThreadHandle {
       this.#targets.delete(id);
       if (--connection.calls === 0) this.#connections.delete(call.connection);
     };
-    const target = new ThreadCall(id, call, connection, {
-      run: runCall,
-      onEnd,
-      clock,
-      send: (message) => this.send(message),
-    });
+    const target = new ThreadCall(id, call, connection, { run: runCall, onEnd, clock, send: this.send.bind(this) });
     if (isOpen) this.#targets.set(id, target);
   }
 
@@ -264,11 +255,14 @@ export class ThreadHandle {
   #noteActive({ resp }: ThreadReport): void {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [id, command] of resp.active) {
-      const target = this.#targets.get(id);
-      const client = target instanceof RelayedSocket ? target.respConnection?.client : undefined;
+      const client = respConnectionOf(this.#targets.get(id))?.client;
       if (!client) continue;
       client.lastCommand = command;
       client.lastMs = nowMs;
     }
   }
+}
+
+function respConnectionOf(target: RelayEnd | undefined): RelayedSocket['respConnection'] {
+  return target instanceof RelayedSocket ? target.respConnection : undefined;
 }

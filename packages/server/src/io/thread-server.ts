@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
+import { receiveMessageOnPort } from 'node:worker_threads';
 import { type Logger, systemClock } from '@dcache/base';
 import type { GrpcServer } from '@dcache/grpc';
 import type { Mux } from '@dcache/mux';
 import { defaultLimits, type Limits } from '@dcache/protocol/commands';
 import { RespThread } from '@dcache/redis/thread';
-import { SharedReader, type SharingMessage } from '@dcache/store';
+import { SharedReader } from '@dcache/store';
 import type { Authorize } from '../api/access.js';
 import { ClientResources, threadBytes } from '../api/client-resources.js';
 import type { HttpFastPath } from '../api/http/fast-path.js';
@@ -38,13 +39,6 @@ const reportMs = 250;
 /** Time after which the rest of a command is late, in milliseconds. */
 const halfMs = 1_000;
 
-/** The end of the channels to the main thread. */
-export interface ThreadChannels {
-  readonly post: (messages: readonly ToMain[]) => void;
-  /** The next message about the memory of the store. */
-  readonly receive: () => SharingMessage | undefined;
-}
-
 /** One I/O thread: it serves connections of clients, or relays them to the main thread. */
 export class ThreadServer {
   readonly #link: MainLink;
@@ -60,7 +54,7 @@ export class ThreadServer {
   readonly #grpc: GrpcServer;
   readonly #handlers: Handlers<ToThread>;
 
-  constructor(start: ThreadStart, { post, receive }: ThreadChannels) {
+  constructor(start: ThreadStart, post: (messages: readonly ToMain[]) => void) {
     const { settings, place } = start;
     const link = new MainLink(post);
     this.#link = link;
@@ -70,7 +64,7 @@ export class ThreadServer {
     const clock = guard.clock(systemClock);
     const state = new SharedState(start.state);
     this.#state = state;
-    this.#reader = new SharedReader(start.store, receive);
+    this.#reader = new SharedReader(start.store, () => receiveMessageOnPort(start.storePort)?.message);
     this.#slow = new ThreadSlowLog(settings.slowRequestMs, clock);
     const metrics = new RequestMetrics(this.#slow, { logger, frequencies: new KeyFrequencies(start.frequencies) });
     this.#metrics = metrics;
