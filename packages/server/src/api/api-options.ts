@@ -16,9 +16,9 @@ export interface ApiOptions {
   readonly nowMs: () => number;
   readonly logger: Logger;
   /** Default: every client may do everything. */
-  readonly authorize?: Authorize;
+  readonly authorize?: Authorize | undefined;
   /** Default: a call, watch or connection continues after its token was revoked. */
-  readonly hold?: HoldToken;
+  readonly hold?: HoldToken | undefined;
   /** Counts the requests. Default: none. */
   readonly metrics?: RequestMetrics;
   /** Memory and time that all clients of the node share. Default: limits for this API alone. */

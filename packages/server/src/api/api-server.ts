@@ -1,4 +1,4 @@
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomInt } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
@@ -14,7 +14,6 @@ import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/op
 import { type RedisPorts, type RedisRole, servesRedis } from '../settings/redis-ports.js';
 import { version } from '../version.js';
 import type { WatchSource } from '../watch/watch-service.js';
-import type { Authorize } from './access.js';
 import { ClientResources, mainBytes } from './client-resources.js';
 import type { AdminHandler } from './grpc/admin.js';
 import type { GrpcApi } from './grpc/grpc.js';
@@ -92,9 +91,8 @@ export class ApiServer {
     const options = this.#options;
     const { settings, limits, security, diagnostics, admin, peers, time, guard, clock, logger } = options;
     const { tokens, tls } = security;
-    const authorize: Authorize = (authorization, access) => tokens?.check(authorization, access);
-    const pages =
-      options.engine?.pages ?? new KeyPages(options.data as RespCache, () => randomBytes(6).toString('base64url'));
+
+    const pages = options.engine?.pages ?? new KeyPages(options.data as RespCache);
     const api = {
       pages,
       watches: options.watches,
@@ -104,9 +102,9 @@ export class ApiServer {
       logger,
       metrics: options.metrics,
       resources: new ClientResources({ maxBytes: mainBytes(settings, settings.ioThreads), clock }),
-      ...(tokens ? { authorize, hold: tokens.hold.bind(tokens) } : {}),
+      ...(tokens && { authorize: tokens.check.bind(tokens), hold: tokens.hold.bind(tokens) }),
     };
-    const checkHost = checkHostOf(settings, security);
+
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads);
     const openRedis = async (): Promise<RespApi> => {
@@ -145,13 +143,13 @@ export class ApiServer {
         rest,
         idleTimeoutMs: settings.httpIdleTimeoutMs,
         internal: (path) => answerInternal(path, diagnostics, this.#history, rest !== undefined),
-        ...(options.views ? { views: options.views } : {}),
-        ...(checkHost ? { checkHost } : {}),
+        views: options.views,
+        checkHost: checkHostOf(settings, security),
       });
     }
     if (settings.grpc) {
       const { GrpcApi } = await import('./grpc/grpc.js');
-      this.#grpc = new GrpcApi({ ...api, ...(options.near ? { near: options.near } : {}), admin, clock });
+      this.#grpc = new GrpcApi({ ...api, near: options.near, admin, clock });
     }
     const warning = openFilesWarning(openFiles, settings.ioThreads);
     if (warning !== undefined) logger.warn({ openFiles }, warning);
@@ -244,8 +242,7 @@ export class ApiServer {
    * the next response. Resolves when all have gone, or when the time for pending requests is over.
    */
   async leave(clock: Clock): Promise<void> {
-    this.#port?.close();
-    this.#roles.close();
+    this.close();
     this.#options.watches.leave();
     this.#options.near?.leave();
     this.#http?.leave();

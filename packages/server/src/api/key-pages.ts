@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { collectionNames, collectionTypeOf } from '@dcache/base';
 import { DcacheError, type FoundKey, type ReadOptions } from '@dcache/protocol/commands';
 import { hasExpired, type Store } from '@dcache/store';
@@ -37,7 +38,7 @@ export class KeyPages {
   #name = '';
 
   /** `newName` must return a name that no other node has. */
-  constructor(cache: ScannedCache, newName: () => string) {
+  constructor(cache: ScannedCache, newName: () => string = () => randomBytes(6).toString('base64url')) {
     this.#cache = cache;
     this.#newName = newName;
   }

@@ -5,11 +5,11 @@ import { plainPath } from '../api/http/plain-path.js';
 import { HttpService } from '../api/http/service.js';
 import type { ThreadParts } from './thread-parts.js';
 
-export interface HttpClientsOptions extends Omit<ThreadParts, 'link'> {
+export interface HttpClientsOptions extends ThreadParts {
   readonly idleMs: number;
   readonly checkHost: ((host: string | undefined) => void) | undefined;
   /** Lets the main thread serve the connection from now on. */
-  readonly relay: (socket: Socket) => void;
+  readonly handOver: (socket: Socket) => void;
 }
 
 /**
@@ -17,28 +17,20 @@ export interface HttpClientsOptions extends Omit<ThreadParts, 'link'> {
  * `node:http` understands, or that is not about single keys, go to the main thread.
  */
 export function httpClients(options: HttpClientsOptions): HttpFastPath {
-  const { cache, state, limits, metrics, idleMs, resources, authorize, checkHost, logger } = options;
-  const nowMs = (): number => state.nowMs;
-  const service = new HttpService({
+  const { cache, state } = options;
+  const parts = {
+    ...options,
     handler: cache,
-    limits,
-    nowMs,
-    metrics,
-    logger,
-    ...(authorize ? { authorize } : {}),
-    ...(checkHost ? { checkHost } : {}),
+    nowMs: () => state.nowMs,
     // Never called, because `takes` excludes these requests.
     pages: { page: elsewhere },
     watches: { open: elsewhere, leave: () => {} },
     internal: elsewhere,
-  });
-  return plainPath({
-    service,
-    handler: cache,
+  };
+  return plainPath(new HttpService(parts), {
+    ...parts,
     views: (level) => cache.views(level),
     takes: ({ target }) => !isInternalPath(target),
-    handOver: options.relay,
-    ...{ limits, nowMs, authorize, checkHost, metrics, resources, idleMs },
   });
 }
 

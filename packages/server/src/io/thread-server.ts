@@ -6,7 +6,6 @@ import type { Mux } from '@dcache/mux';
 import { defaultLimits, type Limits } from '@dcache/protocol/commands';
 import { RespThread } from '@dcache/redis/thread';
 import { SharedReader } from '@dcache/store';
-import type { Authorize } from '../api/access.js';
 import { ClientResources, threadBytes } from '../api/client-resources.js';
 import type { HttpFastPath } from '../api/http/fast-path.js';
 import { checkHostOf } from '../api/http/origin.js';
@@ -80,7 +79,7 @@ export class ThreadServer {
     const security = new ClientSecurity(settings, clock.wallMs());
     const { tokens, tls } = security;
     const resources = new ClientResources({ maxBytes: threadBytes(settings), clock });
-    const authorize: Authorize | undefined = tokens && ((authorization, access) => tokens.check(authorization, access));
+    const authorize = tokens?.check.bind(tokens);
     const parts: ThreadParts = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
     this.#resp = new RespThread({
       ...parts,
@@ -92,7 +91,7 @@ export class ThreadServer {
     this.#http = httpClients({
       ...parts,
       idleMs: settings.httpIdleTimeoutMs,
-      relay: relayAs('http'),
+      handOver: relayAs('http'),
       checkHost: checkHostOf(settings, security),
     });
     const served = (protocol: 'grpc' | 'http' | 'resp', here: { accept(socket: Socket): void }) => {

@@ -7,11 +7,9 @@ import { nameFailure } from './failure.js';
 /** Maximum number of concurrent calls on one connection. The client delays further ones. */
 export const maxCalls = 1_000;
 
-type Parts = { readonly [Name in 'limits' | 'resources' | 'authorize' | 'metrics']: ApiOptions[Name] };
-
 /** Creates the server for the calls of clients, in the main thread or in an I/O thread. */
 export function grpcServer(
-  { limits, resources, authorize, metrics }: Parts,
+  { limits, resources, authorize, metrics }: Pick<ApiOptions, 'limits' | 'resources' | 'authorize' | 'metrics'>,
   options: Pick<GrpcServerOptions, 'logger' | 'clock' | 'otherwise'>,
 ): GrpcServer {
   keepByteOrderMarks();

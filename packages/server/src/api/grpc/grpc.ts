@@ -16,7 +16,7 @@ import { watchCall } from './watch.js';
 export interface GrpcApiOptions extends ApiOptions {
   readonly admin: AdminHandler;
   /** Default: near caches are not supported. */
-  readonly near?: NearCaches;
+  readonly near?: NearCaches | undefined;
   readonly clock: Clock;
 }
 
@@ -29,9 +29,8 @@ export class GrpcApi {
   readonly #health: GrpcHealth;
 
   constructor(options: GrpcApiOptions) {
-    const { handler, admin, pages, watches, near, limits, logger, clock, nowMs, authorize, hold, metrics, resources } =
-      options;
-    this.#server = grpcServer({ limits, resources, authorize, metrics }, { logger, clock });
+    const { handler, admin, pages, watches, near, limits, logger, clock, nowMs, hold, metrics } = options;
+    this.#server = grpcServer(options, { logger, clock });
     this.#server.addService(cacheService, unaryCalls(originalCacheCalls(handler, limits), logger, metrics));
     this.#server.addService(cacheServiceV1, {
       ...unaryCalls(cacheCalls(handler, limits, nowMs, pages), logger, metrics),

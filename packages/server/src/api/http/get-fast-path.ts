@@ -1,13 +1,13 @@
 import { type HttpHeaders, hasTypePrefix, ReadLevel } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
-import type { RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
-import type { Authorize } from '../access.js';
+import type { RequestSeries } from '../../observe/metrics-requests.js';
 import { joinedBytes } from './exchange.js';
 import { isBrowser } from './origin.js';
 import type { PlainRequest } from './plain-request.js';
 import { PlainLines, passes, readTarget } from './plain-target.js';
 import { foundAnswer, noSuchKeyAnswer } from './responses.js';
+import type { HttpServiceOptions } from './service.js';
 
 /**
  * Returns a function that finds values without a copy, or a promise for it if the store may not be read yet. Undefined
@@ -15,20 +15,11 @@ import { foundAnswer, noSuchKeyAnswer } from './responses.js';
  */
 export type ValueViews = (level: ReadLevel | undefined) => FindView | Promise<FindView> | undefined;
 
-/** As in `HttpServiceOptions`. */
-export interface FastAccess {
-  readonly authorize: Authorize | undefined;
-  readonly checkHost: ((host: string | undefined) => void) | undefined;
-  readonly metrics: RequestMetrics | undefined;
-}
-
-export interface HttpGetOptions extends Partial<FastAccess> {
+export interface HttpGetOptions extends Pick<HttpServiceOptions, 'authorize' | 'checkHost' | 'metrics' | 'nowMs'> {
   readonly views: ValueViews;
   /** The end of the head of each answer. See `stayingText`. */
   readonly ending: string;
   readonly maxKeyBytes: number;
-  /** Log time, in milliseconds. */
-  readonly nowMs: () => number;
 }
 
 /** A store that may be read until the event loop continues, by requests with this query. */

@@ -18,7 +18,7 @@ import { HttpService, type HttpServiceOptions } from './service.js';
 
 export interface HttpApiOptions extends HttpServiceOptions, Pick<ApiOptions, 'resources'> {
   /** Finds values for reads that do not need `handler`. Default: all reads use `handler`. */
-  readonly views?: ValueViews;
+  readonly views?: ValueViews | undefined;
   /** Time after which an idle connection is closed, in milliseconds. Default 620,000. */
   readonly idleTimeoutMs?: number;
   /** Time limits for the headers and for a whole request, in milliseconds. Default 60,000 and 300,000. */
@@ -131,10 +131,9 @@ export class HttpApi {
       if (Number(request.headers['content-length'] ?? 0) <= maxBytes) response.writeContinue();
       this.#queue(request, response);
     });
-    const { handler, views, limits, nowMs, authorize, checkHost, metrics } = options;
-    this.#fastPath = plainPath({
-      service: this.#service,
-      ...{ handler, views, limits, nowMs, authorize, checkHost, metrics, idleMs },
+    this.#fastPath = plainPath(this.#service, {
+      ...options,
+      idleMs,
       resources: this.#resources,
       handOver: (socket, held) => {
         if (held !== undefined && !held.includes('\n')) this.#inTarget.add(socket);

@@ -1,5 +1,4 @@
 import {
-  type CommandHandler,
   checkReply,
   DcacheError,
   deletedOf,
@@ -12,16 +11,8 @@ import {
   ttlLeft,
 } from '@dcache/protocol/commands';
 import type { AnswerRoom } from '../answer-room.js';
-import type { KeyScan } from '../key-pages.js';
+import type { ApiOptions } from '../api-options.js';
 import type { AnswerBody } from './exchange.js';
-
-/** The functions that find the entries. */
-interface KeySource {
-  readonly handler: CommandHandler;
-  readonly pages: KeyScan;
-  /** Log time, in milliseconds. */
-  readonly nowMs: () => number;
-}
 
 /**
  * Creates the JSON answer to a request for many keys. Keys are percent-encoded, as in a path, and values are in base64.
@@ -29,7 +20,7 @@ interface KeySource {
 export async function answerKeys(
   request: Exclude<HttpKeysRequest, { readonly kind: 'watch' }>,
   room: AnswerRoom,
-  { handler, pages, nowMs }: KeySource,
+  { handler, pages, nowMs }: ApiOptions,
 ): Promise<AnswerBody> {
   const about = ({ revision, expiresAtMs }: { readonly revision: number; readonly expiresAtMs: number }) => ({
     revision,

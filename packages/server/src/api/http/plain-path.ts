@@ -1,37 +1,26 @@
-import type { CommandHandler, Limits } from '@dcache/protocol/commands';
 import { refuseBrokenRequest } from './broken-request.js';
 import { HttpFastPath } from './fast-path.js';
 import type { HttpFastPathOptions } from './fast-path-connection.js';
-import { type FastAccess, HttpGetFastPath, type ValueViews } from './get-fast-path.js';
+import { HttpGetFastPath, type ValueViews } from './get-fast-path.js';
 import { stayingText } from './responses.js';
-import type { HttpService } from './service.js';
+import type { HttpService, HttpServiceOptions } from './service.js';
 import { HttpSetFastPath } from './set-fast-path.js';
 
 export interface PlainPathOptions
-  extends FastAccess,
+  extends HttpServiceOptions,
     Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'handOver' | 'takes'> {
-  readonly service: HttpService;
-  readonly handler: Pick<CommandHandler, 'write'>;
   /** Undefined if all reads use the service. */
-  readonly views: ValueViews | undefined;
-  readonly limits: Limits;
-  readonly nowMs: () => number;
+  readonly views?: ValueViews | undefined;
 }
 
 /** Puts the fast path together, for the main thread and for I/O threads. */
-export function plainPath(options: PlainPathOptions): HttpFastPath {
-  const { service, handler, views, limits, nowMs, authorize, checkHost, metrics, ...rest } = options;
-  const shared = { authorize, checkHost, metrics };
-  const { maxKeyBytes, maxValueBytes } = limits;
+export function plainPath(service: HttpService, options: PlainPathOptions): HttpFastPath {
+  const { views, idleMs } = options;
+  const { maxKeyBytes, maxValueBytes } = options.limits;
   return new HttpFastPath({
-    ...rest,
-    gets: views && new HttpGetFastPath({ ending: stayingText(rest.idleMs), views, nowMs, maxKeyBytes, ...shared }),
-    sets: new HttpSetFastPath({
-      write: (command) => handler.write(command),
-      refuse: (exchange, error, startMs, key) => service.refuseWrite(exchange, error, startMs, key),
-      limits,
-      ...shared,
-    }),
+    ...options,
+    gets: views && new HttpGetFastPath({ ...options, views, ending: stayingText(idleMs), maxKeyBytes }),
+    sets: new HttpSetFastPath({ ...options, service }),
     serve: (exchange) => service.serve(exchange),
     cutOff: (socket) => refuseBrokenRequest(new Error('it ends before it is complete'), socket, maxKeyBytes * 3),
     maxBodyBytes: maxValueBytes,

@@ -1,29 +1,7 @@
+import { STATUS_CODES } from 'node:http';
 import { contentTypeOf, type ErrorCode, formatEtag, noSuchKey, ttlLeft } from '@dcache/protocol/commands';
 import type { StoredValue } from '@dcache/store';
 import type { AnswerHeaders } from './exchange.js';
-
-const reasons: Readonly<Record<number, string>> = {
-  200: 'OK',
-  304: 'Not Modified',
-  400: 'Bad Request',
-  401: 'Unauthorized',
-  403: 'Forbidden',
-  404: 'Not Found',
-  405: 'Method Not Allowed',
-  408: 'Request Timeout',
-  409: 'Conflict',
-  412: 'Precondition Failed',
-  413: 'Content Too Large',
-  414: 'URI Too Long',
-  422: 'Unprocessable Content',
-  429: 'Too Many Requests',
-  431: 'Request Header Fields Too Large',
-  500: 'Internal Server Error',
-  501: 'Not Implemented',
-  503: 'Service Unavailable',
-  504: 'Gateway Timeout',
-  507: 'Insufficient Storage',
-};
 
 /** The end of the head if the connection stays open. The connection closes when it has been idle for `idleMs`. */
 export function stayingText(idleMs: number): string {
@@ -42,7 +20,7 @@ export function answerHead(status: number, headers: AnswerHeaders, ending: strin
 }
 
 function headLines(status: number, headers: AnswerHeaders): string {
-  let head = `HTTP/1.1 ${status} ${reasons[status] ?? 'Status'}\r\n`;
+  let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Status'}\r\n`;
   for (const name in headers) {
     const value = headers[name]!;
     if (typeof value === 'string' && !fieldText.test(value))

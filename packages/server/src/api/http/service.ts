@@ -33,16 +33,14 @@ export interface HttpServiceOptions extends Omit<ApiOptions, 'resources'> {
   /** Answers `/-/redis`. Undefined if the node has no Redis commands. */
   readonly rest?: { readonly maxBodyBytes: number; serve(exchange: HttpExchange): Promise<void> } | undefined;
   /** Throws if `Host` is not a name of this server. Default: accepts any name. */
-  readonly checkHost?: (host: string | undefined) => void;
+  readonly checkHost?: ((host: string | undefined) => void) | undefined;
 }
 
 /** The names of the methods in the metrics. */
 const verbs: Readonly<Record<string, string>> = { GET: 'get', HEAD: 'head', POST: 'set', PUT: 'set', DELETE: 'delete' };
 
 /** Requests that do not write. */
-const readKinds: ReadonlySet<HttpRequest['kind']> = new Set([
-  ...(['read', 'values', 'keys', 'watch', 'internal'] as const),
-]);
+const readKinds: ReadonlySet<string> = new Set(['read', 'values', 'keys', 'watch', 'internal']);
 
 /** Executes HTTP requests and answers them. It is independent of sockets and parsers. */
 export class HttpService {

@@ -1,24 +1,22 @@
+import { noBytes } from '@dcache/base';
 import {
-  type Command,
   checkReply,
   type HttpHeaders,
   httpWriteCommand,
-  type Limits,
   parseHttpRequest,
   type Reply,
   typedValue,
 } from '@dcache/protocol/commands';
 import type { RequestSeries } from '../../observe/metrics-requests.js';
 import type { HttpExchange } from './exchange.js';
-import type { FastAccess } from './get-fast-path.js';
 import type { PlainRequest } from './plain-request.js';
 import { PlainLines, passes, readTarget } from './plain-target.js';
+import type { HttpService, HttpServiceOptions } from './service.js';
 
-export interface HttpSetOptions extends Partial<FastAccess> {
-  readonly write: (command: Command) => Promise<Reply>;
-  /** Answers a write that failed. `startMs` is its start in the time of `performance.now()`. */
-  readonly refuse: (exchange: HttpExchange, error: unknown, startMs: number, key: Uint8Array) => void;
-  readonly limits: Limits;
+export interface HttpSetOptions
+  extends Pick<HttpServiceOptions, 'handler' | 'limits' | 'authorize' | 'checkHost' | 'metrics'> {
+  /** Answers the writes that fail. */
+  readonly service: HttpService;
 }
 
 /** The connection that writes. Exactly one of the two methods is called, after `take` has returned. */
@@ -47,7 +45,7 @@ export class HttpSetFastPath {
 
   /** Returns whether it handles a request in `bytes`. Then `client` receives the result. */
   take({ method, target, lines, start, bodyStart, end }: PlainRequest, bytes: Buffer, client: SetClient): boolean {
-    const { metrics, authorize, limits, write } = this.#options;
+    const { metrics, authorize, limits, handler } = this.#options;
     if (metrics?.tellsEach || (method !== 'POST' && method !== 'PUT') || !this.#plain.has(lines)) return false;
     const startMs = metrics ? performance.now() : 0;
     const parts = readTarget(target, limits.maxKeyBytes);
@@ -62,7 +60,7 @@ export class HttpSetFastPath {
     const keyStart = start + method.length + 2;
     const key = bytes.subarray(keyStart, keyStart + parts.keyBytes);
     const asked = { kind: 'write', key, ttlMs, contentType, condition: undefined, idempotencyKey: undefined } as const;
-    write(httpWriteCommand(asked, bytes.subarray(bodyStart, end))).then(
+    handler.write(httpWriteCommand(asked, bytes.subarray(bodyStart, end))).then(
       (reply) => this.#done(reply, client, startMs, key),
       (error: unknown) => this.#failed(error, client, startMs, key),
     );
@@ -89,7 +87,7 @@ export class HttpSetFastPath {
   }
 
   #failed(error: unknown, client: SetClient, startMs: number, key: Uint8Array): void {
-    client.failed((exchange) => this.#options.refuse(exchange, error, startMs, key));
+    client.failed((exchange) => this.#options.service.refuseWrite(exchange, error, startMs, key));
   }
 
   /**
@@ -108,5 +106,3 @@ export class HttpSetFastPath {
     return this.#lastQuery.ttlMs;
   }
 }
-
-const noBytes = new Uint8Array(0);

@@ -26,7 +26,7 @@ export interface RestApiOptions {
   readonly limits: Limits;
   readonly resources: ClientResources;
   /** Default: tokens are ignored, because the clients of this protocol always send one. */
-  readonly authorize?: Authorize;
+  readonly authorize?: Authorize | undefined;
 }
 
 /**
