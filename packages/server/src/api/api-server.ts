@@ -22,7 +22,16 @@ import { HttpApi } from './http/http.js';
 import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
-import { type ClientPort, clientLimit, listenOnAll, makePort, OwnCount, ownClients, type PortOptions } from './port.js';
+import {
+  type ClientPort,
+  type ClientProtocols,
+  clientLimit,
+  listenOnAll,
+  makePort,
+  OwnCount,
+  ownClients,
+  type PortOptions,
+} from './port.js';
 import { RolePorts } from './role-ports.js';
 
 export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
@@ -166,7 +175,9 @@ export class ApiServer {
       counts: { all: new OwnCount(), clients: new OwnCount() },
       logger,
     };
-    this.#acceptOwn = ownClients(port);
+    const guarded = (accept: ClientProtocols['resp']) => accept && ((socket: Socket) => accept(guard.socket(socket)));
+    if (port.resp)
+      this.#acceptOwn = ownClients({ http: guarded(port.http), resp: guarded(port.resp) }, limits.maxKeyBytes);
     const apis = { http: this.#http, grpc: this.#grpc, resp: this.#resp, resources: api.resources };
     return [(await options.makePort?.(port, apis)) ?? makePort(port), port];
   }

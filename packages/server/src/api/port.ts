@@ -7,18 +7,21 @@ import type { InputGuard } from '../security/input-guard.js';
 import type { Tls } from '../security/tls.js';
 import { refusal } from './http/responses.js';
 
-export interface PortOptions {
+/** The functions that accept the clients of each protocol. A disabled one has none. */
+export interface ClientProtocols {
+  readonly grpc?: ((socket: Socket) => void) | undefined;
+  readonly http?: ((socket: Socket) => void) | undefined;
+  readonly resp?: ((socket: Socket) => void) | undefined;
+  /** Accepts a connection whose first line is too long for a request. */
+  readonly longTarget?: ((socket: Socket) => void) | undefined;
+}
+
+export interface PortOptions extends ClientProtocols {
   /**
    * Accepts a connection that claims to come from another node. `onProven` is called when it has proved this. `isRelayed` if an I/O
    * thread has accepted it.
    */
   readonly peers: (socket: Socket, onProven: () => void, isRelayed?: boolean) => void;
-  /** Undefined if gRPC, or HTTP, is disabled. */
-  readonly grpc: ((socket: Socket) => void) | undefined;
-  readonly http: ((socket: Socket) => void) | undefined;
-  readonly resp?: ((socket: Socket) => void) | undefined;
-  /** Accepts a connection whose first line is too long for a request. */
-  readonly longTarget?: ((socket: Socket) => void) | undefined;
   readonly tls: Tls | undefined;
   /** Closes a client's connection if one of its listeners throws. */
   readonly guard: InputGuard;
@@ -121,10 +124,7 @@ class ClientShare {
         if (!this.#hasSaid)
           this.#logger.warn({ open: this.#count.total }, 'the limit for connections of clients is reached');
         this.#hasSaid = true;
-        socket.on('error', () => socket.destroy());
-        socket.end(refusal());
-        socket.destroySoon();
-        return;
+        return refuse(socket, refusal());
       }
       socket.once('close', () => {
         this.#count.change(-1);
@@ -136,17 +136,34 @@ class ClientShare {
   }
 }
 
-/** Returns the function that serves Redis clients from a port of the program itself. Undefined without Redis commands. */
-export function ownClients(options: PortOptions): ((socket: Socket) => void) | undefined {
-  const { guard, http, resp: redis } = options;
-  if (!redis) return undefined;
-  const acceptRedis = (socket: Socket): void => redis(guard.socket(socket));
-  if (!http) return acceptRedis;
-  const routes: Route[] = [
-    { name: 'http', matcher: http1, accept: (socket) => http(guard.socket(socket)) },
-    { name: 'resp', matcher: resp, accept: acceptRedis },
-  ];
-  const mux = new Mux({ routes, allowsSilence: true, maxSniffBytes: options.maxKeyBytes * 3 + 16_384 });
+/** For the options of a port that has none of the protocols of the main one. */
+export const noClients: ClientProtocols = { grpc: undefined, http: undefined, resp: undefined, longTarget: undefined };
+
+/** Has room for the longest key with every byte escaped. */
+const sniffBytesOf = (maxKeyBytes: number): number => maxKeyBytes * 3 + 16_384;
+
+/** `admit` wraps the function of each protocol. It also gets the error for a client that is refused. */
+function clientRoutes(protocols: ClientProtocols, admit: ClientShare['limit']): Route[] {
+  const { longTarget: overlong } = protocols;
+  const routes: Route[] = [];
+  if (protocols.grpc) routes.push({ name: 'grpc', matcher: http2, accept: admit(protocols.grpc, () => '') });
+  if (protocols.http)
+    routes.push({
+      name: 'http',
+      matcher: http1,
+      accept: admit(protocols.http, tooMany),
+      ...(overlong && { overlong }),
+    });
+  // Must be last, because an inline command can begin with any word.
+  if (protocols.resp) routes.push({ name: 'resp', matcher: resp, accept: admit(protocols.resp, tooManyClients) });
+  return routes;
+}
+
+/** Returns the function that selects the protocol of connections from a port of the program itself. They have no limit. */
+export function ownClients(protocols: ClientProtocols, maxKeyBytes: number): (socket: Socket) => void {
+  if (protocols.resp && !protocols.http && !protocols.grpc) return protocols.resp;
+  const routes = clientRoutes(protocols, (accept) => accept);
+  const mux = new Mux({ routes, allowsSilence: true, maxSniffBytes: sniffBytesOf(maxKeyBytes) });
   return (socket) => mux.route(socket, routes);
 }
 
@@ -154,25 +171,14 @@ export function ownClients(options: PortOptions): ((socket: Socket) => void) | u
 export function makePort(options: PortOptions): Mux {
   let mux: Mux;
   const peer = (socket: Socket): void => options.peers(socket, () => mux.settle(socket));
-  const routes: Route[] = [{ name: 'peer', matcher: preface(peerPreface), accept: peer, isProvisional: true }];
-  const { maxConnections } = options;
+  const { maxConnections, tls: secure, logger } = options;
   const clients = new ClientShare(maxConnections, options);
-  if (options.grpc) routes.push({ name: 'grpc', matcher: http2, accept: clients.limit(options.grpc, () => '') });
-  if (options.http) {
-    const accept = clients.limit(options.http, tooMany);
-    routes.push({
-      name: 'http',
-      matcher: http1,
-      accept,
-      ...(options.longTarget ? { overlong: options.longTarget } : {}),
-    });
-  }
-  // Must be last, because an inline command can begin with any word.
-  if (options.resp) routes.push({ name: 'resp', matcher: resp, accept: clients.limit(options.resp, tooManyClients) });
-  const secure = options.tls;
-  const { logger } = options;
+  const routes: Route[] = [
+    { name: 'peer', matcher: preface(peerPreface), accept: peer, isProvisional: true },
+    ...clientRoutes(options, (accept, refusal) => clients.limit(accept, refusal)),
+  ];
   const bounds = {
-    maxSniffBytes: options.maxKeyBytes * 3 + 16_384,
+    maxSniffBytes: sniffBytesOf(options.maxKeyBytes),
     maxConnections,
     allowsSilence: true,
     logger,
@@ -194,17 +200,15 @@ export function makePort(options: PortOptions): Mux {
   mux = new Mux({
     routes: [
       { name: 'tls', matcher: tls, accept: inside.accept, isProvisional: true },
-      {
-        name: 'plaintext',
-        matcher: http1,
-        accept: (socket) => {
-          socket.on('error', () => socket.destroy());
-          socket.end(speaksTls());
-          socket.destroySoon();
-        },
-      },
+      { name: 'plaintext', matcher: http1, accept: (socket) => refuse(socket, speaksTls()) },
     ],
     ...bounds,
   });
   return mux;
+}
+
+function refuse(socket: Socket, text: string): void {
+  socket.on('error', () => socket.destroy());
+  socket.end(text);
+  socket.destroySoon();
 }

@@ -2,7 +2,7 @@ import type { Mux } from '@dcache/mux';
 import type { RespApi } from '@dcache/redis';
 import type { ResolvedOptions } from '../settings/options.js';
 import { type RedisRole, redisPorts } from '../settings/redis-ports.js';
-import { listenOnAll, makePort, type PortOptions } from './port.js';
+import { listenOnAll, makePort, noClients, type PortOptions } from './port.js';
 
 /** The ports that answer as one kind of Redis. They have the TLS and the limits of the main port, and the main thread serves them. */
 export class RolePorts {
@@ -19,7 +19,7 @@ export class RolePorts {
       if (role === 'sentinel') this.#sentinel = api;
       const mux = makePort({
         ...main,
-        ...{ grpc: undefined, http: undefined, longTarget: undefined },
+        ...noClients,
         peers: (socket) => socket.destroy(),
         resp: (socket) => api.accept(socket, role),
       });

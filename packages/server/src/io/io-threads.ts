@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { Mux, MuxStats } from '@dcache/mux';
 import type { StoreSharing } from '@dcache/store';
 import type { Apis } from '../api/api-server.js';
-import { type ClientPort, makePort, type PortOptions } from '../api/port.js';
+import { type ClientPort, makePort, noClients, type PortOptions } from '../api/port.js';
 import type { Group } from '../group/group.js';
 import type { NodeBasis } from '../node-basis.js';
 import type { PortStats } from '../observe/port-stats.js';
@@ -47,11 +47,7 @@ export abstract class IoThreads implements ClientPort {
     const { port, settings } = options;
     this.#gate = new ReadGate(options.group.requests, options.clock);
     this.state = SharedState.create(settings.ioThreads + 2);
-    this.#peers = makePort({
-      ...port,
-      ...{ grpc: undefined, http: undefined, resp: undefined, longTarget: undefined },
-      counts: this.state.countsOf(settings.ioThreads + 1),
-    });
+    this.#peers = makePort({ ...port, ...noClients, counts: this.state.countsOf(settings.ioThreads + 1) });
     if (options.resp)
       options.resp.onAttention = (isOn) => {
         this.state.holdsCommands = isOn;

@@ -1,10 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { silentLogger, systemClock } from '@dcache/base';
-import type { Route } from '@dcache/mux';
 import { DcacheError, defaultLimits, maxLimits } from '@dcache/protocol/commands';
 import type { Authorize } from '../api/access.js';
 import { ClientResources } from '../api/client-resources.js';
+import type { GrpcApi } from '../api/grpc/grpc.js';
+import type { HttpApi } from '../api/http/http.js';
 import type { ServerStatus } from '../observe/status.js';
 import type { RedisOptions } from './options.js';
 import type { SoloCache } from './solo-cache.js';
@@ -35,8 +36,8 @@ const singleNode = (): never => {
  */
 export async function openProtocols(options: ProtocolsOptions): Promise<Protocols> {
   const { asked, cache, status, authorize, resp } = options;
-  const [{ http1, http2, Mux, resp: anyLine }, { KeyPages }, { WatchService }] = await Promise.all([
-    import('@dcache/mux'),
+  const [{ ownClients }, { KeyPages }, { WatchService }] = await Promise.all([
+    import('../api/port.js'),
     import('../api/key-pages.js'),
     import('../watch/watch-service.js'),
   ]);
@@ -52,15 +53,15 @@ export async function openProtocols(options: ProtocolsOptions): Promise<Protocol
   });
   const api = {
     handler: cache,
-    pages: new KeyPages(cache, () => randomBytes(6).toString('base64url')),
+    pages: new KeyPages(cache),
     watches,
     limits: defaultLimits,
     logger: silentLogger,
     nowMs: () => cache.nowMs(),
-    ...(authorize ? { authorize } : {}),
+    authorize,
   };
-  const routes: Route[] = [];
-  const closing = [() => watches.leave()];
+  let grpc: GrpcApi | undefined;
+  let http: HttpApi | undefined;
   if (asked.grpc) {
     const { GrpcApi } = await import('../api/grpc/grpc.js');
     const admin = {
@@ -70,9 +71,7 @@ export async function openProtocols(options: ProtocolsOptions): Promise<Protocol
       saveSnapshot: singleNode,
       restoreSnapshot: singleNode,
     };
-    const grpc = new GrpcApi({ ...api, admin, clock: systemClock });
-    routes.push({ name: 'grpc', matcher: http2, accept: (socket: Socket) => grpc.accept(socket) });
-    closing.push(() => grpc.close(0));
+    grpc = new GrpcApi({ ...api, admin, clock: systemClock });
   }
   if (asked.http) {
     const [{ HttpApi }, { hostCheck }, { RestApi }] = await Promise.all([
@@ -87,24 +86,22 @@ export async function openProtocols(options: ProtocolsOptions): Promise<Protocol
       '/-/status': status,
     };
     const resources = new ClientResources();
-    const http = new HttpApi({
+    http = new HttpApi({
       ...api,
       resources,
       rest: new RestApi({ ...api, limits: maxLimits, resources, accept: (socket) => resp.accept(socket) }),
       // Without a password, the pages in a browser on this machine must not reach the data.
-      ...(authorize ? {} : { checkHost: hostCheck([]) }),
+      checkHost: authorize ? undefined : hostCheck([]),
       internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
     });
-    routes.push({ name: 'http', matcher: http1, accept: (socket: Socket) => http.accept(socket) });
-    closing.push(() => http.close());
   }
-  // The last one, because an inline command can begin with any word.
-  routes.push({ name: 'resp', matcher: anyLine, accept: (socket) => resp.accept(socket) });
-  const mux = new Mux({ routes, allowsSilence: true, maxSniffBytes: defaultLimits.maxKeyBytes * 3 + 16_384 });
+  const protocols = { grpc: grpc?.accept.bind(grpc), http: http?.accept.bind(http), resp: resp.accept.bind(resp) };
   return {
-    accept: (socket) => mux.route(socket, routes),
+    accept: ownClients(protocols, defaultLimits.maxKeyBytes),
     close: () => {
-      for (const close of closing) close();
+      watches.leave();
+      grpc?.close(0);
+      http?.close();
     },
   };
 }
