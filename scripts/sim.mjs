@@ -9,6 +9,7 @@
 //   --driver        simulate whole nodes (server, log, connections, promises) instead of the core alone
 //   --size N        number of nodes, with --driver (default: each seed chooses 3 to 7)
 //   --losses KIND   with --driver: clusters in memory lose their majority, by `restarts` or by an `exodus`
+//   --pipelines     with --driver: short runs with many faults, in which callers share Redis connections
 //   --html FILE     write a page that plays the run of a single seed
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,6 +22,7 @@ const {
   driverMutations,
   lossFaults,
   mutations,
+  pipelineRuns,
   Recording,
   renderPlayer,
   simulate,
@@ -32,7 +34,7 @@ const {
 });
 
 const usage =
-  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus]] [--mutation NAME] [--html FILE]\n' +
+  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines]] [--mutation NAME] [--html FILE]\n' +
   `mutations: ${mutations.join(', ')}; with --driver: ${driverMutations.join(', ')}`;
 
 const lossKinds = { restarts: lossFaults, exodus: ['exodus'] };
@@ -48,6 +50,7 @@ function readOptions() {
       driver: { type: 'boolean', default: false },
       size: { type: 'string' },
       losses: { type: 'string' },
+      pipelines: { type: 'boolean', default: false },
       html: { type: 'string' },
     },
   });
@@ -64,6 +67,7 @@ function readOptions() {
     throw new TypeError(`--size takes an integer from 1, and needs --driver; got ${values.size}`);
   if (values.losses !== undefined && (!values.driver || !Object.hasOwn(lossKinds, values.losses)))
     throw new TypeError(`--losses takes restarts or exodus, and needs --driver; got ${values.losses}`);
+  if (values.pipelines && !values.driver) throw new TypeError('--pipelines needs --driver');
   const known = values.driver ? driverMutations : mutations;
   if (values.mutation !== undefined && !known.includes(values.mutation))
     throw new TypeError(`--mutation takes one of ${known.join(', ')}, got ${values.mutation}`);
@@ -78,9 +82,10 @@ try {
   process.exit(2);
 }
 
-const { seeds, from, mutation, driver, size, losses } = options;
+const { seeds, from, mutation, driver, size, losses, pipelines } = options;
+const ofPipelines = pipelines ? pipelineRuns : {};
 const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
-const run = driver ? (given) => simulateDriver({ ...given, ...ofLosses }) : simulate;
+const run = driver ? (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines }) : simulate;
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };
 /** How often each fault and each event happened. */
 const counts = new Map();
@@ -113,7 +118,7 @@ for (let seed = from; seed < from + seeds; seed++) {
   writeFileSync(file, `${again.trace.join('\n')}\n`);
   console.error(`seed ${seed} breaks ${check} at ${atMs.toFixed(3)} ms: ${message}`);
   console.error(
-    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
+    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
   );
 }
 const seconds = (performance.now() - started) / 1000;

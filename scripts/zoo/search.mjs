@@ -1,12 +1,12 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|scripts FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
-const { simulate, simulateDriver } = await import(pathToFileURL(file).href);
+const { pipelineRuns, simulate, simulateDriver } = await import(pathToFileURL(file).href);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
-const runs = { driver: short, long: {}, scripts: { faultEveryMs: 1_000, faults: ['comeback'] } };
+const runs = { driver: short, long: {}, pipelines: pipelineRuns };
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));

@@ -161,7 +161,7 @@ export const serverBugs = [
     name: 'overtakes-a-failed-write',
     story: 'a pipeline continues after a write that has failed without a leader',
     file: 'redis/dist/connection/dispatch.js',
-    simulation: 'scripts',
+    simulation: 'pipelines',
     edits: [['isRefused && isWriting', 'false && isWriting']],
   },
   {

@@ -67,7 +67,7 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
   }
   const arena = new Arena(network, machines.slice(0, 3), machines[3]!, random);
   const workload = new Workload(machines, new SeededRandom(seed + 1));
-  const pipelines = new Pipelines(machines);
+  const pipelines = new Pipelines(machines, new SeededRandom(seed + 2), () => workload.register());
   arena.onLoss = () => {
     workload.lose();
     pipelines.lose();

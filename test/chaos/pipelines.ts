@@ -1,76 +1,122 @@
+import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { faultOfReplies, faultOfValues, orderedPipeline } from '@dcache/sim';
-import { RespWire } from '../integration/resp-wire.js';
+import type { Random } from '@dcache/base';
+import { Callers, Line } from '@dcache/sim';
 import type { Machine } from './machine.js';
 
 /** Longer than a node takes for all parts of a pipeline. */
 const patienceMs = 20_000;
+/** A command that is sent less than this before the error of an earlier one arrives can belong to the next pipeline. */
+const travelMs = 1_000;
+const now = (): number => performance.now();
 
-/** Sends pipelines through each node, while another node reads their keys. */
+/** On each node, callers share a connection and do not wait for each other. Other clients use the same keys through any node. */
 export class Pipelines {
   count = 0;
   readonly #machines: readonly Machine[];
+  readonly #random: Random;
+  readonly #nearKey: () => string;
   readonly #clients: Promise<void>[] = [];
-  readonly #wires = new Set<RespWire>();
+  readonly #sockets = new Set<Socket>();
   readonly #lossesMs: number[] = [];
-  readonly #faults: { readonly message: string; readonly sinceMs: number }[] = [];
+  readonly #faults: { readonly message: string; readonly sinceMs: number; readonly untilMs: number }[] = [];
+  #names = 0;
   #isStopped = false;
 
-  constructor(machines: readonly Machine[]) {
+  /** `nearKey` returns a key without a TTL that a near cache may have. */
+  constructor(machines: readonly Machine[], random: Random, nearKey: () => string) {
     this.#machines = machines;
+    this.#random = random;
+    this.#nearKey = nearKey;
   }
 
   start(): void {
-    for (const at of this.#machines.keys()) this.#clients.push(this.#work(at));
+    for (const machine of this.#machines) this.#clients.push(this.#work(machine));
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    for (const wire of this.#wires) wire.close();
+    for (const socket of this.#sockets) socket.destroy();
     await Promise.all(this.#clients);
   }
 
   /** Call it when the cluster has lost its data. A pipeline of that time has lost its first writes. */
   lose(): void {
-    this.#lossesMs.push(performance.now());
+    this.#lossesMs.push(now());
   }
 
   /** Returns the first fault. */
   judge(): string | undefined {
-    const isNearLoss = (sinceMs: number): boolean =>
-      this.#lossesMs.some((ms) => Math.abs(ms - sinceMs) < 2 * patienceMs);
-    return this.#faults.find(({ sinceMs }) => !isNearLoss(sinceMs))?.message;
+    return this.#faults.find(
+      ({ sinceMs, untilMs }) => !this.#lossesMs.some((ms) => ms > sinceMs - patienceMs && ms < untilMs + patienceMs),
+    )?.message;
   }
 
-  async #work(at: number): Promise<void> {
-    const machines = this.#machines;
+  async #work(machine: Machine): Promise<void> {
+    const checks: Promise<void>[] = [];
     while (!this.#isStopped) {
-      const pipeline = orderedPipeline(`pipeline${++this.count}`);
-      const reader = machines[(at + 1 + (this.count % 2)) % machines.length]!;
-      const sinceMs = performance.now();
-      const look = async (): Promise<string | undefined> => {
-        const [reply] = await this.#send(reader, [['MGET', ...pipeline.keys]]);
-        if (!reply!.startsWith('*')) return undefined;
-        const values = [...reply!.matchAll(/\$(?:-1|\d+\r\n(.*))\r\n/g)].map(([, value]) => value);
-        return faultOfValues(pipeline, values);
-      };
-      const [replies, during] = await Promise.all([this.#send(machines[at]!, pipeline.commands), sleep(2).then(look)]);
-      const message = faultOfReplies(pipeline, replies) ?? during ?? (await look());
-      if (message !== undefined) this.#faults.push({ message, sinceMs });
-      await sleep(100);
+      const callers = new Callers({
+        name: `pipeline${++this.#names}`,
+        random: this.#random,
+        now,
+        travelTime: travelMs,
+        slowWrite: () => ['PERSIST', this.#nearKey()],
+      });
+      const sinceMs = now();
+      const asides: Promise<unknown>[] = [];
+      const isOpen = await this.#talk(machine, callers.line, async (socket) => {
+        const gapMs = [2, 5, 20][this.#random.below(3)]!;
+        while (callers.hasMore && !socket.destroyed) {
+          socket.write(callers.next());
+          if (this.#random.below(8) === 0) asides.push(this.#aside(callers));
+          // Some commands are sent while a leader is elected.
+          await sleep(this.#random.below(!callers.line.isAnswered && this.#random.below(40) === 0 ? 1_500 : gapMs));
+        }
+      });
+      if (isOpen) checks.push(this.#check(callers, asides, sinceMs));
+      else await sleep(100);
     }
+    await Promise.all(checks);
   }
 
-  async #send(machine: Machine, commands: readonly (readonly string[])[]): Promise<string[]> {
-    if (this.#isStopped || machine.isClosing) return ['(closed)'];
+  async #check(callers: Callers, asides: readonly Promise<unknown>[], sinceMs: number): Promise<void> {
+    await Promise.all(asides);
+    callers.stop();
+    await this.#aside(callers);
+    while (!callers.hasLastLook && !this.#isStopped) await sleep(500).then(() => this.#aside(callers));
+    const message = callers.judge();
+    if (message !== undefined) this.#faults.push({ message, sinceMs, untilMs: now() });
+    if (callers.hasLastLook) this.count++;
+  }
+
+  #aside(callers: Callers): Promise<unknown> {
+    const running = this.#machines.filter(({ isRunning }) => isRunning);
+    const machine = running[this.#random.below(running.length || 1)] ?? this.#machines[0]!;
+    const line = new Line(now);
+    return this.#talk(machine, line, async (socket) => void socket.write(callers.aside(line)));
+  }
+
+  /** Connects, calls `send`, and waits for the replies. Resolves with whether there was a connection. */
+  async #talk(machine: Machine, line: Line, send: (socket: Socket) => Promise<void>): Promise<boolean> {
+    if (this.#isStopped || machine.isClosing) return false;
     const [host, port] = machine.rpcAddress.split(':');
-    const wire = new RespWire(Number(port), host);
-    const timer = setTimeout(() => wire.close(), patienceMs);
-    this.#wires.add(wire);
-    const replies = await wire.pipeline(commands);
-    clearTimeout(timer);
-    this.#wires.delete(wire);
-    wire.close();
-    return replies;
+    const socket = connect({ host: host!, port: Number(port), noDelay: true, timeout: patienceMs });
+    let [isOpen, isSent] = [false, false];
+    const endIfDone = (): void => void (isSent && line.isAnswered && socket.destroy());
+    this.#sockets.add(socket);
+    socket.on('error', () => {}).on('timeout', () => socket.destroy());
+    socket.on('data', (chunk: Buffer) => {
+      line.receive(chunk);
+      endIfDone();
+    });
+    socket.on('connect', async () => {
+      isOpen = true;
+      await send(socket);
+      isSent = true;
+      endIfDone();
+    });
+    await new Promise((resolve) => socket.on('close', resolve));
+    this.#sockets.delete(socket);
+    return isOpen;
   }
 }

@@ -50,10 +50,15 @@ export class Workload {
     await this.near.close();
   }
 
+  /** One of the keys that the clients and the near cache use now. */
+  register(): string {
+    return registerOf(this.#group, this.#random);
+  }
+
   /** Reads each key several times, because most reads come from memory. */
   async #readNear(): Promise<void> {
     while (!this.#isStopped) {
-      const key = registerOf(this.#group, this.#random);
+      const key = this.register();
       for (let count = this.#random.below(8); count >= 0; count--) await this.near.read(key);
       await sleep(this.#random.below(10));
     }

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, describe, test } from 'node:test';
-import { faultOfReplies, faultOfValues, orderedPipeline } from '@dcache/sim';
 import { eventually } from '@dcache/testing';
 import { Cluster, type Node, ofCluster } from './harness.js';
 import { RespWire } from './resp-wire.js';
@@ -44,18 +43,25 @@ describe('on three nodes', ofCluster, () => {
     const reader = connect(followers[1]);
     for (const writer of [connect(leader), connect(followers[0])])
       for (let round = 0; round < 20; round++) {
-        const pipeline = orderedPipeline(`order ${wires.indexOf(writer)} ${round}`);
-        const sent = writer.pipeline(pipeline.commands);
-        for (let values: (string | undefined)[] = []; values.at(-1) === undefined; ) {
-          const reply = await reader.send('MGET', ...pipeline.keys);
-          values = [...reply.matchAll(/\$(?:-1|\d+\r\n(.*))\r\n/g)].map(([, value]) => value);
-          assert.equal(faultOfValues(pipeline, values), undefined);
+        const keys = Array.from({ length: 8 }, (_, at) => `order ${wires.indexOf(writer)} ${round}:${at}`);
+        const key = (at: number): string => keys[at]!;
+        // PING ends a run. EXISTS must find the key before it, and not the one behind it.
+        const sent = writer.pipeline([
+          ...[['INCR', key(0)], ['EXISTS', key(0), key(1)], ['INCR', key(1)], ['PING']],
+          ...[
+            ['EVAL', "return redis.call('INCR', KEYS[1])", '1', key(2)],
+            ['EXISTS', key(2), key(3)],
+          ],
+          ...[['INCR', key(3)], ['PING'], ['MULTI'], ['INCR', key(4)], ['EXEC'], ['INCR', key(5)], ['PING']],
+          ...[['INCRBYFLOAT', key(6), '1'], ['PING'], ['INCR', key(7)]],
+        ]);
+        for (let values = ''; !values.endsWith('$1\r\n1\r\n'); ) {
+          values = await reader.send('MGET', ...keys);
+          assert.match(values, /^\*8\r\n(\$1\r\n1\r\n)*(\$-1\r\n)*$/);
         }
-        const replies = await sent;
-        assert.equal(faultOfReplies(pipeline, replies), undefined);
-        assert.deepEqual(
-          replies.filter((reply) => reply.startsWith('-')),
-          [],
+        assert.equal(
+          (await sent).join('').replaceAll('\r\n', ' '),
+          ':1 :1 :1 +PONG :1 :1 :1 +PONG +OK +QUEUED *1 :1 :1 +PONG $1 1 +PONG :1 ',
         );
       }
   });

@@ -34,7 +34,7 @@ export {
   registerEffect,
   registerModel,
 } from './checker/model.js';
-export { faultOfReplies, faultOfValues, orderedPipeline } from './checker/pipeline-order.js';
+export { Callers, Line } from './checker/pipeline-callers.js';
 export { HistoryFormatError, judgeHistory, parseHistory, type RecordedHistory } from './checker/recorded.js';
 export { renderExplanation } from './checker/render.js';
 export { SearchLimitError, type SearchOptions } from './checker/search.js';
@@ -44,6 +44,7 @@ export { applicationEvents } from './nodes/applications.js';
 export { countedEvents, type DriverFault, lossFaults } from './nodes/faults.js';
 export { type DriverMutation, driverMutations } from './nodes/mutation.js';
 export type { DriverRunOptions, DriverRunResult } from './nodes/options.js';
+export { pipelineRuns } from './nodes/pipelines.js';
 export { simulateDriver } from './nodes/run.js';
 export { renderPlayer } from './player-page.js';
 export { type Mutation, mutations } from './raft/mutation.js';

@@ -110,6 +110,8 @@ export class DriverFaults {
   /** Number of faults so far, without repairs. */
   count = 0;
   crashes = 0;
+  /** Called with the time until the next fault. */
+  onPlanned: (inMs: number) => void = () => {};
   readonly #cluster: DriverCluster;
   readonly #operator: DriverOperator;
   readonly #kinds: readonly DriverFault[];
@@ -133,7 +135,9 @@ export class DriverFaults {
 
   start(): void {
     const { scheduler } = this.#cluster;
-    scheduler.after(scheduler.between(0, this.#everyMs), () => {
+    const inMs = scheduler.between(0, this.#everyMs);
+    this.onPlanned(inMs);
+    scheduler.after(inMs, () => {
       if (this.#isOver) return;
       this.#make();
       this.start();

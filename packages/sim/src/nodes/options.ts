@@ -24,6 +24,8 @@ export interface DriverRunOptions {
   readonly overloadPausesMs?: readonly number[];
   /** Maximum time between two faults. Default: random. */
   readonly faultEveryMs?: number;
+  /** Whether many Redis connections send commands without waiting for replies. Default: a few, in some runs. */
+  readonly hasPipelines?: boolean;
   /** Default: none. */
   readonly mutation?: DriverMutation | undefined;
 }

@@ -6,6 +6,7 @@ import { turn } from '@dcache/testing';
 import { applicationEvents } from './applications.js';
 import { countedEvents, lossFaults } from './faults.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
+import { pipelineEvents, pipelineRuns } from './pipelines.js';
 import { simulateDriver } from './run.js';
 import { runApart, runsApart } from './runs.test.helper.js';
 
@@ -21,7 +22,11 @@ async function hold(
   const seeds = Array.from({ length: count }, (_, at) => at + 1);
   for await (const { seed, violation, summary } of runsApart({ seeds, options: { ...short, ...options } })) {
     const what = `seed ${seed} breaks ${violation?.check}: ${violation?.message}`;
-    assert.equal(violation, undefined, `${what}; replay: npm run sim -- --driver --from ${seed} --seeds 1`);
+    assert.equal(
+      violation,
+      undefined,
+      `${what}; replay: npm run sim -- --driver${options.hasPipelines ? ' --pipelines' : ''} --from ${seed} --seeds 1`,
+    );
     assert.equal(summary.counts.get('not judged'), undefined, `seed ${seed}`);
     summaries.push(summary);
   }
@@ -46,6 +51,11 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
     [...countedEvents, ...applicationEvents].filter((name) => !happened.has(name)),
     [],
   );
+});
+
+test('the commands of callers that share a connection keep their order under all faults', async () => {
+  const summaries = await hold(40, pipelineRuns);
+  for (const event of pipelineEvents) assert.ok(counted(summaries, event) > summaries.length, event);
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {

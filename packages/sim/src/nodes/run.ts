@@ -75,6 +75,7 @@ class DriverRun {
   readonly #applications: Applications;
   readonly #clients: DriverClient[] = [];
   readonly #valueLength: number;
+  readonly #hasPipelines: boolean;
   #accounts = newAccounts(1);
   /** Operations on accounts that have an unknown outcome. */
   #openTransfers = 0;
@@ -99,6 +100,7 @@ class DriverRun {
     this.scheduler = scheduler;
     this.trace = new TraceLog(options.traceLines ?? 0);
     this.#valueLength = scheduler.pick([0, 500, 4000]);
+    this.#hasPipelines = options.hasPipelines ?? false;
     this.#durationMs = options.durationMs ?? 60_000;
     this.#settings = {
       size: options.size ?? size,
@@ -109,7 +111,8 @@ class DriverRun {
       wrongClock: scheduler.chance(0.3) ? 1 + Number(isDurable) + scheduler.below(3 - Number(isDurable)) : 0,
       watchBytes: scheduler.pick([1_024, 4_096, 65_536]),
       ...(isOfMachines ? { maxPending: 2, usesScripts: true } : {}),
-      ...(isOfScripts ? { usesScripts: true } : {}),
+      ...(isOfScripts || this.#hasPipelines ? { usesScripts: true } : {}),
+      ...(this.#hasPipelines && special.below(4) === 0 ? { maxPending: 2 + special.below(3) } : {}),
       ...(options.faults?.includes('lost majority') ? { reusesNames: true } : {}),
       overloadPausesMs: options.overloadPausesMs,
     };
@@ -125,7 +128,11 @@ class DriverRun {
       fail: (violation) => this.#cluster.fail(violation),
     };
     this.#expiry = new Expiry(world);
-    this.#pipelines = new Pipelines(world);
+    this.#pipelines = new Pipelines({
+      ...world,
+      leader: () => this.#cluster.leader()?.member,
+      counted: (what) => this.#cluster.count(what),
+    });
     this.#applications = new Applications({
       scheduler,
       usesLease,
@@ -166,6 +173,7 @@ class DriverRun {
     for (const client of this.#clients) this.#cluster.watch(client.work());
     await this.#await(scheduler.nowMs + recoveryMs, 'the cluster to be founded', () => this.#isWhole());
     this.#cluster.onElected = () => this.#probeLeaders();
+    if (this.#hasPipelines) this.#faults.onPlanned = (inMs) => this.#sendAround(inMs);
     this.#faults.start();
     this.#publish();
     this.#applications.start();
@@ -283,8 +291,17 @@ class DriverRun {
       const { node, process } = scheduler.pick([...this.#cluster.members.values()]);
       if (node === undefined || process?.isPaused) return;
       for (let count = 1 + scheduler.below(3); count > 0; count--) this.#cluster.watch(this.#messages.publish(node));
-      if (this.#settings.usesScripts && scheduler.chance(0.3)) this.#pipelines.send(node);
+      if (this.#settings.usesScripts && scheduler.chance(this.#hasPipelines ? 0.5 : 0.1)) this.#pipelines.begin();
     });
+  }
+
+  /** Most faults of the order need commands that are on their way when a fault begins. */
+  #sendAround(faultInMs: number): void {
+    const { scheduler } = this;
+    for (let count = 2; count > 0; count--)
+      scheduler.after(Math.max(0, faultInMs - scheduler.between(0, 20)), () => {
+        if (!this.#isHealed && !this.#isQuiet) this.#pipelines.begin();
+      });
   }
 
   /**
@@ -309,6 +326,7 @@ class DriverRun {
   async #recover(): Promise<void> {
     const deadline = this.scheduler.nowMs + recoveryMs;
     await this.#await(deadline, 'the clients to finish', () => this.#clients.every((client) => client.isIdle));
+    await this.#await(deadline, 'the replies to all pipelines', () => this.#pipelines.open === 0);
     const client = this.#newClient();
     for (const key of [...registers, counter, ...this.#accounts.keys])
       await this.#serve(deadline, `a read of ${key}`, () => client.send(read(this.#requestWorld, key)));
