@@ -29,9 +29,9 @@ import { readUpdate, updateBytes, writeUpdate } from './update-codec.js';
  *
  *   present    bit 0: a condition follows, bit 1: a session stamp, bit 2 (set and delete): an idempotency stamp,
  *              bit 3: a transaction ends with `atomic`, an update with newTtlMs:varint, a swap has `checksKeys`,
- *              a configure has `only`, bit 4: the checks of a transaction are compact
+ *              a configure has `only`, bit 4: the checks of a transaction are compact, bit 5: the session stamp has `after`
  *   condition, checks  see `check-codec.ts`
- *   session    session:varint | sequence:varint | lowestUnanswered:varint
+ *   session    session:varint | sequence:varint | lowestUnanswered:varint | [after:varint]
  *   idempotency  key:16 raw bytes | fingerprint:16 raw bytes
  *   set        key:bytes | value:bytes | ttlMs:varint | flags:varint
  *   delete     key:bytes
@@ -56,6 +56,7 @@ const hasSession = 2;
 const hasIdempotency = 4;
 const isExtended = 8;
 const isCompact = 16;
+const hasAfter = 32;
 
 /** Only nodes that know `atomic` can read compact checks. For a few checks, they are not worth the copies of their keys. */
 const hasCompactChecks = ({ atomic, checks }: TransactionCommand): boolean =>
@@ -293,7 +294,8 @@ export function writeLogCommand(
 function writeWith(writer: ByteWriter, command: Command, session: SessionStamp | undefined, noTtlMs: number): void {
   const { type } = command;
   const { condition, idempotency } = command as WriteHead;
-  const stamps = (session ? hasSession : 0) | (idempotency ? hasIdempotency : 0);
+  const after = session?.after;
+  const stamps = (session ? hasSession : 0) | (after ? hasAfter : 0) | (idempotency ? hasIdempotency : 0);
   const compact = type === CommandType.transaction && hasCompactChecks(command) ? isCompact : 0;
   const present = (condition ? hasCondition : 0) | stamps | (hasExtension(command) ? isExtended : 0) | compact;
   const definition = definitionOf(type);
@@ -302,6 +304,7 @@ function writeWith(writer: ByteWriter, command: Command, session: SessionStamp |
   writer.u8(type).u8(present);
   if (condition) writeCondition(writer, condition);
   if (session) writer.varint(session.session).varint(session.sequence).varint(session.lowestUnanswered);
+  if (after) writer.varint(after);
   if (idempotency) writeIdempotency(writer, idempotency);
   definition.write(writer, command, noTtlMs);
 }
@@ -318,7 +321,7 @@ export function readCommand(reader: ByteReader): Command {
   const present = reader.u8();
   checkPresent(present, definition, type);
   const condition = (present & hasCondition) !== 0 ? readCondition(reader) : undefined;
-  const session = (present & hasSession) !== 0 ? readSession(reader) : undefined;
+  const session = (present & hasSession) !== 0 ? readSession(reader, present) : undefined;
   const idempotency = (present & hasIdempotency) !== 0 ? readIdempotency(reader) : undefined;
   return definition.read(reader, condition, session, idempotency, present);
 }
@@ -331,7 +334,8 @@ function hasExtension(command: Command): boolean {
 }
 
 function checkPresent(present: number, { allows }: Definition<Command>, type: CommandType): void {
-  if ((present & ~allows) !== 0)
+  // Only a session stamp can have `after`.
+  if ((present & ~((present & hasSession) === 0 ? allows : allows | hasAfter)) !== 0)
     throw new BytesError(`command type ${type} has the bits ${present}; this version takes ${allows} of them`);
 }
 
@@ -394,8 +398,12 @@ function readAtomic(reader: ByteReader): Atomic {
   return bits === 0 && receipts.length === 0 ? atomically : { mayExceed: bits === 1, receipts };
 }
 
-function readSession(reader: ByteReader): SessionStamp {
-  return { session: reader.varint(), sequence: reader.varint(), lowestUnanswered: reader.varint() };
+function readSession(reader: ByteReader, present: number): SessionStamp {
+  const session = reader.varint();
+  const sequence = reader.varint();
+  const lowestUnanswered = reader.varint();
+  if ((present & hasAfter) === 0) return { session, sequence, lowestUnanswered };
+  return { session, sequence, lowestUnanswered, after: reader.varint() };
 }
 
 function writeIdempotency(writer: ByteWriter, { key, fingerprint }: IdempotencyStamp): void {

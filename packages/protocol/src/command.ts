@@ -62,6 +62,8 @@ export interface SessionStamp {
   readonly sequence: number;
   /** The client will not repeat writes below this number. */
   readonly lowestUnanswered: number;
+  /** The write is applied only if the one with this number was applied before. Otherwise its reply is `outOfOrder`, for good. */
+  readonly after?: number | undefined;
 }
 
 /**
@@ -352,6 +354,8 @@ export const ReplyType = {
   notInteger: 9,
   /** The key has a value of another type. Nothing was done. */
   wrongType: 10,
+  /** The write that `SessionStamp.after` names was not applied before. Nothing was done. */
+  outOfOrder: 11,
 } as const;
 export type ReplyType = (typeof ReplyType)[keyof typeof ReplyType];
 
@@ -416,6 +420,16 @@ export interface WriteReceiver {
    * these calls. They are missing if the node gets the writes in a snapshot. It must neither throw nor write.
    */
   readonly observe?: WriteObserver | undefined;
+  /** Set if the client sends further commands before it has the result. */
+  readonly order?: WriteOrder | undefined;
+}
+
+/** The place of a write among those of one client that are on their way together (ADR 130). */
+export interface WriteOrder {
+  /** The stamp of the write before it. If that one is not applied first, this one is rejected with a `NotAppendedError`. */
+  readonly after: SessionStamp | undefined;
+  /** The node sets it when a later write can name this one. */
+  stamp: SessionStamp | undefined;
 }
 
 /** `applied` is the number of writes that the entries contain. `stampMs` is log time. */

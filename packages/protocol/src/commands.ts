@@ -54,6 +54,7 @@ export {
   takesSession,
   type UpdateCommand,
   type WriteObserver,
+  type WriteOrder,
   type WriteReceiver,
   withSession,
 } from './command.js';

@@ -13,7 +13,10 @@ export const databasesLevel = 5;
 export const renewalLevel = 6;
 /** Feature level for collections, moved entries, named changes and functions. */
 export const collectionsLevel = 7;
-/** Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only`, `UpdateCommand.newTtlMs` and expiring fields. */
+/**
+ * Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only`, `UpdateCommand.newTtlMs` and expiring
+ * fields. `SessionStamp.after` is only used when the log has reached this level.
+ */
 export const atomicLevel = 8;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = atomicLevel;

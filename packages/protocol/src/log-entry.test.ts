@@ -21,7 +21,8 @@ const ttlMs = fc.nat(Number.MAX_SAFE_INTEGER - 1);
 const condition = fc.option(record({ type: fc.constantFrom(...Object.values(ConditionType)), revision: number }), {
   nil: undefined,
 });
-const session = fc.option(record({ session: number, sequence: number, lowestUnanswered: number }), {
+const stamp = { session: number, sequence: number, lowestUnanswered: number };
+const session = fc.option(fc.oneof(record(stamp), record({ ...stamp, after: fc.integer({ min: 1 }) })), {
   nil: undefined,
 });
 const half = fc.uint8Array({ minLength: 16, maxLength: 16 });
@@ -215,6 +216,13 @@ test('the encoding of a set with a condition and a session never changes', () =>
       '',
     ),
   );
+});
+
+test('the encoding of a stamp that names an earlier write never changes, and needs the stamp', () => {
+  const commands = [{ type: CommandType.clear, session: { session: 1, sequence: 3, lowestUnanswered: 1, after: 2 } }];
+  const entry = Buffer.from(encodeLogEntry({ stampMs: 0, commands }));
+  assert.equal(entry.toString('hex', 13), '092201030102');
+  assert.throws(() => decodeLogEntry(Buffer.concat([entry.subarray(0, 13), Buffer.from('0920', 'hex')])), /bits 32/);
 });
 
 test('the encoding of a delete with an idempotency key never changes', () => {

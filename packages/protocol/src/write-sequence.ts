@@ -34,16 +34,18 @@ export class WriteSequence {
 
   /**
    * Returns the stamp for a new write. Undefined if an old write has been unanswered for too long; later writes then
-   * need a new session.
+   * need a new session. `after` is that of the stamp.
    */
-  next(): SessionStamp | undefined {
+  next(after?: number): SessionStamp | undefined {
     while (this.#lowest <= this.#last && this.#ring[this.#lowest % ringLength] === 0) this.#lowest++;
     const sequence = this.#last + 1;
     if (sequence - this.#lowest >= maxUnanswered) return undefined;
     this.#last = sequence;
     this.#ring[sequence % ringLength] = 1;
     this.#unanswered++;
-    return { session: this.session, sequence, lowestUnanswered: this.#lowest };
+    const { session } = this;
+    const lowestUnanswered = this.#lowest;
+    return after ? { session, sequence, lowestUnanswered, after } : { session, sequence, lowestUnanswered };
   }
 
   /** The write was answered or cancelled, and will not be sent again. Has no effect for a stamp of another session. */

@@ -174,6 +174,11 @@ export class CoreLoop {
     this.schedule();
   }
 
+  /** See `RaftNode.hurry`. */
+  hurry(to: NodeId): void {
+    if (!this.#isStopped) this.#outbox.hurry(to);
+  }
+
   /** Processes messages from a node that the transport has authenticated. */
   receive(from: NodeId, messages: readonly Message[]): void {
     const isBacklogged = this.#handler.isBacklogged();

@@ -126,6 +126,11 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     else this.#options.defer(run);
   }
 
+  /** Sends the commit index and the entries for this member now, because it waits for them. Otherwise they can take 10 ms longer. */
+  hurry(to: NodeId): void {
+    if (this.#driver.hasBegun) this.#driver.loop.hurry(to);
+  }
+
   /**
    * Call it before and during work that blocks the event loop for long. For ten election timeouts, followers then wait for this
    * leader while their connection to it is open, and it does not step down. A follower tells its leader that it is alive.

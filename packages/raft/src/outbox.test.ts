@@ -54,6 +54,15 @@ test('the answer to a read of a learner is sent at once, after the entries that 
   assert.deepEqual(sent, [[3, 2]]);
 });
 
+test('a node that waits gets its delayed messages at once, and the others do not', () => {
+  const { sent, outbox, append, turn } = make();
+  turn(append(3, 2), makeMessage(MessageType.append, 2, { from: 1, term: 1, logTerm: 1, index: 2, commit: 2 }));
+  outbox.hurry(2);
+  assert.deepEqual(sent, [[2]]);
+  for (const to of [2, 3, 4]) outbox.hurry(to);
+  assert.deepEqual(sent, [[2], [3, 2]]);
+});
+
 test('large entries and membership changes do not wait', () => {
   const { sent, outbox, append, turn } = make();
   turn(append(3, 2, 100_000));

@@ -106,12 +106,22 @@ export class Outbox {
         this.#delayCommit();
         continue;
       }
-      this.sent += fewer.length;
-      this.#options.transport.send(to, fewer);
-      messages.length = 0;
+      this.#sendTo(to, fewer);
     }
     this.#isCommitDue = false;
     this.#areLearnersDue = false;
+  }
+
+  /** Sends the delayed messages for one node now. */
+  hurry(to: NodeId): void {
+    const messages = this.#messages.get(to);
+    if (messages?.length) this.#sendTo(to, coalesce(messages, this.#options.maxMessageBytes));
+  }
+
+  #sendTo(to: NodeId, messages: readonly Message[]): void {
+    this.sent += messages.length;
+    this.#options.transport.send(to, messages);
+    this.#messages.get(to)!.length = 0;
   }
 
   /**

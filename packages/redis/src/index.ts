@@ -24,7 +24,7 @@ export { RespConnection } from './connection/connection.js';
 export { RespApi, respServerOf } from './connection/resp-api.js';
 export { commands, definitions } from './connection/table.js';
 export { runCommand } from './execution/step-queue.js';
-export type { RespCache, RespData, Transact } from './node/cache.js';
+export type { LookOptions, RespCache, RespData, Transact } from './node/cache.js';
 export type { JobLink, RespRelay, SendResults } from './node/peers.js';
 export { dumpCollection, dumpString, latest } from './rdb/payload.js';
 export { fill } from './rdb/streams.js';

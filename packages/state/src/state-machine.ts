@@ -7,6 +7,7 @@ import {
   latestLevel,
   type Reply,
   ReplyType,
+  type SessionStamp,
   takesSession,
 } from '@dcache/protocol/commands';
 import {
@@ -132,6 +133,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
 
   get sessionCount(): number {
     return this.#sessions.size;
+  }
+
+  /** See `SessionTable.hasPassed`. */
+  hasPassed(stamp: SessionStamp): boolean {
+    return this.#sessions.hasPassed(stamp);
   }
 
   /** Called for each change while an entry is applied. The listener must not call this object. */

@@ -189,8 +189,13 @@ export class PeerConnection {
         `a frame of ${payload.length + 1} bytes; at most ${this.#maxFrameBytes} are allowed`,
       );
     if (!this.#isOpen) throw new RaftError('stopped', 'the connection to the peer is closed');
-    if (!this.#offer(kind, payload))
+    if (!this.#takes(payload.length))
       throw new RaftError('busy', `${this.outboundBytes} bytes wait to be sent; at most ${this.#maxOutboundBytes} may`);
+    // A few messages that wait for the end of this turn come first, and share the write.
+    this.#stream.cork();
+    if (this.#queued.length > 0 && this.#queuedBytes < largePieceBytes) this.#writeNextBatch();
+    this.#write([encodeFrame(kind, payload)]);
+    this.#stream.uncork();
   }
 
   /** Closes the connection when all written data was sent. */

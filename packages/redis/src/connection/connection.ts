@@ -173,6 +173,7 @@ export class RespConnection implements QuickConnection {
     this.#hasHeard = true;
     this.#receivedBytes += chunk.length;
     this.#memory.moved();
+    if (this.#steps.isRunning) this.#steps.isShared = true;
     const at = this.#quick.run(chunk);
     if (at === chunk.length) return;
     this.#reader.push(at === 0 ? chunk : chunk.subarray(at));
@@ -224,15 +225,14 @@ export class RespConnection implements QuickConnection {
   readonly #pump = (): void => {
     const steps = this.#steps;
     this.#quick.release();
-    while (!steps.isRunning && !this.#running) {
+    while ((!steps.isRunning || steps.mayOverlap) && !this.#running) {
       if (steps.hasFailed) this.failPipeline();
       steps.hasFailed = false;
       this.#admit();
-      const { first } = steps;
-      if (!first || this.#running) break;
-      if (this.#isGone && isTooLate(first.asked, this.#goneMs, this.client)) this.#dropSteps();
-      else if (this.#isReading()) steps.runPart();
-      else break;
+      const { next } = steps;
+      if (!next || this.#running) break;
+      if (this.#isGone && !steps.isRunning && isTooLate(next.asked, this.#goneMs, this.client)) this.#dropSteps();
+      else if (!this.#isReading() || !steps.runPart()) break;
     }
     if (this.#isHeard || this.#isEnding) this.client.waiting?.leave(this.#isEnding ? 'closing' : 'end-of-input');
     if (this.#isGone) {
@@ -409,7 +409,12 @@ export class RespConnection implements QuickConnection {
   #flush(): void {
     this.#replies.write();
     this.#failed?.look();
-    if (this.#failed?.isWaiting || (this.#steps.isRunning && isOnlyQueued(this.#steps.first, this.#writer.length)))
+    const steps = this.#steps;
+    if (
+      this.#failed?.isWaiting ||
+      steps.isBroken ||
+      (steps.isRunning && isOnlyQueued(steps.first, this.#writer.length))
+    )
       return;
     if (this.#writer.length > 0) this.#output.write(this.#writer.take());
     this.#memory.unread.count(this.#output.waitingBytes);

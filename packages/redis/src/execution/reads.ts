@@ -117,7 +117,9 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   } catch (error) {
     return fail(error);
   }
-  return find ? end(readFirst(steps, metered(find))) : cache.look({}, (seen) => readFirst(steps, seen)).then(end, fail);
+  if (find) return end(readFirst(steps, metered(find)));
+  const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp };
+  return cache.look(options, (seen) => readFirst(steps, seen)).then(end, fail);
 }
 
 /** Ends a step with its result. Never rejects. */

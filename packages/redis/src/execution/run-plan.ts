@@ -17,8 +17,8 @@ const minTtlMs = 1_000;
 
 /** Decides which consecutive steps go to the leader together, and whether they are a run or a job. */
 export class RunPlan {
-  count = 0;
   readonly #valueBytes: number;
+  #count = 0;
   #isJob = false;
   /** A step must be applied completely or not at all. A run promises that only for a step that is alone. */
   #needsOwn = false;
@@ -38,19 +38,25 @@ export class RunPlan {
   }
 
   get isJob(): boolean {
-    return this.#isJob || (this.#needsOwn && this.count > 1);
+    return this.#isJob || (this.#needsOwn && this.#count > 1);
   }
 
-  /** Adds the next step. Returns false if it must come later. A first step that writes is always taken. */
-  takes(step: Step): boolean {
+  /** Adds the first of these steps, until one must come later. Returns their number. A first step that writes is always taken. */
+  take(steps: readonly Step[]): number {
+    let count = 0;
+    while (count < steps.length && this.#takes(steps[count]!)) count++;
+    return count;
+  }
+
+  #takes(step: Step): boolean {
     const { kind, members } = step;
     if (kind === 'alone' || kind === 'engine' || this.#isClosed) return false;
-    if (this.count > 0 && this.#bytes + step.bytes > maxRunBytes) return false;
+    if (this.#count > 0 && this.#bytes + step.bytes > maxRunBytes) return false;
     if (kind === 'read' && !this.#takesRead(step)) return false;
     if (kind === 'job') this.#isJob = true;
     if (kind === 'write') {
       if (members ? members.some(isLong) : isLong(step)) {
-        if (this.count > 0) return false;
+        if (this.#count > 0) return false;
         this.#isClosed = true;
       }
       if (members) {
@@ -64,7 +70,7 @@ export class RunPlan {
       this.#isClosed ||= this.#resultBytes > maxKeptBytes;
     }
     this.#bytes += step.bytes;
-    this.count++;
+    this.#count++;
     return true;
   }
 

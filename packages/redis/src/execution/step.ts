@@ -1,4 +1,11 @@
-import { type Check, type Command, CommandType, RespError, type RespReply } from '@dcache/protocol/commands';
+import {
+  type Check,
+  type Command,
+  CommandType,
+  RespError,
+  type RespReply,
+  type WriteOrder,
+} from '@dcache/protocol/commands';
 import type { Arguments, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { failureOf, toError } from '../syntax/errors.js';
@@ -34,6 +41,12 @@ export interface StepOwner {
   readonly ended: (step: Step) => void;
 }
 
+/** The barrier of reads that has begun while earlier commands ran. `order` is that of the last run among them. */
+export interface EarlyBarrier {
+  readonly barrier: Promise<void>;
+  readonly order: WriteOrder | undefined;
+}
+
 const ignore = (): void => {};
 const noChecks: readonly Check[] = [];
 
@@ -63,6 +76,7 @@ export class Step {
   bytes = 0;
   /** The first write of this step in the transaction of its run, or for a read the number of writes before it. */
   place = 0;
+  early: EarlyBarrier | undefined = undefined;
   reply: RespReply = undefined;
   /** The cause of an error reply. */
   error: unknown = undefined;

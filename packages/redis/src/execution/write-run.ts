@@ -4,6 +4,7 @@ import {
   CommandType,
   DcacheError,
   maxEntryBytes,
+  NotAppendedError,
   type Reply,
   ReplyType,
   RespError,
@@ -11,6 +12,7 @@ import {
   smallBytes,
   type TransactionWrite,
   type WriteObserver,
+  type WriteOrder,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
 import { hasNoRoom } from '@dcache/state';
@@ -43,21 +45,27 @@ export function writeCount(write: Command): number {
  */
 export class WriteRun implements WriteReceiver {
   readonly observe: WriteObserver | undefined;
+  readonly order: WriteOrder | undefined;
   readonly #steps: readonly Step[];
   readonly #reads: Step[] = [];
   readonly #command: Command;
   /** Whether `#command` is the write of the only step. */
   readonly #isPlain: boolean;
-  readonly #onEnd: (reply: Reply | undefined) => void;
+  readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
   #entries: Omit<Entries, 'apply'> | undefined;
   #readCount = 0;
   #readBytes = 0;
 
-  /** `onEnd` is called with the reply of the log, if there is one. All steps have ended then, unless they must run in another way. */
-  constructor(steps: readonly Step[], onEnd: (reply: Reply | undefined) => void) {
+  /** `onEnd` is called with the reply of the log, or an error. All steps have ended then, unless they must run again. */
+  constructor(
+    steps: readonly Step[],
+    order: WriteOrder | undefined,
+    onEnd: (reply: Reply | undefined, error?: unknown) => void,
+  ) {
     const first = steps[0]!;
     this.#steps = steps;
+    this.order = order;
     this.#onEnd = onEnd;
     this.#isPlain = steps.length === 1 && !first.members;
     this.#command = this.#isPlain ? first.write! : this.#transaction();
@@ -136,9 +144,10 @@ export class WriteRun implements WriteReceiver {
   }
 
   reject(error: unknown): void {
-    if (this.#steps.length === 1 || !isOfOneWrite(error)) for (const step of this.#steps) step.fail(error);
+    const runsAgain = error instanceof NotAppendedError || (this.#steps.length > 1 && isOfOneWrite(error));
+    if (!runsAgain) for (const step of this.#steps) step.fail(error);
     this.#endTracking?.([]);
-    this.#onEnd(undefined);
+    this.#onEnd(undefined, error);
   }
 }
 

@@ -131,6 +131,7 @@ export function metered(find: Find): Find {
 export function withAllowances(cache: RespCache): RespCache {
   return {
     look: (options, read) => cache.look(options, (find) => new Allowance(options.admit).run(() => read(metered(find)))),
+    beginBarrier: () => cache.beginBarrier?.(),
     findNow: () => cache.findNow(),
     views: () => cache.views(),
     write: (command) => cache.write(command),

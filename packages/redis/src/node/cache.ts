@@ -1,4 +1,4 @@
-import type { Command, ReadOptions, Reply, WriteReceiver } from '@dcache/protocol/commands';
+import type { Command, ReadOptions, Reply, SessionStamp, WriteReceiver } from '@dcache/protocol/commands';
 import type { ChangeListener, Find, FindView } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { JobLink } from './peers.js';
@@ -17,10 +17,19 @@ export interface RespData {
 /** Returns a write, or `read` if clients only get what it has read, or `nothing`. `nowMs` is the log time of the write. */
 export type Transact = (find: Find, nowMs: number) => Command | 'read' | 'nothing';
 
+export interface LookOptions extends ReadOptions {
+  /** A result of `beginBarrier` from after the arrival of the read. */
+  readonly barrier?: Promise<void> | undefined;
+  /** A write that has its reply, and that the read must see. It was on its way when `barrier` began. */
+  readonly after?: SessionStamp | undefined;
+}
+
 /** The data of a node that holds it itself. */
 export interface RespCache extends RespData {
   /** Calls `look` on one state of the store, when this node may read at the level of `options`. It can be called twice. */
-  look<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result>;
+  look<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result>;
+  /** Begins the barrier for reads of the default level, before it is their turn. Undefined if that gains nothing. It may reject. */
+  beginBarrier?(): Promise<void> | undefined;
   /** Undefined if the read must wait. Then use `look`. */
   findNow(): Find | undefined;
   /** Finds values without a copy, now or after the read barrier. Undefined if the read needs `look`. */

@@ -18,7 +18,11 @@ export function handlePeerFrame(
     case ForwardFrame.request:
       if (payload.length >= largeEntryBytes) log.announceBusy();
       answerForwarded(payload, (commands) => groupCommit.appendAll(commands)).then(
-        (response) => void reply(ForwardFrame.response, response),
+        (response) => {
+          // The next command of the client may be a read, for which its node must have applied the writes.
+          log.hurry(from);
+          reply(ForwardFrame.response, response);
+        },
         (error) => logger.warn({ err: error, from }, 'a forwarded batch could not be read'),
       );
       return;

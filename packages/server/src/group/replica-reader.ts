@@ -8,8 +8,10 @@ import {
   type ReadOptions,
   type Reply,
   type RequestOptions,
+  type SessionStamp,
 } from '@dcache/protocol/commands';
 import type { RaftStatus } from '@dcache/raft';
+import type { LookOptions } from '@dcache/redis';
 import type { CacheStateMachine, Find, FindView } from '@dcache/state';
 import { unlessExpired } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
@@ -101,17 +103,31 @@ export class ReplicaReader {
     return this.#parts.log.readBarrier(ReadLevel.linearizable);
   }
 
+  /** Resolves when this node has applied a write that the leader has answered. */
+  async catchUp(stamp: SessionStamp): Promise<void> {
+    const { stateMachine } = this.#parts;
+    // The commit index usually comes with the answer, and the log takes it in this turn.
+    if (!stateMachine.hasPassed(stamp)) await new Promise(setImmediate);
+    if (!stateMachine.hasPassed(stamp)) await this.#barrier(ReadLevel.linearizable, {});
+  }
+
+  /** See `RespCache.beginBarrier`. */
+  beginBarrier(): Promise<void> | undefined {
+    return this.#parts.readConsistency === ReadLevel.linearizable ? this.barrier() : undefined;
+  }
+
   readonly #viewBehind: FindView = (key) => this.#parts.stateMachine.store.view(key);
 
   /**
    * Calls `look` when the store can be read at the requested level. `look` must not wait, so that it sees one state. It
    * may be called again if the first result is not valid.
    */
-  look<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
-    const level = options.level ?? this.#parts.readConsistency;
+  look<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
+    const { level = this.#parts.readConsistency, barrier, after } = options;
     if (level === ReadLevel.local) return this.#lookLocal(look);
+    const passed = barrier && after ? barrier.then(() => this.catchUp(after)) : barrier;
     // An async function would create several more promises, which cost as much as the read.
-    return this.#parts.log.readBarrier(level).then(
+    return (passed ?? this.#parts.log.readBarrier(level)).then(
       () => this.#lookBehind(level, options, look),
       async (error) => {
         await this.#barrier(level, options, error);

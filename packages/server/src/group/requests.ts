@@ -1,5 +1,5 @@
-import { DcacheError, type ReadLevel, type ReadOptions, type Reply, type ServerInfo } from '@dcache/protocol/commands';
-import type { Transact } from '@dcache/redis';
+import { DcacheError, type ReadLevel, type Reply, type ServerInfo } from '@dcache/protocol/commands';
+import type { LookOptions, Transact } from '@dcache/redis';
 import type { CacheStateMachine, ChangeListener, Find, FindView } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { LogTime } from '../log/log-time.js';
@@ -51,8 +51,13 @@ export class Requests extends RequestGate {
   }
 
   /** Calls `look` on one state of the store. See `ReplicaReader.look`. */
-  look<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
+  look<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
     return this.counted(() => this.#router.reader.look(options, look));
+  }
+
+  /** See `RespCache.beginBarrier`. */
+  beginBarrier(): Promise<void> | undefined {
+    return this.state === 'open' ? this.#router.reader.beginBarrier() : undefined;
   }
 
   /** Finds keys without waiting. Undefined if reads of the default level must wait. */

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { type Command, CommandType, DcacheError, ReplyType } from '@dcache/protocol';
-import { NotAppendedError } from '@dcache/protocol/commands';
+import { type Command, CommandType, DcacheError, encodeLogEntry, ReplyType } from '@dcache/protocol';
+import { latestLevel, NotAppendedError, type WriteOrder } from '@dcache/protocol/commands';
+import { replyOf } from '../log/write-receiver.js';
+import type { Router } from './router.js';
 import { FakeLeader, make, self, set, text, turns, watch } from './router.test.helper.js';
 
 /** A router that follows node 2, and has a session there. */
@@ -145,4 +148,65 @@ test('a session of a client is passed through, and its write is sent once', asyn
   forwarder.linkDown(2);
   await rejected;
   assert.equal(leader.machine.sessionCount, 1, 'no session of the node was opened for it');
+});
+
+/** Submits a write that others can follow. */
+function ordered(router: Router, command: Command, before?: { order: WriteOrder }) {
+  const order: WriteOrder = { after: before?.order.stamp, stamp: undefined };
+  return Object.assign(watch(replyOf((receiver) => router.submit(command, { ...receiver, order }))), { order });
+}
+
+for (const fate of ['refuse', 'drop'] as const)
+  test(`a write does not overtake the one that it names, if the leader should ${fate} that one`, async () => {
+    const { log, clock, forwarder, router, leader } = await following();
+    await log.append(encodeLogEntry({ stampMs: 1, commands: [{ type: CommandType.raise, level: latestLevel }] }));
+    leader.script.push(fate);
+    const first = ordered(router, set('a', '1'));
+    await turns(1);
+    const second = ordered(router, set('a', '2'), first);
+    await turns();
+    assert.ok(second.error instanceof NotAppendedError);
+    forwarder.linkDown(2);
+    for (let i = 0; i < 3; i++) {
+      clock.pass(20);
+      await turns();
+    }
+    assert.equal(first.result?.type, ReplyType.ok);
+    assert.equal(text(leader.machine, 'a'), '1');
+  });
+
+test('a write that names another one gets no new stamp, which would lack that condition', async () => {
+  const { log, clock, router } = make();
+  await router.write({ type: CommandType.raise, level: latestLevel });
+  const opening = ordered(router, set('a', '0'));
+  await turns();
+  log.appendFailures.push(new NotAppendedError('another term took its place'));
+  const first = ordered(router, set('a', '1'));
+  const second = ordered(router, set('a', '2'), first);
+  await turns();
+  clock.pass(20);
+  await turns();
+  assert.deepEqual([opening.result?.type, first.result?.type], [ReplyType.ok, ReplyType.ok]);
+  assert.ok(second.error instanceof NotAppendedError);
+  assert.equal(text(log.machine, 'a'), '1');
+});
+
+test('no write can be named while a member may be of an earlier version', async () => {
+  const { router } = await following();
+  const write = ordered(router, set('a', '1'));
+  await turns();
+  assert.deepEqual([write.result?.type, write.order.stamp], [ReplyType.ok, undefined]);
+});
+
+test('a read with an early barrier gets another one only if this node lacks the write before it', async () => {
+  const { log, router, leader } = await following();
+  await log.append(encodeLogEntry({ stampMs: 1, commands: [{ type: CommandType.raise, level: latestLevel }] }));
+  const barrier = router.reader.beginBarrier();
+  const { order } = ordered(router, set('a', '1'));
+  await turns();
+  await router.reader.look({ barrier, after: order.stamp }, () => {});
+  assert.equal(log.barriers.length, 2);
+  await log.machine.restore(Readable.from(leader.machine.snapshot().chunks()));
+  await router.reader.look({ barrier, after: order.stamp }, () => {});
+  assert.equal(log.barriers.length, 2);
 });

@@ -1,5 +1,6 @@
 import { type Clock, collectionTypeOf } from '@dcache/base';
 import {
+  atomicLevel,
   type Command,
   type CommandHandler,
   commandBytes,
@@ -13,17 +14,15 @@ import {
   type ServerInfo,
   type SessionStamp,
   takesSession,
-  type WriteObserver,
   type WriteReceiver,
-  withSession,
 } from '@dcache/protocol/commands';
 import { asValue, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
-import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
+import { replyOf, report, type WaitingWrite } from '../log/write-receiver.js';
 import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
-import { LeaderDeadline, type WaitLimit } from './leader-deadline.js';
+import { LeaderDeadline } from './leader-deadline.js';
 import { isMember, ReplicaReader, type ReplicaView } from './replica-reader.js';
 import { WriteObservers } from './write-observers.js';
 
@@ -61,9 +60,7 @@ export class Router implements CommandHandler {
     this.#parts = parts;
     this.#leaderDeadline = new LeaderDeadline(parts.log, parts.clock, parts.requestTimeoutMs);
     this.reader = new ReplicaReader(parts, this.#leaderDeadline, (command, options) => this.write(command, options));
-    this.#observers = new WriteObservers(parts.stateMachine, () =>
-      this.reader.look({ level: 'linearizable' }, () => {}),
-    );
+    this.#observers = new WriteObservers(parts.stateMachine);
     this.#maxInFlightBytes = parts.maxInFlightBytes ?? 256 * 1_048_576;
   }
 
@@ -86,51 +83,112 @@ export class Router implements CommandHandler {
     const bytes = commandBytes(command);
     const isFirst = this.#inFlightBytes === 0;
     this.#inFlightBytes += bytes + writeOverheadBytes;
-    const { log, groupCommit, clock } = this.#parts;
-    const write = new PendingWrite(command, bytes, receiver, options, clock.monotonicMs(), this.#tried);
+    const write = new PendingWrite(command, bytes, receiver, options, this.#parts.clock.monotonicMs(), this.#tried);
     // A write above the limit is accepted if no others are pending. Otherwise it would never be.
-    if (!isFirst && this.#inFlightBytes > this.#maxInFlightBytes) {
-      const text = `${this.#inFlightBytes} bytes of writes are under way; try again in a moment`;
-      this.#settle(write, undefined, new DcacheError('busy', text));
-      return;
-    }
-    const leader = log.leader();
-    if (receiver.observe) this.#continue(write);
-    else if (leader !== 0 && leader === log.id) groupCommit.add(write);
-    else if (leader === 0 || !this.#forwardOnce(leader, write)) this.#continue(write);
+    if (isFirst || this.#inFlightBytes <= this.#maxInFlightBytes) return this.#attempt(write);
+    const text = `${this.#inFlightBytes} bytes of writes are under way; try again in a moment`;
+    this.#settle(write, undefined, new DcacheError('busy', text));
   }
 
-  /** Receives the result of the first attempt without a promise. Almost all writes end with it. */
-  readonly #tried = (write: PendingWrite, reply: Reply | undefined, error?: unknown): void => {
-    const { session } = write;
-    const isOver = reply
-      ? !session || reply.type !== ReplyType.sessionExpired
-      : !session && !(error instanceof NotAppendedError);
-    if (isOver) this.#settle(write, reply, error);
-    else this.#continue(write, reply ? Promise.resolve(reply) : Promise.reject(error));
-  };
-
-  /** Repeats a write until it has a result. `attempt` is the first attempt, if there was one. */
-  #continue(write: PendingWrite, attempt?: Promise<Reply>): void {
-    const { command, session } = write;
-    const limit = this.#leaderDeadline.limitOf(write.options, write.sinceMs);
-    // From now on, `#deliver` ends the session.
-    write.session = undefined;
-    const begun =
-      attempt && session && takesSession(command)
-        ? this.#deliver(withSession(command, session), session, limit, attempt)
-        : attempt;
-    this.#writeAnywhere(command, limit, begun, write.receiver.observe).then(
-      (reply) => this.#settle(write, reply),
-      (error: unknown) => this.#settle(write, undefined, error),
+  /**
+   * Sends a write to the leader once. If another node leads, a stamp prevents that it is applied twice. A stamp also names a write
+   * for its observer and for the next write of its client.
+   */
+  #attempt(write: PendingWrite): void {
+    const { log } = this.#parts;
+    const { command, receiver } = write;
+    const leader = log.leader();
+    if (leader === 0) return this.#retry(write);
+    const needsStamp = leader !== log.id || receiver.observe || receiver.order;
+    if (!needsStamp || write.session || !takesSession(command) || command.session) return this.#send(leader, write);
+    const stamp = this.#session.next(receiver.order?.after);
+    if (stamp) return this.#send(leader, this.#stamped(write, stamp));
+    if (receiver.order?.after) return this.#retry(write);
+    const open = (command: Command): Promise<Reply> =>
+      replyOf((opened) => this.#send(log.leader(), { command, bytes: commandBytes(command), ...opened })).catch(
+        nothingSent,
+      );
+    this.#session.begin(open).then(
+      (first) => this.#attempt(this.#stamped(write, first)),
+      (error: unknown) => write.reject(error),
     );
   }
 
-  #settle({ bytes, session, receiver }: PendingWrite, reply: Reply | undefined, error?: unknown): void {
-    this.#inFlightBytes -= bytes + writeOverheadBytes;
-    if (session) this.#session.end(session);
-    if (reply) receiver.resolve(reply);
-    else receiver.reject(error);
+  #send(leader: number, write: WaitingWrite): void {
+    const { log, groupCommit, forwarder, gate } = this.#parts;
+    if (leader === log.id) return groupCommit.add(write);
+    if (leader === 0) return write.reject(new NotAppendedError('no leader is known'));
+    if (!gate || gate.isReadBy(leader, write.command)) return forwarder.add(leader, write);
+    const { bytes, session } = write;
+    const written = replyOf((receiver) =>
+      forwarder.add(leader, { command: gate.forLeader(leader, write.command), bytes, session, ...receiver }),
+    );
+    report(written, write);
+  }
+
+  #stamped(write: PendingWrite, stamp: SessionStamp): PendingWrite {
+    const { observe, order } = write.receiver;
+    write.session = stamp;
+    if (observe) this.#observers.add(stamp, observe);
+    if (order && this.#parts.stateMachine.level >= atomicLevel) order.stamp = stamp;
+    return write;
+  }
+
+  /** The write will not be sent with its stamp again. */
+  #unstamp(write: PendingWrite): void {
+    const { session, receiver } = write;
+    if (!session) return;
+    write.session = undefined;
+    this.#session.end(session);
+    if (receiver.observe) this.#observers.delete(session);
+  }
+
+  /** Receives the result of an attempt. */
+  readonly #tried = (write: PendingWrite, reply: Reply | undefined, error?: unknown): void => {
+    const { session } = write;
+    if (!reply) return this.#failed(write, error);
+    if (!session) return this.#settle(write, reply);
+    if (reply.type === ReplyType.outOfOrder) return this.#settle(write, undefined, notInOrder());
+    if (reply.type === ReplyType.sessionExpired) {
+      this.#session.expired(session);
+      // If the write was sent only once, an expired session proves that it was not applied. It can start again.
+      if (!write.mayBeApplied) return this.#failed(write, new NotAppendedError('the session of this node had expired'));
+      // An error instead of the reply, so that no protocol takes it for a write without effect.
+      return this.#settle(write, undefined, new DcacheError('unknown-outcome', 'the response was lost'));
+    }
+    if (!write.receiver.observe || this.#parts.stateMachine.hasPassed(session)) return this.#settle(write, reply);
+    const end = (): void => this.#settle(write, reply);
+    Promise.race([this.#observers.applied(session), this.reader.catchUp(session)]).then(end, end);
+  };
+
+  #failed(write: PendingWrite, error: unknown): void {
+    // After a lost answer, no later refusal proves that nothing was done. Only the answer of the session does.
+    write.mayBeApplied ||=
+      write.session !== undefined && error instanceof DcacheError && error.code === 'unknown-outcome';
+    if (write.mayBeApplied || error instanceof NotAppendedError) this.#retry(write, error as Error);
+    else this.#settle(write, undefined, error);
+  }
+
+  /** Makes the next attempt when it may succeed. `failure` is the error of the last one. */
+  #retry(write: PendingWrite, failure?: Error): void {
+    const { mayBeApplied, receiver } = write;
+    // The write before it may get a new stamp. So the client waits for that one, and then sends this one anew.
+    if (!mayBeApplied && receiver.order?.after) return this.#settle(write, undefined, notInOrder());
+    if (!mayBeApplied) this.#unstamp(write);
+    const limit = this.#leaderDeadline.limitOf(write.options, write.sinceMs);
+    const isLate = this.#parts.clock.monotonicMs() >= limit.untilMs;
+    this.#leaderDeadline.next(limit).then(
+      () => this.#attempt(write),
+      (error: Error) =>
+        this.#settle(write, undefined, mayBeApplied ? unknownOutcome((isLate && failure) || error) : error),
+    );
+  }
+
+  #settle(write: PendingWrite, reply: Reply | undefined, error?: unknown): void {
+    this.#inFlightBytes -= write.bytes + writeOverheadBytes;
+    this.#unstamp(write);
+    if (reply) write.receiver.resolve(reply);
+    else write.receiver.reject(error);
   }
 
   /** Collections are returned as JSON. */
@@ -189,99 +247,6 @@ export class Router implements CommandHandler {
       ...confState.learners.map((id) => one(id, 'Nonvoter')),
     ].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
   }
-
-  /** `attempt` is the first attempt, if it has already begun. */
-  async #writeAnywhere(
-    command: Command,
-    limit: WaitLimit,
-    attempt?: Promise<Reply>,
-    observe?: WriteObserver,
-  ): Promise<Reply> {
-    const { log } = this.#parts;
-    for (let begun = attempt; ; begun = undefined) {
-      try {
-        if (begun) return await begun;
-        if (log.leader() !== 0) return await this.#forward(command, limit, observe);
-      } catch (error) {
-        if (!(error instanceof NotAppendedError)) throw error;
-      }
-      await this.#leaderDeadline.next(limit);
-    }
-  }
-
-  /**
-   * Sends a write to the leader without promises and copies, because almost all writes need one attempt. Returns false
-   * if the write must take the general path.
-   */
-  #forwardOnce(leader: number, write: PendingWrite): boolean {
-    const { command } = write;
-    if (!takesSession(command) || command.session || this.#parts.gate?.isReadBy(leader, command) === false)
-      return false;
-    write.session = this.#session.next();
-    if (!write.session) return false;
-    this.#parts.forwarder.add(leader, write);
-    return true;
-  }
-
-  #forLeader(leader: number, command: Command): Command {
-    return this.#parts.gate?.forLeader(leader, command) ?? command;
-  }
-
-  /**
-   * Sends a write to the leader until it is answered. If another node leads, a session prevents that it is applied twice. This node
-   * also recognizes an observed write by its session.
-   */
-  async #forward(command: Command, limit: WaitLimit, observe: WriteObserver | undefined): Promise<Reply> {
-    const { log } = this.#parts;
-    const needsSession = observe !== undefined || log.leader() !== log.id;
-    if (!needsSession || !takesSession(command) || command.session) return this.#sendToLeader(command);
-    const session = this.#session;
-    const stamp = session.next() ?? (await session.begin((opening) => this.#sendToLeader(opening).catch(nothingSent)));
-    const stamped = withSession(command, stamp);
-    const deliver = (): Promise<Reply> => this.#deliver(stamped, stamp, limit, this.#sendToLeader(stamped));
-    return observe ? this.#observers.during(stamp, observe, deliver) : deliver();
-  }
-
-  /** Repeats `attempt`, the first one, until the write is answered. */
-  async #deliver(stamped: Command, stamp: SessionStamp, limit: WaitLimit, attempt: Promise<Reply>): Promise<Reply> {
-    const session = this.#session;
-    let mayBeApplied = false;
-    try {
-      for (let begun = attempt; ; begun = this.#sendToLeader(stamped)) {
-        try {
-          const reply = await begun;
-          if (reply.type !== ReplyType.sessionExpired) return reply;
-          session.expired(stamp);
-          // If the write was sent only once, an expired session proves that it was not applied. It can start again.
-          if (!mayBeApplied) throw new NotAppendedError('the session of this node had expired');
-          break;
-        } catch (error) {
-          // After a lost answer, no later refusal proves that nothing was done. Only the answer of the session does.
-          mayBeApplied ||= error instanceof DcacheError && error.code === 'unknown-outcome';
-          if (!mayBeApplied) throw error;
-          if (this.#parts.clock.monotonicMs() >= limit.untilMs) throw unknownOutcome(error as Error);
-        }
-        try {
-          await this.#leaderDeadline.next(limit);
-        } catch (error) {
-          throw unknownOutcome(error as Error);
-        }
-      }
-    } finally {
-      session.end(stamp);
-    }
-    // An error instead of the reply, so that no protocol takes it for a write without effect.
-    throw new DcacheError('unknown-outcome', 'the response was lost');
-  }
-
-  #sendToLeader(command: Command): Promise<Reply> {
-    const { log, groupCommit, forwarder } = this.#parts;
-    const leader = log.leader();
-    if (leader === 0) return Promise.reject(new NotAppendedError('no leader is known'));
-    if (leader === log.id) return groupCommit.append(command);
-    const sent = this.#forLeader(leader, command);
-    return replyOf((receiver) => forwarder.add(leader, { command: sent, bytes: commandBytes(sent), ...receiver }));
-  }
 }
 
 const noOptions: RequestOptions = {};
@@ -293,8 +258,9 @@ class PendingWrite implements WaitingWrite {
   readonly receiver: WriteReceiver;
   readonly options: RequestOptions;
   readonly sinceMs: number;
-  /** Set while the forwarder has the write. */
   session: SessionStamp | undefined = undefined;
+  /** The answer to an attempt with this stamp was lost. */
+  mayBeApplied = false;
   readonly #tried: (write: PendingWrite, reply: Reply | undefined, error?: unknown) => void;
 
   constructor(
@@ -327,6 +293,10 @@ function nothingSent(error: unknown): never {
   if (error instanceof DcacheError && error.code === 'unknown-outcome')
     throw new NotAppendedError(`no session was opened: ${error.message}`, { cause: error });
   throw error;
+}
+
+function notInOrder(): NotAppendedError {
+  return new NotAppendedError('the write before this one was not applied first');
 }
 
 function unknownOutcome(cause: Error): DcacheError {

@@ -10,6 +10,9 @@ import {
   maxLimits,
   NotAppendedError,
   type Reply,
+  type SessionStamp,
+  type StampedCommand,
+  withSession,
 } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from './batches.js';
 import type { LogTime } from './log-time.js';
@@ -259,7 +262,10 @@ export class GroupCommit {
       const commands: Command[] = [];
       batch = batch.filter((one) => {
         try {
-          return commands.push(this.#parts.readable(one.command));
+          const { command, session } = one;
+          return commands.push(
+            this.#parts.readable(session ? withSession(command as StampedCommand, session) : command),
+          );
         } catch (error) {
           return void one.reject(error);
         }
@@ -293,12 +299,14 @@ export class GroupCommit {
 class Admitted implements WaitingWrite {
   readonly command: Command;
   readonly bytes: number;
+  readonly session: SessionStamp | undefined;
   readonly #waiting: WaitingWrite;
   readonly #admission: Admission;
 
   constructor(waiting: WaitingWrite, admission: Admission) {
     this.command = waiting.command;
     this.bytes = waiting.bytes;
+    this.session = waiting.session;
     this.#waiting = waiting;
     this.#admission = admission;
   }

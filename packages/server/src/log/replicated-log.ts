@@ -98,6 +98,11 @@ export class RaftReplicatedLog implements ReplicatedLog {
     this.#node?.announceBusy();
   }
 
+  /** See `RaftNode.hurry`. */
+  hurry(to: number): void {
+    this.#node?.hurry(to);
+  }
+
   /** The other members, according to the applied entries. */
   others(): readonly number[] {
     if (!this.#node) return [];

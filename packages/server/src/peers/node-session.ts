@@ -20,9 +20,9 @@ export class NodeSession {
   #opening: Promise<void> | undefined;
   #writes: WriteSequence | undefined;
 
-  /** Returns the stamp for a new write. Undefined if `begin` must open a session first. */
-  next(): SessionStamp | undefined {
-    return this.#writes?.next();
+  /** Returns the stamp for a new write. Undefined if `begin` must open a session first, or if `after` is of another session. */
+  next(after?: SessionStamp): SessionStamp | undefined {
+    return !after || after.session === this.#writes?.session ? this.#writes?.next(after?.sequence) : undefined;
   }
 
   /** Like `next`, but opens a session if necessary. `open` sends the command for that. */

@@ -154,3 +154,21 @@ test('a table that is restored repeatedly stays equal, byte for byte, to one tha
     }
   }
 });
+
+test('a write that names another one is applied only after it, and a refusal is final', () => {
+  const table = new SessionTable();
+  const outOfOrder = { type: ReplyType.outOfOrder, revision: 0 };
+  const behind = (sequence: number, after: number) => ({ ...stamp(7, sequence), after });
+  table.open(7, 1000, 0);
+  assert.deepEqual(table.once(behind(2, 1), 1, never), outOfOrder);
+  assert.deepEqual([table.hasPassed(stamp(7, 1)), table.hasPassed(stamp(7, 2))], [false, true]);
+  table.once(stamp(7, 1), 1, () => ok(10));
+  assert.deepEqual(table.once(behind(2, 1), 1, never), outOfOrder, 'a copy of the write');
+  const writer = new ByteWriter();
+  table.write(writer);
+  const restored = SessionTable.read(new ByteReader(writer.finish()));
+  assert.deepEqual(restored.once(behind(3, 2), 1, never), outOfOrder, 'the write behind it');
+  assert.equal(restored.once(behind(4, 1), 1, () => ok(11)).revision, 11);
+  restored.once(stamp(7, 5, 5), 1, () => ok(12));
+  assert.deepEqual([restored.hasPassed(stamp(7, 1)), restored.hasPassed(stamp(8, 1))], [true, false]);
+});

@@ -15,6 +15,8 @@ const maxAllReplyBytes = 67_108_864;
 /** Maximum number of replies for one session. A client with more unanswered writes gets an error. */
 export const maxUnanswered = 4_096;
 
+const outOfOrder: Reply = { type: ReplyType.outOfOrder, revision: 0 };
+
 interface Session {
   readonly ttlMs: number;
   lastUsedMs: number;
@@ -71,7 +73,9 @@ export class SessionTable {
     if (known) return known;
     if (stamp.sequence < session.lowestUnanswered || session.replies.size >= maxUnanswered)
       return { type: ReplyType.sessionExpired, revision: 0 };
-    const reply = apply();
+    const before = stamp.after ? (session.replies.get(stamp.after) ?? outOfOrder) : undefined;
+    // The refusal is stored like any reply. So no copy of the write is applied later, and the client can send it anew.
+    const reply = before?.type === ReplyType.outOfOrder ? outOfOrder : apply();
     const kept = keptReply(reply);
     const bytes = replyBytes(kept);
     session.replies.add(stamp.sequence, kept);
@@ -82,6 +86,12 @@ export class SessionTable {
     while (this.#sessions.size > 1 && (this.#replyCount > maxReplies || this.#replyBytes > maxAllReplyBytes))
       this.#dropOldest();
     return reply;
+  }
+
+  /** Whether the log has passed a write that has its reply. False if that is not known. */
+  hasPassed({ session, sequence }: SessionStamp): boolean {
+    const known = this.#sessions.get(session);
+    return known !== undefined && (sequence < known.lowestUnanswered || known.replies.get(sequence) !== undefined);
   }
 
   /** Deletes the sessions that were not used for their time to live. */
