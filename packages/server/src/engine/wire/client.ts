@@ -8,6 +8,7 @@ import { EngineNode } from './node.js';
 import { type EngineArguments, EngineError, EngineLostError, type EngineReply } from './reply.js';
 import { type Primary, redirected, type Topology, textOf, topologyFrom } from './topology.js';
 import type { EngineWait } from './waiting-lane.js';
+import { runWaiting } from './waiting-lane.js';
 import { type EngineWatch, transactIfUnchanged } from './watched.js';
 
 export interface EngineClientOptions {
@@ -153,9 +154,12 @@ export class EngineClient {
       return (await this.#sendTo(node, { ...request, commands }, false)).slice(1);
     }
     const { commands } = request;
-    if (onWait) return [await this.#wait(node, commands[0]!, lane, isRead, onWait)];
-    if (isRead || isMessage || replicas === 0) return node.dataOf(lane).send(commands);
-    const { replies, replicas: confirmed } = await node.writesOf(lane).write(commands, untilMs);
+    const { data, writes, waits } = node.lanesOf(lane);
+    // For a command that waits, the time limit of requests applies to the replicas alone.
+    const confirm = (used: Lane): Promise<void> | undefined => (isRead ? undefined : this.#confirm(used));
+    if (onWait) return [await runWaiting(waits, node.data, commands[0]!, confirm, onWait)];
+    if (isRead || isMessage || replicas === 0) return data.send(commands);
+    const { replies, replicas: confirmed } = await writes.write(commands, untilMs);
     if (!replies.some((reply) => reply instanceof EngineError)) this.#checkReplicas(confirmed);
     return replies;
   }
@@ -168,7 +172,7 @@ export class EngineClient {
   ): Promise<readonly EngineReply[]> {
     const { clock } = this.#options;
     try {
-      return await node.watchedOf(kind).use(async (lane) => {
+      return await node.lanesOf(kind).watched.use(async (lane) => {
         const limit = { clock, untilMs, isAsking };
         const replies = await transactIfUnchanged(lane, watches, commands, kind.database, limit);
         if (!isRead && Array.isArray(replies.at(-1))) await this.#confirm(lane);
@@ -194,17 +198,6 @@ export class EngineClient {
       throw new MissingReplicasError(
         `the engine has written this, but only ${confirmed} of ${replicas} replicas confirmed it in time`,
       );
-  }
-
-  /** Runs a command that can wait for data. The time limit of requests applies to the replicas alone. */
-  #wait(
-    node: EngineNode,
-    args: EngineArguments,
-    lane: LaneKind,
-    isRead: boolean,
-    onWait: (wait: EngineWait) => void,
-  ): Promise<EngineReply> {
-    return node.waitsOf(lane).run(args, async (connection) => (isRead ? undefined : this.#confirm(connection)), onWait);
   }
 
   /** Looks for the primaries until all of them are connected. */

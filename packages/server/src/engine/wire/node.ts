@@ -3,7 +3,18 @@ import type { ConnectionOptions, LaneKind } from './connection.js';
 import { Lane } from './lane.js';
 import { LanePool } from './lane-pool.js';
 import { ReplicatedLane } from './replicated-lane.js';
-import { WaitingLane } from './waiting-lane.js';
+
+/** The connections to a server for one kind of use. Each is opened when it is needed. */
+interface Lanes {
+  /** For everything that does not wait for replicas. */
+  readonly data: Lane;
+  /** For writes that wait for replicas. */
+  readonly writes: ReplicatedLane;
+  /** For commands that wait for data. */
+  readonly waits: LanePool;
+  /** For transactions with watched keys. */
+  readonly watched: LanePool;
+}
 
 /** One server of the engine, with its connections. */
 export class EngineNode {
@@ -12,15 +23,8 @@ export class EngineNode {
   readonly name: string;
   /** For database 0, and everything that does not wait for replicas. */
   readonly data: Lane;
-  readonly #lanes: Lane[] = [];
-  readonly #openLane: (kind: LaneKind) => Lane;
-  readonly #dataOf = new Map<string, Lane>();
-  readonly #writesOf = new Map<string, ReplicatedLane>();
-  readonly #waitsOf = new Map<string, WaitingLane>();
-  readonly #watchedOf = new Map<string, LanePool>();
-  readonly #openWrites: (kind: LaneKind) => ReplicatedLane;
-  readonly #openWaits: (kind: LaneKind) => WaitingLane;
-  readonly #openWatched: (kind: LaneKind) => LanePool;
+  readonly #lanes = new Map<string, Lanes>();
+  readonly #makeLanes: (kind: LaneKind) => Lanes;
   /** Identifies this run of the server: its cursors are not valid in another one. Empty if it is unknown. */
   runId = '';
   /** It has started, and reads its data from its disk. */
@@ -30,54 +34,32 @@ export class EngineNode {
   constructor(address: Address, options: ConnectionOptions, replicas: number, onLost: () => void) {
     this.address = address;
     this.name = formatAddress(address.host, address.port);
-    this.#openLane = (kind) => {
-      const lane = new Lane(address, options, kind, onLost);
-      this.#lanes.push(lane);
-      return lane;
+    this.#makeLanes = (kind) => {
+      const pool = (isPatient: boolean): LanePool =>
+        new LanePool(() => new Lane(address, { ...options, isPatient }, kind, () => {}));
+      return {
+        data: new Lane(address, options, kind, onLost),
+        writes: new ReplicatedLane(new Lane(address, options, kind, onLost), replicas, options.clock),
+        // The time limit of requests does not apply to a command that waits. A lost server is noticed by TCP.
+        waits: pool(true),
+        watched: pool(false),
+      };
     };
-    this.#openWrites = (kind) => new ReplicatedLane(this.#openLane(kind), replicas, options.clock);
-    // The time limit of requests does not apply to a command that waits. A lost server is noticed by TCP.
-    const pool = (kind: LaneKind, isPatient: boolean): LanePool =>
-      new LanePool(() => new Lane(address, { ...options, isPatient }, kind, () => {}));
-    this.#openWaits = (kind) => new WaitingLane(pool(kind, true), this.data);
-    this.#openWatched = (kind) => pool(kind, false);
-    this.data = this.dataOf({ database: 0, version: 2 });
+    this.data = this.lanesOf({ database: 0, version: 2 }).data;
   }
 
   get isOpen(): boolean {
-    return this.#lanes.some((lane) => lane.isOpen);
+    return [...this.#lanes.values()].some(({ data, writes }) => data.isOpen || writes.lane.isOpen);
   }
 
-  /** For everything that does not wait for replicas. */
-  dataOf(kind: LaneKind): Lane {
-    return lazily(this.#dataOf, kind, this.#openLane);
-  }
-
-  /** For writes that wait for replicas. */
-  writesOf(kind: LaneKind): ReplicatedLane {
-    return lazily(this.#writesOf, kind, this.#openWrites);
-  }
-
-  /** For commands that wait for data. */
-  waitsOf(kind: LaneKind): WaitingLane {
-    return lazily(this.#waitsOf, kind, this.#openWaits);
-  }
-
-  /** For transactions with watched keys. */
-  watchedOf(kind: LaneKind): LanePool {
-    return lazily(this.#watchedOf, kind, this.#openWatched);
+  lanesOf(kind: LaneKind): Lanes {
+    const key = `${kind.database} ${kind.version} ${kind.isBulk === true}`;
+    if (!this.#lanes.has(key)) this.#lanes.set(key, this.#makeLanes(kind));
+    return this.#lanes.get(key)!;
   }
 
   close(): void {
-    for (const lane of [...this.#lanes, ...this.#waitsOf.values(), ...this.#watchedOf.values()]) lane.close();
+    for (const { data, writes, waits, watched } of this.#lanes.values())
+      for (const one of [data, writes.lane, waits, watched]) one.close();
   }
-}
-
-function lazily<Value>(values: Map<string, Value>, kind: LaneKind, make: (kind: LaneKind) => Value): Value {
-  const key = `${kind.database} ${kind.version} ${kind.isBulk === true}`;
-  const known = values.get(key);
-  if (known) return known;
-  const made = make(kind);
-  values.set(key, made);
-  return made;
 }

@@ -20,14 +20,14 @@ interface Write {
  * writes have a connection of their own, and all writes that arrive during a `WAIT` share the next one.
  */
 export class ReplicatedLane {
-  readonly #lane: Lane;
+  readonly lane: Lane;
   readonly #replicas: number;
   readonly #clock: Clock;
   #queue: Write[] = [];
   #isWaiting = false;
 
   constructor(lane: Lane, replicas: number, clock: Clock) {
-    this.#lane = lane;
+    this.lane = lane;
     this.#replicas = replicas;
     this.#clock = clock;
   }
@@ -48,7 +48,7 @@ export class ReplicatedLane {
       const writes = this.#queue;
       this.#queue = [];
       try {
-        const connection = await this.#lane.open();
+        const connection = await this.lane.open();
         const nowMs = this.#clock.monotonicMs();
         // The client of an expired write was told that its result is unknown, so it must not be applied much later.
         const sent = writes.filter(({ untilMs }) => untilMs > nowMs);

@@ -12,56 +12,40 @@ export interface EngineWait {
 }
 
 /**
- * Commands that wait for data, such as BLPOP. The engine runs nothing else on their connection, so each has its own.
+ * Runs a command that waits for data, such as BLPOP, and then `confirm`. The engine runs nothing else on their connection, so each
+ * takes its own from the pool. `control` runs CLIENT UNBLOCK. `onWait` receives the control before the command can wait.
  */
-export class WaitingLane {
-  readonly #pool: LanePool;
-  /** Runs CLIENT UNBLOCK. */
-  readonly #control: Lane;
-
-  constructor(pool: LanePool, control: Lane) {
-    this.#pool = pool;
-    this.#control = control;
-  }
-
-  /**
-   * Runs a command, and then `confirm` on the same connection. `onWait` receives the control before the command can
-   * wait.
-   */
-  async run(
-    args: EngineArguments,
-    confirm: (connection: Lane, reply: EngineReply) => Promise<void>,
-    onWait: (wait: EngineWait) => void,
-  ): Promise<EngineReply> {
-    let hasLeft = false;
-    try {
-      return await this.#pool.use(async (lane) => {
-        let id: EngineReply | undefined;
-        onWait({
-          unblock: (isError) => {
-            if (id === undefined) return;
-            // If it fails, the command continues to wait.
-            this.#control.send([['CLIENT', 'UNBLOCK', String(id), isError ? 'ERROR' : 'TIMEOUT']]).catch(() => {});
-          },
-          leave: () => {
-            hasLeft = true;
-            lane.close();
-          },
-        });
-        [id] = await lane.send([['CLIENT', 'ID']]);
-        if (hasLeft) throw gone();
-        const [reply] = await lane.send([args]);
-        if (!(reply instanceof EngineError)) await confirm(lane, reply!);
-        return reply!;
+export async function runWaiting(
+  pool: LanePool,
+  control: Lane,
+  args: EngineArguments,
+  confirm: (connection: Lane) => Promise<void> | undefined,
+  onWait: (wait: EngineWait) => void,
+): Promise<EngineReply> {
+  let hasLeft = false;
+  try {
+    return await pool.use(async (lane) => {
+      let id: EngineReply | undefined;
+      onWait({
+        unblock: (isError) => {
+          if (id === undefined) return;
+          // If it fails, the command continues to wait.
+          control.send([['CLIENT', 'UNBLOCK', String(id), isError ? 'ERROR' : 'TIMEOUT']]).catch(() => {});
+        },
+        leave: () => {
+          hasLeft = true;
+          lane.close();
+        },
       });
-    } catch (error) {
-      // The command must not run again.
-      throw hasLeft ? gone() : error;
-    }
-  }
-
-  close(): void {
-    this.#pool.close();
+      [id] = await lane.send([['CLIENT', 'ID']]);
+      if (hasLeft) throw gone();
+      const [reply] = await lane.send([args]);
+      if (!(reply instanceof EngineError)) await confirm(lane);
+      return reply!;
+    });
+  } catch (error) {
+    // The command must not run again.
+    throw hasLeft ? gone() : error;
   }
 }
 
