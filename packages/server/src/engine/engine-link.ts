@@ -5,15 +5,10 @@ import { faultOf } from './faults.js';
 import type { EngineScript } from './scripts.js';
 import { EngineClient, type EngineClientOptions, type EngineRequest } from './wire/client.js';
 import type { LaneKind } from './wire/connection.js';
-import { EngineListener, type OnMessage, type SubscribeCommand } from './wire/listener.js';
+import { EngineListener } from './wire/listener.js';
 import { type EngineArguments, EngineError, type EngineReply } from './wire/reply.js';
 import type { EngineWait } from './wire/waiting-lane.js';
 import type { EngineWatch } from './wire/watched.js';
-
-export interface EngineLinkOptions extends EngineClientOptions {
-  /** Handles exceptions of messages, which other clients of the engine can send too. */
-  readonly guard: InputGuard;
-}
 
 /** A server of the engine that takes writes. */
 export interface EnginePrimary {
@@ -31,25 +26,14 @@ const graceMs = 100;
 
 /** Sends requests to the engine. Retries a request until its timeout, if the engine has certainly not run it. */
 export class EngineLink {
-  readonly #options: EngineLinkOptions;
-  readonly #client: EngineClient;
-  readonly #listener: EngineListener;
+  readonly #options: EngineClientOptions;
+  readonly client: EngineClient;
+  readonly listener: EngineListener;
 
-  constructor(options: EngineLinkOptions) {
+  constructor(options: EngineClientOptions, guard: InputGuard) {
     this.#options = options;
-    this.#client = new EngineClient(options);
-    this.#listener = new EngineListener(this.#client, options.clock);
-  }
-
-  /** Rejects if no address of the engine answers, or after `close`. */
-  async start(): Promise<void> {
-    await this.#client.start();
-    const { primaries, isCluster } = this.#client;
-    this.#options.logger.info({ primaries: primaries.length, cluster: isCluster }, 'connected to the engine');
-  }
-
-  get isReady(): boolean {
-    return this.#client.isReady;
+    this.client = new EngineClient(options);
+    this.listener = new EngineListener(this.client, options.clock, guard);
   }
 
   get replicas(): number {
@@ -57,32 +41,32 @@ export class EngineLink {
   }
 
   get isCluster(): boolean {
-    return this.#client.isCluster;
+    return this.client.isCluster;
   }
 
-  async read(key: Uint8Array | undefined, args: EngineArguments, lane?: LaneKind): Promise<EngineReply> {
-    return (await this.#attempt({ key, ...(lane && { lane }), isRead: true, commands: [args] }))[0]!;
+  read(key: Uint8Array | undefined, args: EngineArguments, lane?: LaneKind): Promise<EngineReply> {
+    return this.#one(args, { key, lane, isRead: true });
   }
 
   /** Resolves once the primary and `--engine-replicas` replicas have the write. */
-  async write(key: Uint8Array | undefined, args: EngineArguments, lane?: LaneKind): Promise<EngineReply> {
-    return (await this.#attempt({ key, ...(lane && { lane }), isRead: false, commands: [args] }))[0]!;
+  write(key: Uint8Array | undefined, args: EngineArguments, lane?: LaneKind): Promise<EngineReply> {
+    return this.#one(args, { key, lane, isRead: false });
   }
 
   /** Runs a command that can wait for data. `onWait` receives the control of the wait. */
-  async wait(
+  wait(
     key: Uint8Array | undefined,
     isRead: boolean,
     args: EngineArguments,
     lane: LaneKind,
     onWait: (wait: EngineWait) => void,
   ): Promise<EngineReply> {
-    return (await this.#attempt({ key, lane, isRead, commands: [args], onWait }))[0]!;
+    return this.#one(args, { key, lane, isRead, onWait });
   }
 
   /** Sends a message. Replicas cannot confirm it, and it is not retried if it may have been sent. */
-  async publish(key: Uint8Array | undefined, args: EngineArguments): Promise<EngineReply> {
-    return (await this.#attempt({ key, isRead: false, isMessage: true, commands: [args] }))[0]!;
+  publish(key: Uint8Array | undefined, args: EngineArguments): Promise<EngineReply> {
+    return this.#one(args, { key, isRead: false, isMessage: true });
   }
 
   /** Runs a script. All `keys` must have the same slot. */
@@ -122,34 +106,16 @@ export class EngineLink {
 
   /** In the order of their slots. */
   primaries(): readonly EnginePrimary[] {
-    return this.#client.primaries.map(({ node, firstSlot }) => ({
+    return this.client.primaries.map(({ node, firstSlot }) => ({
       name: node.runId.slice(0, 16) || node.name,
       firstSlot,
-      read: async (args, lane) =>
-        (await this.#attempt({ node, ...(lane && { lane }), key: undefined, isRead: true, commands: [args] }))[0]!,
-      write: async (args, lane) =>
-        (await this.#attempt({ node, ...(lane && { lane }), key: undefined, isRead: false, commands: [args] }))[0]!,
+      read: (args, lane) => this.#one(args, { node, lane, key: undefined, isRead: true }),
+      write: (args, lane) => this.#one(args, { node, lane, key: undefined, isRead: false }),
     }));
   }
 
-  /** Searches for the primaries again. */
-  search(): void {
-    void this.#client.search();
-  }
-
-  subscribe(command: SubscribeCommand, name: string, onMessage: OnMessage): Promise<void> {
-    const { guard } = this.#options;
-    return this.#listener.subscribe(command, name, (...message) =>
-      guard.run('peer message', () => onMessage(...message)),
-    );
-  }
-
-  unsubscribe(command: SubscribeCommand, name: string): Promise<void> {
-    return this.#listener.unsubscribe(command, name);
-  }
-
-  close(): void {
-    this.#client.close();
+  async #one(args: EngineArguments, request: Omit<EngineRequest, 'untilMs' | 'commands'>): Promise<EngineReply> {
+    return (await this.#attempt({ ...request, commands: [args] }))[0]!;
   }
 
   async #attempt(request: Omit<EngineRequest, 'untilMs'>): Promise<readonly EngineReply[]> {
@@ -157,7 +123,7 @@ export class EngineLink {
     const untilMs = clock.monotonicMs() + requestTimeoutMs;
     for (;;) {
       try {
-        const reply = this.#client.send({ ...request, untilMs });
+        const reply = this.client.send({ ...request, untilMs });
         if (request.onWait) return await reply;
         const leftMs = untilMs - clock.monotonicMs();
         return await inTime(

@@ -33,8 +33,8 @@ export class EngineRelay implements RespRelay {
   }
 
   async start(): Promise<void> {
-    await this.#link.subscribe('subscribe', questions, (_, message) => this.#asked(message));
-    await this.#link.subscribe('subscribe', answersTo(this.#name), (_, message) => this.#hear(message));
+    await this.#link.listener.subscribe('subscribe', questions, (_, message) => this.#asked(message));
+    await this.#link.listener.subscribe('subscribe', answersTo(this.#name), (_, message) => this.#hear(message));
   }
 
   send(): void {}

@@ -149,8 +149,8 @@ export class EngineResp implements RespEngine {
   listen(kind: SubscriptionKind, name: string, isWanted: boolean): Promise<void> {
     const command = subscribing[kind];
     return isWanted
-      ? this.#link.subscribe(command, name, (channel, message) => this.onMessage(kind, name, channel, message))
-      : this.#link.unsubscribe(command, name);
+      ? this.#link.listener.subscribe(command, name, (channel, message) => this.onMessage(kind, name, channel, message))
+      : this.#link.listener.unsubscribe(command, name);
   }
 }
 

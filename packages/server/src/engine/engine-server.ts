@@ -44,13 +44,9 @@ export class EngineServer {
     const { engineTlsCaFile: caFile, engineTlsCertFile: certFile, engineTlsKeyFile: keyFile } = settings;
     this.#basis = basis;
     this.#context = context;
-    const link = new EngineLink({
-      ...basis,
-      address: parseEngine(settings.engine!),
-      tls: { caFile, certFile, keyFile },
-      replicas: settings.engineReplicas,
-      requestTimeoutMs: settings.requestTimeoutMs,
-    });
+    const { engineReplicas: replicas, requestTimeoutMs } = settings;
+    const [address, tls] = [parseEngine(settings.engine!), { caFile, certFile, keyFile }];
+    const link = new EngineLink({ address, tls, replicas, requestTimeoutMs, clock, logger }, basis.guard);
     this.#link = link;
     this.#stats = new EngineStats(link, clock, logger);
     this.#relay = new EngineRelay(link, clock);
@@ -69,7 +65,7 @@ export class EngineServer {
       startUp: () => this.#startUp(),
       resign: () => {},
       interrupt: () => {
-        if (!this.#lifecycle.isStarted) link.close();
+        if (!this.#lifecycle.isStarted) link.client.close();
       },
       depart: () => logger.info({ id: settings.id }, 'stops; the engine keeps the data'),
       takeDown: async () => this.#takeDown(),
@@ -88,7 +84,7 @@ export class EngineServer {
 
   /** Whether the engine can be reached. */
   get isReady(): boolean {
-    return this.#lifecycle.isServing && this.#link.isReady;
+    return this.#lifecycle.isServing && this.#link.client.isReady;
   }
 
   /** Connects to the engine and binds the port. Rejects with an error that names the address that failed. */
@@ -145,7 +141,9 @@ export class EngineServer {
   async #startUp(): Promise<void> {
     const { settings, security, logger } = this.#basis;
     const { id, serfAddress, rpcPort, advertise } = settings;
-    await this.#link.start();
+    const { client } = this.#link;
+    await client.start();
+    logger.info({ primaries: client.primaries.length, cluster: client.isCluster }, 'connected to the engine');
     await this.#relay.start();
     await this.#stats.start();
     this.#lifecycle.checkStarting();
@@ -177,7 +175,7 @@ export class EngineServer {
         },
       },
       relay: this.#relay,
-      canServe: () => link.isReady,
+      canServe: () => link.client.isReady,
       data: dataOf(requests, this.#stats, clock),
       engine: { resp: new EngineResp(link, limits), pages },
       watches: noWatches,
@@ -189,7 +187,7 @@ export class EngineServer {
     this.#apiServer.end();
     this.#stats.stop();
     this.#basis.security.stop();
-    this.#link.close();
+    this.#link.client.close();
   }
 }
 

@@ -15,7 +15,7 @@ const pauseMs = 2_000;
  * cannot be reached, and one when it can be reached again.
  */
 export class EngineStats {
-  readonly #link: Pick<EngineLink, 'primaries' | 'search'>;
+  readonly #link: EngineLink;
   readonly #logger: Logger;
   readonly #clock: Clock;
   #stopAsking: () => void = () => {};
@@ -34,7 +34,7 @@ export class EngineStats {
     expiredFields: 0,
   };
 
-  constructor(link: Pick<EngineLink, 'primaries' | 'search'>, clock: Clock, logger: Logger) {
+  constructor(link: EngineLink, clock: Clock, logger: Logger) {
     this.#link = link;
     this.#logger = logger;
     this.#clock = clock;
@@ -55,7 +55,8 @@ export class EngineStats {
       // An engine without a cluster does not redirect reads after a failover that leaves its connections open. Every user
       // may call HELLO.
       const greetings = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
-      if (greetings.some((fields) => /^(replica|slave)$/.test(greetingOf(fields, 'role')))) this.#link.search();
+      if (greetings.some((fields) => /^(replica|slave)$/.test(greetingOf(fields, 'role'))))
+        void this.#link.client.search();
       const texts = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
         texts.reduce<number>((all, text) => all + Number(fieldOf(String(text), name) ?? 0), 0);

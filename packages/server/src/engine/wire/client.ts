@@ -31,7 +31,7 @@ export interface EngineRequest {
   /** It can run twice. */
   readonly isRead: boolean;
   /** Default: database 0, with replies of RESP2. */
-  readonly lane?: LaneKind;
+  readonly lane?: LaneKind | undefined;
   /** For a single command that can wait for data. Receives the control of the wait. */
   readonly onWait?: (wait: EngineWait) => void;
   /** The commands, which are a transaction, run only if these keys have not changed. */
@@ -62,7 +62,7 @@ const noTopology: Topology = { isCluster: false, primaries: [], owners: [], repl
  */
 export class EngineClient {
   readonly #options: EngineClientOptions;
-  readonly #connection: ConnectionOptions;
+  readonly connection: ConnectionOptions;
   readonly #ending = new AbortController();
   readonly #nodes = new Map<string, EngineNode>();
   readonly #repeats: RepeatFilter;
@@ -76,7 +76,7 @@ export class EngineClient {
     this.#repeats = new RepeatFilter(options.clock);
     const { isTls, username, password } = options.address;
     const { clock, requestTimeoutMs: timeoutMs } = options;
-    this.#connection = {
+    this.connection = {
       tls: isTls ? options.tls : undefined,
       username,
       password,
@@ -106,10 +106,6 @@ export class EngineClient {
 
   get primaries(): readonly Primary[] {
     return this.#topology.primaries;
-  }
-
-  get connection(): ConnectionOptions {
-    return this.#connection;
   }
 
   close(): void {
@@ -282,7 +278,7 @@ export class EngineClient {
     const { replicas } = this.#options;
     let node = this.#nodes.get(name);
     if (!node) {
-      node = new EngineNode(address, this.#connection, replicas, () => {
+      node = new EngineNode(address, this.connection, replicas, () => {
         const isPrimary = this.#topology.primaries.some((one) => one.node.name === name);
         if (isPrimary && !this.#ending.signal.aborted) void this.search();
       });

@@ -1,12 +1,13 @@
 import { type Clock, pause } from '@dcache/base';
+import type { InputGuard } from '../../security/input-guard.js';
 import type { EngineClient } from './client.js';
 import { EngineConnection } from './connection.js';
 import type { EngineNode } from './node.js';
 import { EngineError, type EngineReply } from './reply.js';
 import { textOf } from './topology.js';
 
-export type OnMessage = (channel: Uint8Array, message: Uint8Array) => void;
-export type SubscribeCommand = 'subscribe' | 'psubscribe' | 'ssubscribe';
+type OnMessage = (channel: Uint8Array, message: Uint8Array) => void;
+type SubscribeCommand = 'subscribe' | 'psubscribe' | 'ssubscribe';
 
 interface Subscription {
   readonly command: SubscribeCommand;
@@ -40,6 +41,7 @@ const kindOf: Readonly<Record<string, SubscribeCommand>> = {
 export class EngineListener {
   readonly #client: EngineClient;
   readonly #clock: Clock;
+  readonly #guard: InputGuard;
   readonly #subscriptions = new Map<string, Subscription>();
   readonly #opening = new Map<EngineNode, Promise<Subscriber>>();
   readonly #open = new Set<Subscriber>();
@@ -47,7 +49,9 @@ export class EngineListener {
   #home: EngineNode | undefined;
   #repairing: Promise<void> | undefined;
 
-  constructor(client: EngineClient, clock: Clock) {
+  /** `guard` handles exceptions of messages, which other clients of the engine can send too. */
+  constructor(client: EngineClient, clock: Clock, guard: InputGuard) {
+    this.#guard = guard;
     this.#client = client;
     this.#clock = clock;
     client.onChange = () => this.repair();
@@ -155,7 +159,9 @@ export class EngineListener {
     const name = Buffer.from(reply[1] as Uint8Array).toString('latin1');
     if (command) {
       const [channel, message] = reply.slice(-2) as readonly Uint8Array[];
-      this.#subscriptions.get(`${command} ${name}`)?.onMessage(channel!, message!);
+      this.#guard.run('peer message', () =>
+        this.#subscriptions.get(`${command} ${name}`)?.onMessage(channel!, message!),
+      );
       return true;
     }
     // The engine ends a subscription to a slot that moves, without a request.
