@@ -17,7 +17,7 @@ import type { EngineLink } from './engine-link.js';
 import { bulkLane, placeOf, type UsedDatabase, usedDatabases } from './keyspace.js';
 import { isBeside, nameBeside, revisionOf } from './names.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
-import { textOf } from './wire/topology.js';
+import { fieldsOf, textOf } from './wire/topology.js';
 
 /** Keys that are read at once. */
 const pageKeys = 250;
@@ -158,12 +158,6 @@ export class EngineBackup {
     }));
     if (all.length > 0) this.#add(librariesKey, { value: new FunctionLibraries(all).encode() }, 0, null);
   }
-}
-
-/** A map of RESP2 is a list of names and values. */
-function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
-  const list = reply as readonly EngineReply[];
-  return new Map(list.flatMap((name, at) => (at % 2 === 0 ? [[textOf(name), list[at + 1]!] as const] : [])));
 }
 
 function itemsOf(dumped: Exclude<Dumped, { readonly value: Uint8Array }>): readonly [CollectionType, readonly Item[]] {

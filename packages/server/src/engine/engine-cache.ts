@@ -32,22 +32,20 @@ const idempotencyMs = 300_000;
 const unreservedBytes = 1_048_576;
 const keysAtOnce = 256;
 
+type CacheLink = Pick<EngineLink, 'read' | 'run' | 'primaries' | 'isCluster'>;
+
 /**
  * Runs the commands of the protocols on an engine that holds the data. Each value is stored unchanged under its key, so
  * that other clients of the engine can read it. Its media type, and the data for retries, have separate keys.
  */
 export class EngineCache implements CommandHandler, RequestTarget {
-  readonly #link: Pick<EngineLink, 'read' | 'run' | 'primaries' | 'isCluster'>;
+  readonly #link: CacheLink;
   readonly #clock: Clock;
   readonly servers: () => readonly ServerInfo[];
   #lastSession = 0;
   #pendingWrites = 0;
 
-  constructor(
-    link: Pick<EngineLink, 'read' | 'run' | 'primaries' | 'isCluster'>,
-    clock: Clock,
-    servers: () => readonly ServerInfo[],
-  ) {
+  constructor(link: CacheLink, clock: Clock, servers: () => readonly ServerInfo[]) {
     this.#link = link;
     this.#clock = clock;
     this.servers = servers;
@@ -121,13 +119,13 @@ export class EngineCache implements CommandHandler, RequestTarget {
       case CommandType.update: {
         const { key, condition, session, idempotency } = command;
         const checks = condition ? [{ key, condition }] : [];
-        const once = session
-          ? { name: `${session.session}.${session.sequence}`, fingerprint: '', ms: stampMs }
-          : idempotency && {
-              name: Buffer.from(idempotency.key).toString('hex'),
-              fingerprint: Buffer.from(idempotency.fingerprint).toString('hex'),
-              ms: idempotencyMs,
-            };
+        const once =
+          this.#onceFor(session) ??
+          (idempotency && {
+            name: Buffer.from(idempotency.key).toString('hex'),
+            fingerprint: Buffer.from(idempotency.fingerprint).toString('hex'),
+            ms: idempotencyMs,
+          });
         const { results, ...reply } = await this.#apply(checks, [command], once);
         return results?.[0] ?? reply;
       }

@@ -17,10 +17,10 @@ import { ownPrefix, revisionFrom } from './names.js';
 import { watchScript } from './scripts.js';
 import { checkShared, checkTransaction, runOnShards } from './shards.js';
 import { withinLimits } from './size-limits.js';
-import { type InDatabase, transactOn } from './transaction.js';
 import type { LaneKind } from './wire/connection.js';
 import { EngineError, type EngineReply, toReply } from './wire/reply.js';
 import { textOf } from './wire/topology.js';
+import { inDatabases } from './wire/watched.js';
 
 /** Commands of a connection or of the server that the engine runs. */
 const alsoTaken: ReadonlySet<string> = new Set(['publish', 'spublish', 'script', 'time', 'function']);
@@ -121,15 +121,18 @@ export class EngineResp implements RespEngine {
         database: databaseOf(key),
         revision,
       }));
-      const replies = await transactOn(this.#link, keys[0], isRead, commands, version, watches);
-      return replies === null ? nullArray : toReply(replies);
+      const database = commands[0]?.database ?? 0;
+      const { sent, places } = inDatabases(database, commands, ({ args }) => [args]);
+      const replies = await this.#link.transact(keys[0], isRead, sent, { database, version }, watches);
+      if (replies === null) return nullArray;
+      return toReply(Array.isArray(replies) ? places.map((place) => replies[place] as EngineReply) : replies);
     } catch (error) {
       throw inWordsOfEngine(error);
     }
   }
 
   /** If SELECT failed within a transaction, the next command would run in the wrong database. */
-  async #checkDatabases(commands: readonly InDatabase[]): Promise<void> {
+  async #checkDatabases(commands: readonly { readonly database: number }[]): Promise<void> {
     const databases = new Set(commands.map(({ database }) => database));
     if (databases.size > 1)
       await Promise.all(

@@ -46,10 +46,15 @@ export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<To
   return { isCluster: false, primaries: [{ node, firstSlot: 0 }], owners: [], replicas, rank };
 }
 
-/** A field of the reply of HELLO in RESP2. */
+/** A map of RESP2 is a list of names and values. */
+export function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
+  const list = reply as readonly EngineReply[];
+  return new Map(list.flatMap((name, at) => (at % 2 === 0 ? [[textOf(name), list[at + 1]!] as const] : [])));
+}
+
+/** A field of a map, such as the reply of HELLO. */
 export function greetingOf(hello: EngineReply, name: string): string {
-  const fields = hello as readonly EngineReply[];
-  return textOf(fields[fields.findIndex((one) => textOf(one) === name) + 1]);
+  return textOf(fieldsOf(hello).get(name));
 }
 
 /**

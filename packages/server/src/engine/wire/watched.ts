@@ -30,18 +30,12 @@ export async function transactIfUnchanged(
 ): Promise<readonly EngineReply[]> {
   const { clock, untilMs, isAsking } = limit;
   const asking = isAsking ? [['ASKING']] : [];
-  const looks: EngineArguments[] = [];
-  let current = database;
-  const select = (next: number): void => {
-    if (next !== current) looks.push(['SELECT', String(next)]);
-    current = next;
-  };
-  const places = watches.map(({ key, database: own }) => {
-    select(own);
-    looks.push(...asking, ['WATCH', key], ...asking);
-    return looks.push(['EVAL', watchScript.source, '1', key]) - 1;
-  });
-  select(database);
+  const { sent: looks, places } = inDatabases(database, watches, ({ key }) => [
+    ...asking,
+    ['WATCH', key],
+    ...asking,
+    ['EVAL', watchScript.source, '1', key],
+  ]);
   const seen = await lane.send(looks);
   const fault = seen.find((reply) => reply instanceof EngineError);
   if (fault) throw fault;
@@ -56,4 +50,27 @@ export async function transactIfUnchanged(
 /** Whether a digest of `watchScript` belongs to this revision. */
 function isRevision(digest: string, revision: number): boolean {
   return revision === 0 ? digest === '' : digest.startsWith(digestOf(revision));
+}
+
+/**
+ * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in its `own`
+ * database. `places` has the position of the last command of each item.
+ */
+export function inDatabases<Item extends { readonly database: number }>(
+  own: number,
+  items: readonly Item[],
+  commandsOf: (item: Item) => readonly EngineArguments[],
+): { readonly sent: readonly EngineArguments[]; readonly places: readonly number[] } {
+  const sent: EngineArguments[] = [];
+  let current = own;
+  const select = (database: number): void => {
+    if (database !== current) sent.push(['SELECT', String(database)]);
+    current = database;
+  };
+  const places = items.map((item) => {
+    select(item.database);
+    return sent.push(...commandsOf(item)) - 1;
+  });
+  select(own);
+  return { sent, places };
 }
