@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CommandType } from '@dcache/protocol';
 import { HandClock } from '@dcache/testing';
 import { EngineCache } from './engine-cache.js';
 
@@ -34,4 +35,12 @@ test('reading ends above the limit of a request', async () => {
   const { cache, reads } = engine();
   await assert.rejects(cache.readMany(keys(5_000)), { code: 'too-large' });
   assert.ok(reads() <= 512);
+});
+
+test('sessions that begin in the same millisecond get different ids, also on different nodes', async () => {
+  const nodes = [engine().cache, engine().cache];
+  const ids = new Set<number>();
+  for (let at = 0; at < 2_000; at++)
+    ids.add((await nodes[at % 2]!.write({ type: CommandType.openSession, ttlMs: 1_000 })).revision);
+  assert.equal(ids.size, 2_000);
 });

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import type { Clock } from '@dcache/base';
 import {
   type Command,
@@ -42,7 +43,7 @@ export class EngineCache implements CommandHandler, RequestTarget {
   readonly #link: CacheLink;
   readonly #clock: Clock;
   readonly servers: () => readonly ServerInfo[];
-  #lastSession = 0;
+
   #pendingWrites = 0;
 
   constructor(link: CacheLink, clock: Clock, servers: () => readonly ServerInfo[]) {
@@ -154,9 +155,8 @@ export class EngineCache implements CommandHandler, RequestTarget {
         await Promise.all(link.primaries().map(({ write }) => write(['FLUSHDB'])));
         return { type: ReplyType.ok, revision: 1 };
       case CommandType.openSession:
-        // The time and a random part are unique without coordination.
-        this.#lastSession = Math.max(this.#lastSession + 1, this.#clock.wallMs() * 1_024);
-        return { type: ReplyType.ok, revision: this.#lastSession + Math.floor(Math.random() * 1_024) };
+        // Nodes do not coordinate. Two clients with the same id would take each other's writes for retries.
+        return { type: ReplyType.ok, revision: randomInt(1, 2 ** 48) };
       case CommandType.closeSession:
       case CommandType.touch:
         return { type: ReplyType.ok, revision: 1 };
