@@ -57,13 +57,21 @@ const maxFeatures = 256;
 
 /** What the handshake tells about the other side. */
 interface Introduced {
+  /** Undefined if it was dialled and did not have to prove its name. */
   readonly name: string | undefined;
   readonly time?: PeerTime | undefined;
   readonly feature: number;
   /** Whether it has proved that it has a key or token of this node. */
   readonly isProven: boolean;
-  /** Whether an I/O thread of either side passes all bytes on. */
+  /** Whether an I/O thread of either side passes all bytes on. Such a connection is slower, and used only if there is no other. */
   readonly isRelayed: boolean;
+}
+
+/** An open connection to a peer. */
+interface Link extends Introduced {
+  readonly connection: PeerConnection;
+  /** The address that was dialled, as `host:port`. Undefined if the other side dialled. */
+  readonly place: string | undefined;
 }
 
 /**
@@ -73,17 +81,9 @@ interface Introduced {
 export class Peers implements Transport, FrameSender {
   readonly #options: PeersOptions;
   /** Open connections by Raft id, the newest last. */
-  readonly #links = new Map<NodeId, PeerConnection[]>();
-  /** The name of the other side. Missing if it was dialled and did not have to prove its name. */
-  readonly #names = new WeakMap<PeerConnection, string>();
-  /** The address that was dialled, as `host:port`. Missing if the other side dialled. */
-  readonly #places = new WeakMap<PeerConnection, string>();
-  /** The `featureLevel` of each peer at its last connection. */
-  readonly #features = new Map<NodeId, number>();
-  /** The peers of `#features` that proved themselves when they connected last. */
-  readonly #proven = new Set<NodeId>();
-  /** Connections through I/O threads. They are slower, and used only if there is no other. */
-  readonly #relayed = new WeakSet<PeerConnection>();
+  readonly #links = new Map<NodeId, Link[]>();
+  /** What each peer has told at its last connection, the newest last. */
+  readonly #last = new Map<NodeId, Introduced>();
   readonly #dials: Dials;
   readonly #refusals: RepeatFilter;
   readonly #guard: InputGuard;
@@ -99,7 +99,8 @@ export class Peers implements Transport, FrameSender {
     const { clock, logger, members, security } = options;
     this.#guard = options.guard ?? new InputGuard(logger, clock);
     const unproven =
-      members && new UnprovenPeers({ ...members, hasProved: (id) => this.#proven.has(id), clock, logger });
+      members &&
+      new UnprovenPeers({ ...members, hasProved: (id) => this.#last.get(id)?.isProven === true, clock, logger });
     this.#unproven = unproven;
     this.#security = unproven ? { ...security, refusalOf: (name) => unproven.refusal(name) } : security;
     this.#dials = new Dials({
@@ -121,7 +122,7 @@ export class Peers implements Transport, FrameSender {
 
   /** The `featureLevel` of a peer at its last connection; undefined if it has not connected. */
   featureOf(id: NodeId): number | undefined {
-    return this.#features.get(id);
+    return this.#last.get(id)?.feature;
   }
 
   start(handler: TransportHandler): void {
@@ -153,7 +154,7 @@ export class Peers implements Transport, FrameSender {
 
   /** As `sendFrame`, but uses the oldest connection, so that frames stay in order if another one opens. */
   sendInOrder(to: NodeId, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
-    const link = this.#links.get(to)?.find((one) => one.isOpen) ?? this.#linkTo(to);
+    const link = this.#links.get(to)?.find(isOpen)?.connection ?? this.#linkTo(to);
     return link ? sendOn(link, kind, payload) : 'no-link';
   }
 
@@ -162,12 +163,11 @@ export class Peers implements Transport, FrameSender {
    * one is open that was dialled at this address. Dials the peer if not.
    */
   ensureConnected(id: NodeId, name: string, rpcAddr?: string): boolean {
-    const open = (this.#links.get(id) ?? []).filter((link) => link.isOpen);
-    const named = open.filter((link) => (this.#names.get(link) ?? name) === name);
+    const open = (this.#links.get(id) ?? []).filter(isOpen);
+    const named = open.filter((link) => (link.name ?? name) === name);
     const place = rpcAddr === undefined ? undefined : placeOf(parseAddress(rpcAddr));
-    const isThere = (link: PeerConnection): boolean => place !== undefined && this.#places.get(link) === place;
-    if (named.some((link) => rpcAddr === undefined || isThere(link))) {
-      if (open.every((link) => this.#relayed.has(link))) this.#dials.dialDirect(id);
+    if (named.some((link) => rpcAddr === undefined || (place !== undefined && link.place === place))) {
+      if (open.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
       return true;
     }
     // With an open connection, dial only if this address is used: each attempt would open one more connection.
@@ -198,7 +198,7 @@ export class Peers implements Transport, FrameSender {
     this.#isStopped = true;
     this.#dials.stop();
     this.#unproven?.stop();
-    for (const links of [...this.#links.values()]) for (const link of [...links]) link.close();
+    for (const { connection } of [...this.#links.values()].flat()) connection.close();
   }
 
   #sayRefused({ remoteAddress }: Socket, fault: string): void {
@@ -208,13 +208,12 @@ export class Peers implements Transport, FrameSender {
 
   #linkTo(id: NodeId): PeerConnection | undefined {
     const links = this.#links.get(id);
-    const link =
-      links?.findLast((one) => one.isOpen && !this.#relayed.has(one)) ?? links?.findLast((one) => one.isOpen);
+    const link = links?.findLast((one) => isOpen(one) && !one.isRelayed) ?? links?.findLast(isOpen);
     if (!link) this.#dials.dial(id);
-    return link;
+    return link?.connection;
   }
 
-  #open(id: NodeId, socket: Socket, { name, time, feature, isProven, isRelayed }: Introduced, place?: string): void {
+  #open(id: NodeId, socket: Socket, told: Introduced, place?: string): void {
     const handler = this.#handler;
     if (!handler || this.#isStopped) {
       socket.destroy();
@@ -240,34 +239,24 @@ export class Peers implements Transport, FrameSender {
       },
       { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
     );
-    this.#features.delete(id);
-    this.#features.set(id, feature);
-    if (isProven) this.#proven.add(id);
-    else this.#proven.delete(id);
-    for (const oldest of this.#features.keys()) {
-      if (this.#features.size <= maxFeatures) break;
-      this.#features.delete(oldest);
-      this.#proven.delete(oldest);
-    }
-    if (name !== undefined) this.#names.set(link, name);
-    if (place !== undefined) this.#places.set(link, place);
-    if (isRelayed) this.#relayed.add(link);
-    const links = this.#links.get(id);
-    if (links) links.push(link);
-    else this.#links.set(id, [link]);
-    if (links && links.length > maxLinks)
-      links[0]!.destroy(new Error(`the peer has more than ${maxLinks} connections`));
+    this.#last.delete(id);
+    this.#last.set(id, told);
+    if (this.#last.size > maxFeatures) this.#last.delete(this.#last.keys().next().value!);
+    const links = [...(this.#links.get(id) ?? []), { ...told, connection: link, place }];
+    this.#links.set(id, links);
+    if (links.length > maxLinks)
+      links[0]!.connection.destroy(new Error(`the peer has more than ${maxLinks} connections`));
     const opened = (): void => {
       handler.onConnect(id);
-      this.#options.onLinkUp?.(id, time);
-      if (isProven) this.#unproven?.look();
+      this.#options.onLinkUp?.(id, told.time);
+      if (told.isProven) this.#unproven?.look();
     };
     this.#guard.run('peer frame', opened, (error) => link.destroy(error));
   }
 
   #closed(id: NodeId, link: PeerConnection, error: Error | undefined): void {
     const links = this.#links.get(id);
-    const at = links?.indexOf(link) ?? -1;
+    const at = links?.findIndex(({ connection }) => connection === link) ?? -1;
     if (!links || at === -1) return;
     links.splice(at, 1);
     if (links.length === 0) this.#links.delete(id);
@@ -277,6 +266,10 @@ export class Peers implements Transport, FrameSender {
     this.#options.onLinkDown(id);
     if (links.length === 0) this.#handler?.onUnreachable(id);
   }
+}
+
+function isOpen({ connection }: Link): boolean {
+  return connection.isOpen;
 }
 
 function placeOf(address: Address | undefined): string | undefined {
