@@ -7,7 +7,8 @@ import type { Member } from '@dcache/serf';
 import { CacheStateMachine, writeIdentity } from '@dcache/state';
 import { featureLevel, oldestLevel } from '../peers/handshake.js';
 import { resolveOptions } from '../settings/options.js';
-import { Group, type Links } from './group.js';
+import { Group } from './group.js';
+import type { Links } from './group-options.js';
 
 test('a founder writes its first entries before it adds a node that waits, which may run an earlier version', async () => {
   const identity = new ByteWriter();

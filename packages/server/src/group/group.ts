@@ -1,12 +1,9 @@
-import { type Address, type Clock, type Logger, parseAddress } from '@dcache/base';
 import { CommandType, maxEntryBytes, type Reply } from '@dcache/protocol/commands';
-import { RaftNode, type RaftNodeOptions, type RaftStatus, type Transport } from '@dcache/raft';
-import type { Serf } from '@dcache/serf';
-import type { CacheStateMachine, StampListener } from '@dcache/state';
+import { RaftNode, type RaftStatus } from '@dcache/raft';
+import type { CacheStateMachine } from '@dcache/state';
 import { expireInTime } from '../log/expiry-clock.js';
 import { FeatureGate } from '../log/feature-gate.js';
 import { GroupCommit } from '../log/group-commit.js';
-import type { LocalLog } from '../log/local-log.js';
 import { LogTime } from '../log/log-time.js';
 import { LongWrites } from '../log/long-writes.js';
 import { RaftReplicatedLog } from '../log/replicated-log.js';
@@ -14,7 +11,6 @@ import { TouchFeed } from '../log/touch-feed.js';
 import { VoterClocks } from '../log/voter-clocks.js';
 import { Departure, type DepartureResult } from '../members/departure.js';
 import { Farewells } from '../members/farewells.js';
-import type { LocalNode } from '../members/local-node.js';
 import { Membership } from '../members/membership.js';
 import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
@@ -25,12 +21,10 @@ import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
 import { JobLink } from '../peers/job-link.js';
 import type { PeerIdentity } from '../peers/peer-socket.js';
-import type { Peers } from '../peers/peers.js';
 import { Relay } from '../peers/relay.js';
-import type { InputGuard } from '../security/input-guard.js';
-import type { ResolvedOptions } from '../settings/options.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 import { Chores } from './chores.js';
+import type { GroupOptions, Links } from './group-options.js';
 import { JobRunner } from './job-runner.js';
 import { withMemberNames } from './member-names.js';
 import { MemoryReturn } from './memory-return.js';
@@ -45,54 +39,6 @@ const maxWaitingBytes = 64 * 1_048_576;
 
 /** Interval at which an idle store frees some of the memory of deleted entries, in milliseconds. */
 const tidyIntervalMs = 100;
-
-/** The connections to the other nodes. */
-export type Links = Transport & Pick<Peers, 'accept' | 'sendFrame' | 'sendInOrder' | 'ensureConnected' | 'featureOf'>;
-
-export interface GroupOptions {
-  readonly settings: Pick<
-    ResolvedOptions,
-    | 'id'
-    | 'maxValueBytes'
-    | 'watchBytes'
-    | 'trailingEntries'
-    | 'removeFailedAfterMs'
-    | 'voters'
-    | 'standalone'
-    | 'zone'
-    | 'defaultTtlMs'
-    | 'readConsistency'
-    | 'requestTimeoutMs'
-    | 'inMemory'
-    | 'lostMajority'
-  > &
-    Partial<Pick<ResolvedOptions, 'skipEntry'>>;
-  /** The identity of this node, and the members that gossip knows. */
-  readonly localNode: Pick<LocalNode, 'identity' | 'setQuorumLost'> & {
-    readonly openLog: Pick<LocalLog, 'storage' | 'raftId' | 'cluster'>;
-    readonly serf: Pick<Serf, 'members'>;
-  };
-  /** Creates the state machine, which must report log time to `onStamp`. */
-  readonly makeStateMachine: (onStamp: StampListener) => CacheStateMachine;
-  /**
-   * Creates the connections, which use `group` for the callbacks of `Peers`. They must not connect before the group has
-   * started.
-   */
-  readonly connect: (group: Group) => Links;
-  /** Additional options for the Raft node, for simulations. */
-  readonly raft?: Partial<RaftNodeOptions<readonly Reply[]>>;
-  /** Runs the next steps of a long update. For simulations, in which these take no time. */
-  readonly deferWork?: (run: () => void) => void;
-  /** Size of the parts in which old changes for watches are deleted, in bytes. For simulations. */
-  readonly watchSegmentBytes?: number;
-  /** Handles exceptions in handlers of external input. By default they reach the caller, so that simulations end. */
-  readonly guard?: InputGuard;
-  /** Called for each key that a client reads. */
-  readonly observeRead: (isHit: boolean) => void;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly onFatal: (error: Error) => void;
-}
 
 /**
  * This node's replica of the cache: the Raft log, the replicated state, and the components that route requests. The
@@ -118,7 +64,7 @@ export class Group {
   readonly groupCommit: GroupCommit;
   readonly router: Router;
   readonly requests: Requests;
-  readonly #options: GroupOptions;
+  readonly #options: GroupOptions<Group>;
   readonly #voterClocks: VoterClocks;
   readonly #chores: Chores;
   /** Stop the periodic tasks. */
@@ -126,7 +72,7 @@ export class Group {
   #node: RaftNode<readonly Reply[]> | undefined;
   #isStarted = false;
 
-  constructor(options: GroupOptions) {
+  constructor(options: GroupOptions<Group>) {
     const { settings, localNode, clock, logger } = options;
     const { requestTimeoutMs, readConsistency, removeFailedAfterMs } = settings;
     this.#options = options;
@@ -377,7 +323,7 @@ export class Group {
   nameOf(id: number): string | undefined {
     const { localNode, settings } = this.#options;
     if (id === localNode.openLog.raftId) return settings.id;
-    return this.stateMachine.directory.get(id)?.name ?? this.#gossipOf(id)?.name;
+    return this.stateMachine.directory.get(id)?.name ?? this.gossipOf(id)?.name;
   }
 
   // ------------------------------------------------------------------------------------------- for the connections
@@ -387,20 +333,6 @@ export class Group {
     const { raftId, cluster } = this.#options.localNode.openLog;
     const time = { wallMs: this.#voterClocks.wallMs(), logMs: this.time.tell() };
     return { id: raftId, name: this.#options.settings.id, cluster, level: this.stateMachine.level, time };
-  }
-
-  /** The address of a node. Gossip has the current one; the log also has those of nodes that gossip has lost. */
-  addressOf(id: number): Address | undefined {
-    const told = this.#gossipOf(id);
-    const rpcAddr = told?.status === 'alive' ? told.rpcAddr : this.stateMachine.directory.get(id)?.rpcAddr;
-    return rpcAddr === undefined ? undefined : parseAddress(rpcAddr);
-  }
-
-  /** Where the main thread of a node with I/O threads accepts its peers: on the host of its RPC address. */
-  directAddressOf(id: number): Address | undefined {
-    const told = this.#gossipOf(id);
-    const host = told?.status === 'alive' && told.peerPort !== undefined ? parseAddress(told.rpcAddr)?.host : undefined;
-    return host === undefined ? undefined : { host, port: told!.peerPort! };
   }
 
   /** Called when a connection to a node opens. `told` are the times of its clocks. */
@@ -421,7 +353,7 @@ export class Group {
   }
 
   /** The gossip member with this Raft id. If the log knows the id, the member must have the same name there. */
-  #gossipOf(id: number): GossipMember | undefined {
+  gossipOf(id: number): GossipMember | undefined {
     const known = this.stateMachine.directory.get(id)?.name;
     return this.membership
       .gossip()

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '@dcache/base';
+import { type Address, parseAddress } from '@dcache/base';
 import type { LocalNode } from '../members/local-node.js';
 import { Peers } from '../peers/peers.js';
 import type { InputGuard } from '../security/input-guard.js';
@@ -16,8 +17,8 @@ export function peersOf(
   const tokens = security.provesPeersByToken ? security.tokens : undefined;
   return new Peers({
     identity: () => ({ ...group.identity(), gossipPort: localNode.meetingPort }),
-    addressOf: (id) => group.addressOf(id),
-    directAddressOf: (id) => group.directAddressOf(id),
+    addressOf: (id) => addressOf(group, id),
+    directAddressOf: (id) => directAddressOf(group, id),
     onFrame: (from, kind, payload, reply) => handlePeerFrame(group, from, kind, payload, reply, logger),
     onLinkUp: (id, time) => group.linkUp(id, time),
     onLinkDown: (id) => group.linkDown(id),
@@ -40,4 +41,18 @@ export function peersOf(
     clock,
     logger,
   });
+}
+
+/** The address of a node. Gossip has the current one; the log also has those of nodes that gossip has lost. */
+function addressOf(group: Group, id: number): Address | undefined {
+  const told = group.gossipOf(id);
+  const rpcAddr = told?.status === 'alive' ? told.rpcAddr : group.stateMachine.directory.get(id)?.rpcAddr;
+  return rpcAddr === undefined ? undefined : parseAddress(rpcAddr);
+}
+
+/** Where the main thread of a node with I/O threads accepts its peers: on the host of its RPC address. */
+function directAddressOf(group: Group, id: number): Address | undefined {
+  const told = group.gossipOf(id);
+  const host = told?.status === 'alive' && told.peerPort !== undefined ? parseAddress(told.rpcAddr)?.host : undefined;
+  return host === undefined ? undefined : { host, port: told!.peerPort! };
 }

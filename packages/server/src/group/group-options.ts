@@ -1,0 +1,59 @@
+import type { Clock, Logger } from '@dcache/base';
+import type { Reply } from '@dcache/protocol/commands';
+import type { RaftNodeOptions, Transport } from '@dcache/raft';
+import type { Serf } from '@dcache/serf';
+import type { CacheStateMachine, StampListener } from '@dcache/state';
+import type { LocalLog } from '../log/local-log.js';
+import type { LocalNode } from '../members/local-node.js';
+import type { Peers } from '../peers/peers.js';
+import type { InputGuard } from '../security/input-guard.js';
+import type { ResolvedOptions } from '../settings/options.js';
+
+/** The connections to the other nodes. */
+export type Links = Transport & Pick<Peers, 'accept' | 'sendFrame' | 'sendInOrder' | 'ensureConnected' | 'featureOf'>;
+
+/** `Owner` is the `Group`. */
+export interface GroupOptions<Owner> {
+  readonly settings: Pick<
+    ResolvedOptions,
+    | 'id'
+    | 'maxValueBytes'
+    | 'watchBytes'
+    | 'trailingEntries'
+    | 'removeFailedAfterMs'
+    | 'voters'
+    | 'standalone'
+    | 'zone'
+    | 'defaultTtlMs'
+    | 'readConsistency'
+    | 'requestTimeoutMs'
+    | 'inMemory'
+    | 'lostMajority'
+  > &
+    Partial<Pick<ResolvedOptions, 'skipEntry'>>;
+  /** The identity of this node, and the members that gossip knows. */
+  readonly localNode: Pick<LocalNode, 'identity' | 'setQuorumLost'> & {
+    readonly openLog: Pick<LocalLog, 'storage' | 'raftId' | 'cluster'>;
+    readonly serf: Pick<Serf, 'members'>;
+  };
+  /** Creates the state machine, which must report log time to `onStamp`. */
+  readonly makeStateMachine: (onStamp: StampListener) => CacheStateMachine;
+  /**
+   * Creates the connections, which use `group` for the callbacks of `Peers`. They must not connect before the group has
+   * started.
+   */
+  readonly connect: (group: Owner) => Links;
+  /** Additional options for the Raft node, for simulations. */
+  readonly raft?: Partial<RaftNodeOptions<readonly Reply[]>>;
+  /** Runs the next steps of a long update. For simulations, in which these take no time. */
+  readonly deferWork?: (run: () => void) => void;
+  /** Size of the parts in which old changes for watches are deleted, in bytes. For simulations. */
+  readonly watchSegmentBytes?: number;
+  /** Handles exceptions in handlers of external input. By default they reach the caller, so that simulations end. */
+  readonly guard?: InputGuard;
+  /** Called for each key that a client reads. */
+  readonly observeRead: (isHit: boolean) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly onFatal: (error: Error) => void;
+}
