@@ -2,6 +2,7 @@ import type { CollectionsView } from './collection/collections.js';
 import type { Engine } from './engine.js';
 import type { EntriesView } from './entries.js';
 import type { Settings } from './options.js';
+import { stateHashOf } from './state-hash.js';
 
 /** An immutable view of the state at one moment. Must be closed. */
 export interface EngineView {
@@ -26,7 +27,7 @@ export function viewOf(engine: Engine): EngineView {
   const view = {
     settings: { ...engine.settings },
     nowMs: engine.nowMs,
-    stateHash: engine.stateHash(),
+    stateHash: stateHashOf(engine),
     hand: engine.eviction.hand,
     entries: engine.entries.view(),
     segments: engine.arena.view(),

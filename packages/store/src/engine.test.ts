@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { Engine } from './engine.js';
 import { seededHash } from './hash.js';
 import { advance, set } from './limits.js';
+import { stateHashOf } from './state-hash.js';
 
 const limits = { maxBytes: 100_000, eviction: 'sieve', maxKeyBytes: 100, maxValueBytes: 50_000 } as const;
 
@@ -17,7 +18,7 @@ function filled(): Engine {
 
 test('a write throws if the process has no memory, and does not change the state', () => {
   const engine = filled();
-  const before = { hash: engine.stateHash(), liveBytes: engine.liveBytes, count: engine.entries.count };
+  const before = { hash: stateHashOf(engine), liveBytes: engine.liveBytes, count: engine.entries.count };
   const reserve = engine.arena.reserve.bind(engine.arena);
   engine.arena.reserve = () => {
     throw new RangeError('Array buffer allocation failed');
@@ -32,7 +33,7 @@ test('a write throws if the process has no memory, and does not change the state
   // An overwrite counts as an access before the store knows whether there is memory for it.
   engine.entries.setTouches(engine.find(Uint8Array.of(3)), 0);
   engine.entries.setTouches(engine.find(Uint8Array.of(4)), 0);
-  assert.deepEqual({ hash: engine.stateHash(), liveBytes: engine.liveBytes, count: engine.entries.count }, before);
+  assert.deepEqual({ hash: stateHashOf(engine), liveBytes: engine.liveBytes, count: engine.entries.count }, before);
   engine.arena.reserve = reserve;
   // Later operations have the same results as in a store that never ran out of memory.
   const other = filled();
@@ -40,5 +41,5 @@ test('a write throws if the process has no memory, and does not change the state
     for (let i = 0; i < 60; i++) set(each, Uint8Array.of(i), new Uint8Array(300 - i), 100 + i, 1500 + i, 0);
     advance(each, 1520, 10);
   }
-  assert.equal(engine.stateHash(), other.stateHash());
+  assert.equal(stateHashOf(engine), stateHashOf(other));
 });

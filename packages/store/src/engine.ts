@@ -6,7 +6,7 @@ import { SEGMENT_BYTES } from './collection/page-memory.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import { Compactor } from './compactor.js';
 import { Digest } from './digest.js';
-import { Bit, Entries, Queue } from './entries.js';
+import { Bit, Entries, type Queue } from './entries.js';
 import { Epochs } from './epochs.js';
 import { createEviction, type Eviction } from './eviction.js';
 import { ExpiryTree } from './expiry-tree.js';
@@ -20,11 +20,6 @@ import { Table } from './table.js';
 import { TouchSample } from './touch-sample.js';
 import type { GoneListener } from './types.js';
 
-/** Number of pages of deleted collections that `tidy` frees. This takes about a millisecond. */
-const IDLE_PAGES = 2_000;
-/** Number of segments that `tidy` moves to another slab. Each takes about 0.1 ms. */
-const MOVED_SEGMENTS = 8;
-
 /** Maximum number of groups of keys. */
 const GROUPS = 17;
 
@@ -33,8 +28,8 @@ const GROUPS = 17;
  * record in the arena. All data that influences results (order, bits, time, limits, ghosts) depends only on the applied operations.
  * Ids, the table and positions can differ between replicas, and are not part of `stateHash`.
  *
- * `limits.ts` has the operations that evict entries, and `rewrite.ts` those that write entries again. `Store` checks the arguments, and
- * replaces the whole engine on `clear` and `restore`.
+ * `limits.ts` has the operations that evict entries, `rewrite.ts` those that write entries again, and `engine-memory.ts` measures and
+ * frees memory. `Store` checks the arguments, and replaces the whole engine on `clear` and `restore`.
  */
 export class Engine {
   readonly settings: Settings;
@@ -74,9 +69,10 @@ export class Engine {
   readonly epochs: Epochs = new Epochs();
   readonly collections: Collections;
   /** One for records and pages together, if their segments have the same size. */
-  readonly #pools: readonly SegmentPool[];
+  readonly pools: readonly SegmentPool[];
   collectionCount: number = 0;
-  readonly #content: Digest = new Digest();
+  /** The sum of the terms of all entries: see `state-hash.ts`. */
+  readonly content: Digest = new Digest();
   readonly compactor: Compactor;
   /** The entry that `lookUp` has found last, or 0, and the hash and the last byte of its key. */
   #lastId = 0;
@@ -88,9 +84,9 @@ export class Engine {
     this.local = local;
     this.entries = new Entries(local.segmentBytes, this.epochs);
     this.index = local.sharing && new SharedIndex();
-    this.#pools = [...new Set([local.segmentBytes, SEGMENT_BYTES])].map((bytes) => new SegmentPool(bytes));
-    this.arena = new Arena(this.#pools[0]!, this.epochs, this.index);
-    this.collections = new Collections(this.epochs, this.#pools.at(-1)!);
+    this.pools = [...new Set([local.segmentBytes, SEGMENT_BYTES])].map((bytes) => new SegmentPool(bytes));
+    this.arena = new Arena(this.pools[0]!, this.epochs, this.index);
+    this.collections = new Collections(this.epochs, this.pools.at(-1)!);
     this.expiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
     this.fieldExpiry = new ExpiryTree(this.epochs, (a, b) => this.#isBefore(a, b));
     this.ghosts = new Ghosts(local.seed, ghostsFrom);
@@ -100,18 +96,6 @@ export class Engine {
 
   get maxBytes(): number {
     return this.settings.maxBytes;
-  }
-
-  get allocatedBytes(): number {
-    const { entries, arena, table, expiry, ghosts } = this;
-    const rows =
-      entries.allocatedBytes +
-      table.allocatedBytes +
-      expiry.allocatedBytes +
-      this.fieldExpiry.allocatedBytes +
-      ghosts.allocatedBytes;
-    const free = this.#pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
-    return free + rows + arena.allocatedBytes + this.collections.allocatedBytes + (this.index?.allocatedBytes ?? 0);
   }
 
   /** Returns the id of the entry with this key, or 0 if there is none or it has expired. */
@@ -251,36 +235,10 @@ export class Engine {
     return true;
   }
 
-  /** Notes that other threads have read keys with these hashes. */
-  noteReads(hashes: Uint32Array): void {
-    if (this.eviction.maxTouches === 0) return;
-    for (const hash of hashes)
-      for (let id = this.table.first(hash); id !== 0; id = this.table.next())
-        if (this.entries.touches(id) < this.eviction.maxTouches) this.sample.note(id);
-  }
-
   /** Records an access. */
   touch(id: number): void {
     const touches = this.entries.touches(id);
     if (touches < this.eviction.maxTouches) this.entries.setTouches(id, touches + 1);
-  }
-
-  /** Frees some memory of removed records, if there were no writes since the last call. */
-  tidy(): void {
-    this.collections.memory.compact(IDLE_PAGES);
-    this.arena.tidy();
-    for (const pool of this.#pools) pool.compact(MOVED_SEGMENTS);
-    this.compactor.idle();
-  }
-
-  stateHash(): string {
-    const { maxBytes, eviction, maxKeyBytes, maxValueBytes } = this.settings;
-    const hand = this.eviction.hand === 0 ? -1 : this.entries.revision(this.eviction.hand);
-    const parts = [this.#content, this.entries.digest, this.ghosts.digest, ...this.ghosts.range, hand, this.nowMs];
-    const text = new TextEncoder().encode([...parts, maxBytes, eviction, maxKeyBytes, maxValueBytes].join(' '));
-    const whole = new Digest();
-    whole.ofBytes(new DataView(text.buffer, text.byteOffset, text.length), 0, text.length, 0, 0).add();
-    return whole.toString();
   }
 
   /** Returns the id of the entry with this key, expired or not, or 0. */
@@ -304,14 +262,6 @@ export class Engine {
   hashOf(id: number): number {
     const bytes = this.read(id);
     return this.local.hash(bytes, this.record.keyAt, this.record.keyBytes);
-  }
-
-  /** The queue for a new entry. */
-  queueFor(key: Uint8Array, expiresAtMs: number): Queue {
-    if (this.settings.eviction === 'volatile') return expiresAtMs === 0 ? Queue.small : Queue.main;
-    if (this.settings.eviction !== 's3fifo') return Queue.main;
-    const view = new DataView(key.buffer, key.byteOffset, key.length);
-    return this.ghosts.take(view, 0, key.length) ? Queue.main : Queue.small;
   }
 
   /** Gives an entry another record. `hash` is that of the new key. */
@@ -427,7 +377,7 @@ export class Engine {
   #contentTerm(id: number, length: number): Digest {
     const view = this.arena.views[this.entries.segment(id)]!;
     const { entries } = this;
-    return this.#content.ofBytes(view, entries.offset(id), length, entries.revision(id), this.expiresAtMs(id));
+    return this.content.ofBytes(view, entries.offset(id), length, entries.revision(id), this.expiresAtMs(id));
   }
 
   /** Orders two entries with the same expiry time. */

@@ -37,7 +37,7 @@ export function set(
       while (engine.liveBytes - (id === 0 ? 0 : oldSize) + size > ceiling) if (evict(engine) === id) id = 0;
     }
     if (id !== 0) engine.replace(id, hash, key, value, revision, expiresAtMs, flags);
-    else engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key, expiresAtMs));
+    else engine.insert(hash, key, value, revision, expiresAtMs, flags, queueFor(engine, key, expiresAtMs));
     trim(engine, TRIM_STEP);
   }
   engine.compactor.run();
@@ -124,4 +124,20 @@ function evict(engine: Engine): number {
   engine.remove(id, hash);
   engine.evictions++;
   return id;
+}
+
+/** The queue for a new entry. */
+export function queueFor(engine: Engine, key: Uint8Array, expiresAtMs: number): Queue {
+  if (engine.settings.eviction === 'volatile') return expiresAtMs === 0 ? Queue.small : Queue.main;
+  if (engine.settings.eviction !== 's3fifo') return Queue.main;
+  const view = new DataView(key.buffer, key.byteOffset, key.length);
+  return engine.ghosts.take(view, 0, key.length) ? Queue.main : Queue.small;
+}
+
+/** Notes that other threads have read keys with these hashes. */
+export function noteReads(engine: Engine, hashes: Uint32Array): void {
+  if (engine.eviction.maxTouches === 0) return;
+  for (const hash of hashes)
+    for (let id = engine.table.first(hash); id !== 0; id = engine.table.next())
+      if (engine.entries.touches(id) < engine.eviction.maxTouches) engine.sample.note(id);
 }

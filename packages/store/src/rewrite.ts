@@ -2,6 +2,7 @@ import { assert, CollectionType, equalBytes } from '@dcache/base';
 import { hasTrees } from './collection/entry-parts.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import type { Engine } from './engine.js';
+import { queueFor } from './limits.js';
 import type { DamageListener, ExpiredFields } from './types.js';
 
 // Operations that read an entry and write it again. All ignore the limits.
@@ -31,7 +32,7 @@ export function edit(
   } else {
     const { value, flags } = collections.encode(collection);
     if (id === 0)
-      id = engine.insert(hash, key, value, revision, newExpiresAtMs, flags, engine.queueFor(key, newExpiresAtMs));
+      id = engine.insert(hash, key, value, revision, newExpiresAtMs, flags, queueFor(engine, key, newExpiresAtMs));
     else {
       engine.touch(id);
       engine.replace(id, hash, key, value, revision, engine.expiresAtMs(id), flags);
@@ -74,7 +75,7 @@ export function assign(
   if (collection.size === 0) return collection.discard();
   const hash = engine.local.hash(key, 0, key.length);
   const { value, flags } = collections.encode(collection);
-  const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, engine.queueFor(key, expiresAtMs));
+  const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, queueFor(engine, key, expiresAtMs));
   if (hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
   engine.compactor.run();
 }
@@ -149,7 +150,7 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   const { valueAt, end, flags } = engine.record;
   const value = bytes.slice(valueAt, end);
   const expiresAtMs = engine.expiresAtMs(id);
-  const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, engine.queueFor(to, expiresAtMs));
+  const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, queueFor(engine, to, expiresAtMs));
   if (hasTrees(flags)) engine.collections.copy(id, copy);
   engine.compactor.run();
 }

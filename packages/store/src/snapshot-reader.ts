@@ -19,6 +19,7 @@ import {
   readPayload,
   SnapshotFrameReader,
 } from './snapshot-format.js';
+import { stateHashOf } from './state-hash.js';
 import type { DamageListener, StoreRestorer } from './types.js';
 
 /** A value or item of which only a part has arrived. */
@@ -257,7 +258,7 @@ export class SnapshotReader implements StoreRestorer {
     if (this.#entriesLeft !== 0) throw corrupt(`${this.#entriesLeft} entries are missing`);
     if ((this.#version === FIELDS_VERSION) !== this.#engine!.fieldExpiry.size > 0)
       throw corrupt(`its hashes do not fit its format ${this.#version}`);
-    const got = this.#engine!.stateHash();
+    const got = stateHashOf(this.#engine!);
     if (got !== wanted) throw corrupt(`its state hash is ${wanted}, and that of the restored state is ${got}`);
   }
 }

@@ -1,15 +1,17 @@
 import { assert, Copies, collectionTypeOf, copyBytes } from '@dcache/base';
 import { CollectionStore } from './collection-store.js';
 import { Engine } from './engine.js';
+import { allocatedBytesOf, tidy } from './engine-memory.js';
 import { viewOf } from './engine-view.js';
 import { type FrozenEntries, frozenEntries } from './frozen-entries.js';
-import { advance, keptBytes, keptSizeOf, makeRoom, set, setEviction, setMaxBytes } from './limits.js';
+import { advance, keptBytes, keptSizeOf, makeRoom, noteReads, set, setEviction, setMaxBytes } from './limits.js';
 import { type EvictionPolicy, integer, type Local, resolveOptions, type StoreOptions } from './options.js';
 import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './rewrite.js';
 import { metaOf, scan, scanFrom } from './scan.js';
 import { MIN_INDEX_BYTES } from './shared-layout.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { SnapshotWriter } from './snapshot-writer.js';
+import { stateHashOf } from './state-hash.js';
 import type {
   DamageListener,
   Entry,
@@ -236,7 +238,7 @@ export class Store extends CollectionStore {
    * writes since the last call, and does not change the replicated state. Returns whether pages of deleted collections are left.
    */
   tidy(): boolean {
-    this.engine.tidy();
+    tidy(this.engine);
     const { entries, allocatedBytes, liveBytes } = this.stats();
     // Rows never shrink. If few entries are left, copy them to a new engine, as a snapshot does for another replica.
     const minBytes = 4 * this.#local.segmentBytes + (this.#local.sharing ? MIN_INDEX_BYTES : 0);
@@ -256,7 +258,7 @@ export class Store extends CollectionStore {
 
   /** Notes the result of `SharedReader.takeReads`, so that these reads count for `takeTouched`. */
   noteReads(hashes: Uint32Array): void {
-    this.engine.noteReads(hashes);
+    noteReads(this.engine, hashes);
   }
 
   /**
@@ -358,7 +360,7 @@ export class Store extends CollectionStore {
 
   /** Returns a digest of the replicated state as 16 hexadecimal digits. Each operation updates it, so this takes microseconds. */
   stateHash(): string {
-    return this.engine.stateHash();
+    return stateHashOf(this.engine);
   }
 
   stats(): StoreStats {
@@ -368,7 +370,7 @@ export class Store extends CollectionStore {
       expiringEntries: engine.expiry.size,
       liveBytes: engine.liveBytes,
       maxBytes: engine.maxBytes,
-      allocatedBytes: engine.allocatedBytes,
+      allocatedBytes: allocatedBytesOf(engine),
       evictions: this.#pastEvictions + engine.evictions,
       lostCollections: this.#pastLost + engine.lostCollections,
       expirations: engine.expirations,
