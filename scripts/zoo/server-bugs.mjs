@@ -165,6 +165,20 @@ export const serverBugs = [
     edits: [['isRefused && isWriting', 'false && isWriting']],
   },
   {
+    name: 'message-overtakes-a-write',
+    story: 'a node delivers a message before it has applied the earlier writes of the publisher',
+    file: 'redis/dist/shared/message-order.js',
+    simulation: 'pipelines',
+    edits: [['this.#cache.revision >= revision', 'true']],
+  },
+  {
+    name: 'write-overtakes-a-message',
+    story: 'a write does not wait until the other nodes have the earlier messages of its connection',
+    file: 'server/dist/peers/relay.js',
+    simulation: 'pipelines',
+    edits: [['return isLate ? undefined : done;', 'return undefined;']],
+  },
+  {
     name: 'believes-gossip',
     story: 'a member that gossip reports as failed is removed although it responds',
     file: 'server/dist/members/reconcile.js',

@@ -84,7 +84,9 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
     watchers.start();
     const order = deck(possible, random);
     while (performance.now() - startMs < minutes * 60_000 && failure === undefined) {
+      pipelines.calmSinceMs = performance.now();
       await sleep(500 + random.below(1_500));
+      pipelines.calmSinceMs = undefined;
       const { name, make } = order.next().value!;
       console.log(`${((performance.now() - startMs) / 1_000).toFixed(1).padStart(7)} s  ${name}`);
       const fromMs = performance.now();
@@ -109,6 +111,8 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
     `\n${watchers.changes} changes were told to watches, ${watchers.gaps} times with a gap that they were told of`,
   );
   console.log(`${pipelines.count} pipelines were checked for their order`);
+  const { write, message } = pipelines.compared;
+  console.log(`${write} times a message followed its write, and ${message} times a write followed its message`);
   failure ??= watchers.judge() ?? pipelines.judge();
   if (failure !== undefined) console.log(`failed: ${failure}`);
   return judge(workload) && failure === undefined;

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@dcache/base';
 import { Callers, Line } from '@dcache/sim';
 import type { Machine } from './machine.js';
+import { faultOfMessages } from './publisher.js';
 
 /** Longer than a node takes for all parts of a pipeline. */
 const patienceMs = 20_000;
@@ -10,9 +11,16 @@ const patienceMs = 20_000;
 const travelMs = 1_000;
 const now = (): number => performance.now();
 
-/** On each node, callers share a connection and do not wait for each other. Other clients use the same keys through any node. */
+/**
+ * On each node, callers share a connection and do not wait for each other. Other clients use the same keys through any node.
+ * Publishers compare their messages with their writes.
+ */
 export class Pipelines {
   count = 0;
+  /** The comparisons of a message with a value, by what was sent first. */
+  readonly compared: Record<'write' | 'message', number> = { write: 0, message: 0 };
+  /** The time at which the cluster has recovered from the last fault. Undefined during a fault. */
+  calmSinceMs: number | undefined;
   readonly #machines: readonly Machine[];
   readonly #random: Random;
   readonly #nearKey: () => string;
@@ -32,6 +40,7 @@ export class Pipelines {
 
   start(): void {
     for (const machine of this.#machines) this.#clients.push(this.#work(machine));
+    this.#clients.push(this.#publish());
   }
 
   async stop(): Promise<void> {
@@ -79,21 +88,47 @@ export class Pipelines {
     await Promise.all(checks);
   }
 
+  async #publish(): Promise<void> {
+    const checks: Promise<void>[] = [];
+    for (; !this.#isStopped; await sleep(150)) {
+      const [from, to] = [this.#any(), this.#any()];
+      if (from.isClosing || to.isClosing) continue;
+      const sinceMs = now();
+      const fault = faultOfMessages({
+        key: `told${++this.#names}`,
+        from: from.rpcAddress,
+        to: to.rpcAddress,
+        random: this.#random,
+        calmMs: () => (this.calmSinceMs === undefined ? 0 : now() - this.calmSinceMs),
+        onCheck: (first) => this.compared[first]++,
+      });
+      checks.push(fault.then((message) => this.#note(message, sinceMs)));
+    }
+    await Promise.all(checks);
+  }
+
+  #note(message: string | undefined, sinceMs: number): void {
+    if (message !== undefined) this.#faults.push({ message, sinceMs, untilMs: now() });
+  }
+
+  /** A machine whose node runs, if there is one. */
+  #any(): Machine {
+    const running = this.#machines.filter(({ isRunning }) => isRunning);
+    return running[this.#random.below(running.length || 1)] ?? this.#machines[0]!;
+  }
+
   async #check(callers: Callers, asides: readonly Promise<unknown>[], sinceMs: number): Promise<void> {
     await Promise.all(asides);
     callers.stop();
     await this.#aside(callers);
     while (!callers.hasLastLook && !this.#isStopped) await sleep(500).then(() => this.#aside(callers));
-    const message = callers.judge();
-    if (message !== undefined) this.#faults.push({ message, sinceMs, untilMs: now() });
+    this.#note(callers.judge(), sinceMs);
     if (callers.hasLastLook) this.count++;
   }
 
   #aside(callers: Callers): Promise<unknown> {
-    const running = this.#machines.filter(({ isRunning }) => isRunning);
-    const machine = running[this.#random.below(running.length || 1)] ?? this.#machines[0]!;
     const line = new Line(now);
-    return this.#talk(machine, line, async (socket) => void socket.write(callers.aside(line)));
+    return this.#talk(this.#any(), line, async (socket) => void socket.write(callers.aside(line)));
   }
 
   /** Connects, calls `send`, and waits for the replies. Resolves with whether there was a connection. */

@@ -35,6 +35,9 @@ export const goodVotes: VoteQuality = { lostRequests: 0, lateRefusals: 0 };
 /** The maximum delay after that moment. */
 const maxLateMs = 30;
 
+/** A link is steady while no message takes longer. Then a round trip takes less than 250 ms on the fastest clock. */
+const steadyDelayMs = 70;
+
 /** Receives application frames. */
 export type FrameHandler = (from: NodeId, kind: number, payload: Uint8Array) => void;
 
@@ -67,6 +70,10 @@ export class Connections {
   #isFlapping = false;
   /** Additional delay of messages to a node. */
   readonly #lagMs = new Map<NodeId, number>();
+  /** Additional delay of single links. */
+  readonly #detourMs = new Map<string, number>();
+  /** When each pair has last connected, or received a slow message. */
+  readonly #unsteadyMs = new Map<string, number>();
   /** When each pair was last cut or repaired. */
   readonly #troubledMs = new Map<string, number>();
   /** Cuts all links to the next node that transfers leadership. */
@@ -158,6 +165,18 @@ export class Connections {
   /** The time since when two nodes can communicate, in milliseconds, or 0 if they cannot. */
   calmMs(a: NodeId, b: NodeId): number {
     return Math.max(0, this.#scheduler.nowMs - (this.#troubledMs.get(pair(a, b)) ?? Number.NEGATIVE_INFINITY));
+  }
+
+  /** Delays the messages of one link by `ms`. The returned function ends that. */
+  detour(from: NodeId, to: NodeId, ms: number): () => void {
+    this.#detourMs.set(`${from}>${to}`, ms);
+    return () => this.#detourMs.delete(`${from}>${to}`);
+  }
+
+  /** The time since when two nodes have one connection on which no message is lost or slow, in milliseconds. */
+  steadyMs(a: NodeId, b: NodeId): number {
+    if (!this.isOpen(a, b)) return 0;
+    return Math.min(this.calmMs(a, b), this.#scheduler.nowMs - this.#unsteadyMs.get(pair(a, b))!);
   }
 
   /** Cuts all links between the groups, in both directions. */
@@ -268,10 +287,12 @@ export class Connections {
     }
     const link = `${from}>${to}`;
     const delayMs = this.#scheduler.between(minDelayMs, maxDelayMs) * (this.#scheduler.chance(stragglers) ? 10 : 1);
-    const lagMs = this.#lagMs.get(to) ?? 0;
+    const lagMs = (this.#lagMs.get(to) ?? 0) + (this.#detourMs.get(link) ?? 0);
     const atMs = Math.max(this.#scheduler.nowMs + delayMs + lagMs, this.#lastArrivalMs.get(link) ?? 0);
     this.#lastArrivalMs.set(link, atMs);
     const sentMs = this.#scheduler.nowMs;
+    if (atMs - sentMs > steadyDelayMs)
+      this.#unsteadyMs.set(pair(from, to), Math.max(atMs, this.#unsteadyMs.get(pair(from, to))!));
     this.#scheduler.after(atMs - sentMs, () => {
       const isLost = this.#cut.has(link) || this.#connections.get(pair(from, to)) !== connection;
       this.recording?.message({ from, to, sentMs, endMs: this.#scheduler.nowMs, isLost, what });
@@ -306,6 +327,7 @@ export class Connections {
       if (one === undefined || other === undefined || this.#connections.has(pair(a, b))) return;
       if (this.#cut.has(`${a}>${b}`) || this.#cut.has(`${b}>${a}`)) return this.#reconnect(a, b);
       this.#connections.set(pair(a, b), ++this.#count);
+      this.#unsteadyMs.set(pair(a, b), this.#scheduler.nowMs);
       this.#lastArrivalMs.delete(`${a}>${b}`);
       this.#lastArrivalMs.delete(`${b}>${a}`);
       one.process.post(() => one.handler.onConnect(b));

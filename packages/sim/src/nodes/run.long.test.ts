@@ -7,6 +7,7 @@ import { applicationEvents } from './applications.js';
 import { countedEvents, lossFaults } from './faults.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
+import { publisherEvents } from './publishers.js';
 import { simulateDriver } from './run.js';
 import { runApart, runsApart } from './runs.test.helper.js';
 
@@ -53,9 +54,10 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
   );
 });
 
-test('the commands of callers that share a connection keep their order under all faults', async () => {
+test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
   const summaries = await hold(40, pipelineRuns);
-  for (const event of pipelineEvents) assert.ok(counted(summaries, event) > summaries.length, event);
+  for (const event of [...pipelineEvents, ...publisherEvents])
+    assert.ok(counted(summaries, event) > summaries.length, event);
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {

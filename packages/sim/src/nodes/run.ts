@@ -21,7 +21,8 @@ import { DriverFaults, drawFaults, machineFaults, scriptFaults } from './faults.
 import { Messages } from './messages.js';
 import { DriverOperator } from './operator.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
-import { Pipelines } from './pipelines.js';
+import { Pipelines, type PipelineWorld } from './pipelines.js';
+import { Publishers } from './publishers.js';
 import { counter, deposit, newAccounts, type RequestWorld, read, registers, write } from './requests.js';
 import { settle } from './turn.js';
 
@@ -72,6 +73,7 @@ class DriverRun {
   readonly #messages: Messages;
   readonly #expiry: Expiry;
   readonly #pipelines: Pipelines;
+  readonly #publishers: Publishers | undefined;
   readonly #applications: Applications;
   readonly #clients: DriverClient[] = [];
   readonly #valueLength: number;
@@ -128,11 +130,13 @@ class DriverRun {
       fail: (violation) => this.#cluster.fail(violation),
     };
     this.#expiry = new Expiry(world);
-    this.#pipelines = new Pipelines({
+    const ofPipelines: PipelineWorld = {
       ...world,
       leader: () => this.#cluster.leader()?.member,
       counted: (what) => this.#cluster.count(what),
-    });
+    };
+    this.#pipelines = new Pipelines(ofPipelines);
+    this.#publishers = this.#hasPipelines ? new Publishers(ofPipelines, this.#cluster.connections) : undefined;
     this.#applications = new Applications({
       scheduler,
       usesLease,
@@ -152,7 +156,10 @@ class DriverRun {
       nextClient: () => ++this.#clientIds,
       nextValue: () => this.#requestWorld.nextValue(),
     });
-    this.#cluster.onStarted = (node) => this.#cluster.watch(this.#messages.join(node));
+    this.#cluster.onStarted = (node) => {
+      this.#cluster.watch(this.#messages.join(node));
+      if (this.#publishers) this.#cluster.watch(this.#publishers.join(node));
+    };
     this.#cluster.onRenewed = () => this.#history.beginAgain();
     this.#operator = new DriverOperator(this.#cluster);
     this.#operator.isRestless = options.isRestless ?? true;
@@ -292,12 +299,17 @@ class DriverRun {
       if (node === undefined || process?.isPaused) return;
       for (let count = 1 + scheduler.below(3); count > 0; count--) this.#cluster.watch(this.#messages.publish(node));
       if (this.#settings.usesScripts && scheduler.chance(this.#hasPipelines ? 0.5 : 0.1)) this.#pipelines.begin();
+      if (this.#publishers && scheduler.chance(0.3)) this.#publishers.begin();
     });
   }
 
   /** Most faults of the order need commands that are on their way when a fault begins. */
   #sendAround(faultInMs: number): void {
     const { scheduler } = this;
+    // A publisher begins with a pause.
+    scheduler.after(Math.max(0, faultInMs - scheduler.between(150, 200)), () => {
+      if (!this.#isHealed && !this.#isQuiet) this.#publishers?.begin();
+    });
     for (let count = 2; count > 0; count--)
       scheduler.after(Math.max(0, faultInMs - scheduler.between(0, 20)), () => {
         if (!this.#isHealed && !this.#isQuiet) this.#pipelines.begin();

@@ -1,0 +1,186 @@
+/**
+ * Checks messages against the writes of their publisher (ADR 114 and 129), in the runs of
+ * `npm run sim -- --driver --pipelines --seeds 200`.
+ */
+import { encodeRespReply, RespPush, type RespReply } from '@dcache/protocol';
+import { announcements } from '../checker/announcements.js';
+import { Violation } from '../violation.js';
+import { ask, type CacheNode } from './cache-node.js';
+import { ClientSocket } from './client-socket.js';
+import type { Connections } from './connections.js';
+import type { Member } from './member.js';
+import type { PipelineWorld } from './pipelines.js';
+
+/** The events that are counted here. */
+export const publisherEvents: readonly string[] = ['message behind its write', 'write behind its message'];
+
+const channel = 'written';
+/** The second for which a message waits for earlier writes, on the fastest clock. */
+const maxWaitMs = 620;
+/** The time limit of 250 ms for the answer of a node, on the slowest clock. */
+const timeLimitMs = 420;
+/** The time for an answer on a steady link, in milliseconds. */
+const answerMs = 150;
+/** The longest additional delay of one link. With it, the link is still steady. */
+const maxDetourMs = 50;
+
+/** A connection that writes a key and publishes its values. */
+interface Publisher {
+  readonly key: string;
+  /** Its node, and the leader, which publishes for scripts. */
+  readonly senders: readonly [own: Member, leader: Member];
+  /** The term of that leader. */
+  readonly term: number | undefined;
+  /** The nodes that both knew at the beginning. */
+  readonly known: readonly number[];
+  readonly sinceMs: number;
+  readonly renewals: number;
+  readonly audience: ReadonlyMap<CacheNode, Subscriber>;
+}
+
+interface Subscriber {
+  readonly member: Member;
+  readonly heard: Set<number>;
+}
+
+export class Publishers {
+  readonly #world: PipelineWorld;
+  readonly #connections: Connections;
+  readonly #publishers = new Map<string, Publisher>();
+  #count = 0;
+
+  constructor(world: PipelineWorld, connections: Connections) {
+    this.#world = world;
+    this.#connections = connections;
+  }
+
+  /** Called when a node has started. */
+  async join(node: CacheNode): Promise<void> {
+    node.group.changes.listen(({ key }) => {
+      const one = this.#publishers.get(textOf(key));
+      // A client can read at the end of this turn. A snapshot has no key.
+      for (const publisher of key.length === 0 ? this.#publishers.values() : one ? [one] : [])
+        this.#world.scheduler.after(0, () => this.#written(publisher, node));
+    });
+    await ask(
+      node.connect((reply) => this.#heard(node, reply)),
+      'subscribe',
+      channel,
+    );
+  }
+
+  /** Connects a publisher to any node. */
+  begin(): void {
+    const { scheduler, members, renewals, watch } = this.#world;
+    const [own, leader] = [scheduler.pick(members()), this.#world.leader()];
+    if (!own.node || own.process!.isPaused || !leader) return;
+    const senders = [own, leader] as const;
+    const running = members().filter(({ node }) => node !== undefined);
+    const isKnown = (id: number): boolean =>
+      senders.every(({ node }) => [node!.id, ...node!.group.log.others()].includes(id));
+    const publisher: Publisher = {
+      key: `told${++this.#count}`,
+      senders,
+      term: termOf(leader),
+      known: running.map(({ id }) => id).filter(isKnown),
+      sinceMs: scheduler.nowMs,
+      renewals: renewals(),
+      audience: new Map(running.map((member) => [member.node!, { member, heard: new Set() }])),
+    };
+    this.#publishers.set(publisher.key, publisher);
+    // A node that was late is waited for again when it has answered in time.
+    for (const { node } of senders) watch(Promise.resolve(node!.group.relay.confirm()));
+    const { node } = own;
+    scheduler.after(answerMs, () => own.node === node && this.#publish(publisher));
+    scheduler.after(15_000, () => this.#publishers.delete(publisher.key));
+  }
+
+  #publish({ key, senders }: Publisher): void {
+    const { scheduler, members } = this.#world;
+    // Messages and the log take different ways, and one of them is slow.
+    const [from, to] = [scheduler.pick(senders).id, scheduler.pick(members()).id];
+    scheduler.after(500, this.#connections.detour(from, to, scheduler.between(0, maxDetourMs)));
+    const commands = announcements(key, channel, 2 + scheduler.below(5), scheduler.random).flat();
+    let hasFailed = false;
+    const receive = (chunk: Uint8Array): void => {
+      hasFailed ||= /^-/m.test(textOf(chunk));
+    };
+    const socket = new ClientSocket(scheduler, senders[0], receive, () => {});
+    const gapMs = scheduler.pick([0, 2, 10]);
+    let atMs = 0;
+    for (const words of commands) {
+      atMs += scheduler.between(0, gapMs);
+      // After a failed write, the values and the messages would not match.
+      const bytes = (): Uint8Array => (hasFailed ? Buffer.alloc(0) : encodeRespReply(words.map(bytesOf), 2));
+      scheduler.after(atMs, () => socket.send(bytes));
+    }
+    scheduler.after(10_000, () => socket.close());
+  }
+
+  /** The node of a subscriber has applied the earlier writes, unless the message has waited too long. Its reads always see them. */
+  #heard(node: CacheNode, reply: RespReply): void {
+    const [word, , message] = reply instanceof RespPush ? reply.items : [];
+    if (word !== 'message') return;
+    const [key, text] = textOf(message as Uint8Array).split(' ');
+    const [publisher, number] = [this.#publishers.get(key!), Number(text)];
+    const subscriber = publisher?.audience.get(node);
+    if (!publisher || !subscriber) return;
+    const { scheduler, watch, counted } = this.#world;
+    if (subscriber.heard.has(number)) this.#fail(publisher, node, `gets message ${number} twice`);
+    subscriber.heard.add(number);
+    const check = (value: number, where: string): void => {
+      if (value < number) this.#fail(publisher, node, `gets message ${number}, and then ${where} has ${value}`);
+    };
+    const hasWaited = scheduler.nowMs - publisher.sinceMs >= answerMs + maxWaitMs;
+    scheduler.after(0, () => {
+      if (subscriber.member.node !== node) return;
+      if (!hasWaited) check(valueOn(node, publisher), 'its node');
+      if (!hasWaited) counted('message behind its write');
+      if (subscriber.member.process!.isPaused || !(hasWaited || scheduler.chance(0.1))) return;
+      const read = ask(node.connect(), 'get', publisher.key);
+      watch(
+        read.then(
+          (value) => check(numberOf(value as Uint8Array | undefined), 'a read'),
+          () => {},
+        ),
+      );
+    });
+  }
+
+  /** A node that shows a write has delivered the earlier messages, unless it was late. */
+  #written(publisher: Publisher, node: CacheNode): void {
+    const subscriber = publisher.audience.get(node);
+    if (subscriber?.member.node !== node || !this.#isWaitedFor(publisher, subscriber.member)) return;
+    const value = valueOn(node, publisher);
+    for (let number = 1; number < value; number++)
+      if (!subscriber.heard.has(number))
+        this.#fail(publisher, node, `can read ${value} before it gets message ${number}`);
+    if (value > 1) this.#world.counted('write behind its message');
+  }
+
+  /** Whether the node has certainly answered all questions in time that have ended since the publisher began. */
+  #isWaitedFor({ senders, term, known, sinceMs }: Publisher, member: Member): boolean {
+    const neededMs = this.#world.scheduler.nowMs - sinceMs + timeLimitMs;
+    const isSteady = (sender: Member): boolean =>
+      (sender.process?.awakeMs ?? 0) > neededMs &&
+      termOf(sender) === term &&
+      (sender === member ||
+        (sender.node!.group.log.others().includes(member.id) &&
+          this.#connections.steadyMs(sender.id, member.id) > neededMs));
+    return known.includes(member.id) && member.process!.awakeMs > neededMs && senders.every(isSteady);
+  }
+
+  #fail({ key, renewals, senders }: Publisher, node: CacheNode, what: string): void {
+    // A cluster that begins again loses the earlier writes.
+    if (this.#world.renewals() !== renewals) return;
+    const message = `node ${senders[0].id} writes and publishes ${key}; a subscriber on node ${node.id} ${what}`;
+    this.#world.fail(new Violation('messages', message));
+  }
+}
+
+const bytesOf = (word: string): Uint8Array => Buffer.from(word);
+const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
+const numberOf = (value: Uint8Array | undefined): number => Number(value ? textOf(value) : 0);
+const termOf = ({ node }: Member): number | undefined => node?.group.log.status().term;
+const valueOn = ({ group }: CacheNode, { key }: Publisher): number =>
+  numberOf(group.stateMachine.read(bytesOf(key))?.value);
