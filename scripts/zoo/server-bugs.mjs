@@ -179,6 +179,13 @@ export const serverBugs = [
     edits: [['return isLate ? undefined : done;', 'return undefined;']],
   },
   {
+    name: 'publishes-without-a-receipt',
+    story: 'a script that only publishes runs again on the next leader',
+    file: 'redis/dist/execution/job-batch.js',
+    simulation: 'pipelines',
+    edits: [['hasPublished && queued.job.guest', 'false']],
+  },
+  {
     name: 'believes-gossip',
     story: 'a member that gossip reports as failed is removed although it responds',
     file: 'server/dist/members/reconcile.js',

@@ -206,10 +206,21 @@ describe('on three nodes', ofCluster, () => {
     );
   });
 
-  test('a client continues to wait when the leader is killed', async () => {
+  test('when the leader is killed, a client continues to wait, and a script that has published does not run again', async () => {
     const { reply } = await wait(followers[0], 'BLPOP', 'later', '0');
-    const writer = connect(followers[1]);
+    const [writer, publisher, subscriber] = [connect(followers[1]), connect(followers[0]), connect(followers[0])];
+    await subscriber.send('SUBSCRIBE', 'once');
+    // The reply to the script waits for this node.
+    followers[1].signal('SIGSTOP');
+    const published = publisher.pipeline([
+      ['EVAL', "return redis.call('PUBLISH', 'once', 'first')", '0'],
+      ['PUBLISH', 'once', 'second'],
+    ]);
+    assert.match(await subscriber.next(), /\r\nfirst\r\n$/);
     await leader.kill();
+    followers[1].signal('SIGCONT');
+    await published;
+    assert.match(await subscriber.next(), /\r\nsecond\r\n$/);
     assert.equal(await writer.send('RPUSH', 'later', 'item'), ':1\r\n');
     assert.match(await reply, /\r\nitem\r\n$/);
   });

@@ -143,7 +143,10 @@ export class JobBatch {
       if (!queued.isParked && !queued.isTaken) this.#runJob(queued);
     }
     this.writes = overlay.writes;
-    if (!overlay.isChanged) return this.runs.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
+    // Without a receipt, another node would send its job again after a failure, and the messages would arrive twice.
+    const needsReceipt = this.runs.some(({ queued, hasPublished }) => hasPublished && queued.job.guest);
+    if (!overlay.isChanged && !needsReceipt)
+      return this.runs.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
     const atomic = { mayExceed: this.#mayExceed, receipts: receiptsOf(this.runs, this.#server) };
     return { type: CommandType.transaction, checks: overlay.checks, writes: this.writes, atomic };
   }

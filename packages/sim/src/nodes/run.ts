@@ -338,7 +338,6 @@ class DriverRun {
   async #recover(): Promise<void> {
     const deadline = this.scheduler.nowMs + recoveryMs;
     await this.#await(deadline, 'the clients to finish', () => this.#clients.every((client) => client.isIdle));
-    await this.#await(deadline, 'the replies to all pipelines', () => this.#pipelines.open === 0);
     const client = this.#newClient();
     for (const key of [...registers, counter, ...this.#accounts.keys])
       await this.#serve(deadline, `a read of ${key}`, () => client.send(read(this.#requestWorld, key)));
@@ -351,6 +350,11 @@ class DriverRun {
     await this.#reachAll(deadline);
     const nodes = (): CacheNode[] => this.#cluster.staying().flatMap(({ node }) => node ?? []);
     await this.#await(deadline, 'every watch to be level', () => this.#applications.isLevel(nodes()));
+    await this.#await(
+      this.scheduler.nowMs + recoveryMs,
+      'the replies to all pipelines',
+      () => this.#pipelines.open === 0,
+    );
   }
 
   /** Requires that messages published on the repaired cluster reach every node. */
