@@ -78,7 +78,8 @@ function nodeOf(entries: readonly StreamEntry[]): Uint8Array {
       fields.length === firstFields.length && names.every((name, at) => Buffer.compare(name, fields[2 * at]!) === 0);
     const difference = [msOf(id) - msOf(first), BigInt.asIntN(64, sequenceOf(id) - sequenceOf(first))];
     const own = isSame ? fields.filter((_, at) => at % 2 === 1) : [BigInt(fields.length / 2), ...fields];
-    elements.push(isSame ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3));
+    for (const one of [isSame ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3)])
+      elements.push(one);
   }
   return packed(elements);
 }

@@ -107,7 +107,7 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
   const old = entries.find(key)?.value ?? new Uint8Array();
   const writes = operations.filter(({ name }) => name !== 'GET');
   if (writes.length === 0) return operations.map((one) => read(old, one));
-  const length = Math.max(old.length, ...writes.map((one) => partOf(one).to));
+  const length = writes.reduce((max, one) => Math.max(max, partOf(one).to), old.length);
   const value = new Uint8Array(length);
   value.set(old);
   const changed: Span[] = length > old.length ? [{ from: length - 1, to: length }] : [];

@@ -93,7 +93,7 @@ function bitOperation(args: Arguments, entries: Entries): RespReply {
   if (operation === 'NOT' && sources.length !== 1)
     throw new RespError('ERR BITOP NOT must be called with a single source key.');
   const values = sources.map((key) => entries.find(key)?.value ?? empty);
-  const length = Math.max(...values.map((value) => value.length));
+  const length = values.reduce((max, value) => Math.max(max, value.length), 0);
   if (length === 0) {
     entries.apply({ type: CommandType.delete, key: target! });
     return 0;

@@ -55,7 +55,7 @@ export class ReplicatedLane {
         for (const { reject } of writes.filter(({ untilMs }) => untilMs <= nowMs))
           reject(new EngineLostError('the writes before this one took all of its time', false));
         if (sent.length === 0) continue;
-        const leftMs = Math.max(...sent.map(({ untilMs }) => untilMs - nowMs));
+        const leftMs = sent.reduce((max, { untilMs }) => Math.max(max, untilMs - nowMs), 0);
         const replies = sent.map(({ commands }) => connection.send(commands));
         const confirmed = connection.send([['WAIT', String(this.#replicas), String(Math.ceil(leftMs))]]);
         const [all, [count]] = await Promise.all([Promise.all(replies), confirmed]);
