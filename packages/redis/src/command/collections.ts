@@ -1,4 +1,11 @@
-import { type Collection, type CollectionType, collectionNames, collectionTypeOf, type Item, item } from '@dcache/base';
+import {
+  type Collection,
+  type CollectionType,
+  collectionNames,
+  collectionTypeOf,
+  type Item,
+  noBytes,
+} from '@dcache/base';
 import {
   CommandType,
   type Condition,
@@ -8,6 +15,7 @@ import {
   ItemsOperationType,
   type Reply,
   type RespReply,
+  readItems,
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol/commands';
@@ -70,19 +78,27 @@ export function cut(range: ItemRange, options: CutOptions = {}): Cut {
   return { type: ItemsOperationType.cut, range, most: maxCount, isReverse, isOutside, isReturned };
 }
 
+export const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
+
 /** Different random items. The log contains the seed, so that all nodes select the same ones. */
 export function randomRange(count: number): ItemRange {
   return { by: 'random', count, seed: Math.floor(Math.random() * 2 ** 32) };
 }
 
-export function membersAsItems(members: readonly Uint8Array[]): readonly Item[] {
-  return members.map((member) => item(member));
+/** The reply to a write. Throws the errors that every command has in common. */
+export function accepted(reply: Reply | undefined): Reply {
+  checkRefused(reply!);
+  return reply!;
 }
 
 /** The number in the reply to a change. Throws a `RespError`. */
 export function countOf(reply: Reply | undefined): number {
-  checkRefused(reply!);
-  return reply!.count ?? 0;
+  return accepted(reply).count ?? 0;
+}
+
+/** The items in the reply to a change. Throws a `RespError`. */
+export function itemsIn(reply: Reply | undefined, type: CollectionType): readonly Item[] {
+  return readItems(accepted(reply).value ?? noBytes, type);
 }
 
 export function bulks(items: readonly Item[], part: 'member' | 'value'): readonly RespReply[] {

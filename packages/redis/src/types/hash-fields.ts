@@ -1,4 +1,5 @@
 /** The commands for expiry times of the fields of a hash. */
+
 import { CollectionType, equalBytes, item, times } from '@dcache/base';
 import {
   atTime,
@@ -10,13 +11,11 @@ import {
   ItemsOperationType,
   type Reply,
   type RespReply,
-  readItems,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { changeOf, collectionsOf } from '../command/collections.js';
+import { accepted, changeOf, collectionsOf, itemsIn } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { checkRefused } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { expireOptions, type FieldOptions, fieldExpiry, fieldOptions, fieldsOf } from '../syntax/field-arguments.js';
 
@@ -35,8 +34,7 @@ function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: Expir
 
 /** A number for each field. `unchanged` is the one for a field whose condition is false. */
 function outcomesOf(reply: Reply | undefined, unchanged: number): RespReply {
-  checkRefused(reply!);
-  return Array.from(reply!.value!, (outcome) =>
+  return Array.from(accepted(reply).value!, (outcome) =>
     outcome === FieldOutcome.missing ? missing : outcome === FieldOutcome.unchanged ? unchanged : outcome,
   );
 }
@@ -75,8 +73,7 @@ function telling(name: string, unitMs: number, isTimeOfDay: boolean, summary: st
 
 /** The values of fields in the reply of the log. Only the first of equal names gets one. */
 function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
-  checkRefused(reply!);
-  const found = readItems(reply!.value!, hash);
+  const found = itemsIn(reply, hash);
   let next = 0;
   // The items have the order of the fields.
   return fields.map((field) =>
@@ -91,8 +88,7 @@ function getEach(args: Arguments, entries: Entries): RespReply {
   const { fields, expiry } = fieldOptions('hgetex', args, entries.nowMs);
   const values = fields.map((field) => found?.find(field)?.value);
   if (!expiry) return values;
-  const reply = entries.apply(expire(key, fields, expiry, onlyFor(expiry)));
-  checkRefused(reply);
+  const reply = accepted(entries.apply(expire(key, fields, expiry, onlyFor(expiry))));
   // A field that is named twice can be deleted the first time.
   return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
 }

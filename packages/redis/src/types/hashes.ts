@@ -9,7 +9,7 @@ import {
   type RespShape,
   restoring,
 } from '@dcache/protocol/commands';
-import { changeOf, collectionsOf, countOf, put } from '../command/collections.js';
+import { accepted, changeOf, collectionsOf, countOf, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
@@ -107,8 +107,7 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     toReply: (reply) => {
       if (reply?.type === ReplyType.notInteger && reply.count !== 1)
         throw new RespError('ERR hash value is not an integer');
-      checkRefused(reply!);
-      return parseInteger(reply!.value!);
+      return parseInteger(accepted(reply).value!);
     },
   },
   {

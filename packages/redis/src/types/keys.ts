@@ -6,7 +6,6 @@ import {
   type Expiry,
   keyWithoutDatabase,
   ok,
-  type Reply,
   ReplyType,
   RespError,
   type RespReply,
@@ -192,10 +191,6 @@ function* keysLike(pattern: Uint8Array, entries: Pick<Entries, 'scan' | 'sizeOf'
   return found;
 }
 
-function toCount(reply: Reply | undefined): RespReply {
-  return reply?.count ?? 0;
-}
-
 export const keyCommands: readonly RespCommand[] = define('generic', [
   deleting('del', 'write'),
   deleting('unlink', 'write fast'),
@@ -258,6 +253,6 @@ export const keyCommands: readonly RespCommand[] = define('generic', [
     flags: 'write fast',
     summary: 'Removes the TTL of a key.',
     toCommand: ([, key]) => updateCommand(key!, { type: UpdateType.expire, expiry: never, only: ExpireOnly.ifSome }),
-    toReply: toCount,
+    toReply: (reply) => reply!.count ?? 0,
   },
 ]);

@@ -11,14 +11,13 @@ import {
   ReplyType,
   RespError,
   type RespReply,
-  readItems,
 } from '@dcache/protocol/commands';
 import { ranksOf } from '@dcache/state';
-import { bulks, changeOf, collectionsOf, countOf, cut } from '../command/collections.js';
+import { accepted, allRanks, bulks, changeOf, collectionsOf, countOf, cut, itemsIn } from '../command/collections.js';
 import type { RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { listed, listing } from '../execution/listing.js';
-import { checkRefused, count, syntaxError, word } from '../syntax/arguments.js';
+import { count, syntaxError, word } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { sizing } from './common-commands.js';
 import { positionsOf } from './list-positions.js';
@@ -26,7 +25,6 @@ import { sortCommands } from './sort.js';
 import { rankRange } from './sorted-set-ranges.js';
 
 const { list } = CollectionType;
-export const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
 
 const listOf = collectionsOf(list);
 
@@ -45,7 +43,7 @@ function pushing(name: string, summary: string, at: ListEnd, onlyPresent: boolea
   };
 }
 
-function popping(name: string, summary: string, isReverse: boolean): Definition {
+function popping(name: 'lpop' | 'rpop', summary: string, isReverse: boolean): Definition {
   return {
     syntax: `${name} key [count]`,
     flags: 'write fast',
@@ -53,16 +51,10 @@ function popping(name: string, summary: string, isReverse: boolean): Definition 
     toCommand: (args) => {
       if (args.length > 3) throw new RespError(`ERR wrong number of arguments for '${name}' command`);
       const maxCount = args[2] ? popCount(args[2]) : 1;
-      return changeOf(
-        args[1]!,
-        list,
-        isReverse ? 'rpop' : 'lpop',
-        cut(allRanks, { maxCount, isReverse, isReturned: true }),
-      );
+      return changeOf(args[1]!, list, name, cut(allRanks, { maxCount, isReverse, isReturned: true }));
     },
     toReply: (reply, args) => {
-      checkRefused(reply!);
-      const elements = bulks(readItems(reply!.value ?? new Uint8Array(), list), 'value');
+      const elements = bulks(itemsIn(reply, list), 'value');
       if (!args[2]) return elements[0];
       return elements.length === 0 ? nullArray : elements;
     },
@@ -82,8 +74,7 @@ export function sideOf(argument: Uint8Array | undefined): ListEnd {
 
 /** The element that has moved. */
 export function movedElement(reply: Reply | undefined): RespReply {
-  checkRefused(reply!);
-  return reply!.type === ReplyType.ok ? reply!.value : undefined;
+  return accepted(reply).type === ReplyType.ok ? reply!.value : undefined;
 }
 
 export function moving(
@@ -138,8 +129,7 @@ export const listCommands: readonly RespCommand[] = define('list', [
     toCommand: ([, key, index, element]) =>
       changeOf(key!, list, 'lset', { type: ItemsOperationType.replace, at: count(index), element: element! }),
     toReply: (reply) => {
-      checkRefused(reply!);
-      if (reply!.type === ReplyType.ok) return ok;
+      if (accepted(reply).type === ReplyType.ok) return ok;
       throw new RespError(reply!.count ? 'ERR index out of range' : 'ERR no such key');
     },
   },
@@ -148,7 +138,7 @@ export const listCommands: readonly RespCommand[] = define('list', [
     summary: 'Removes all elements outside of a range.',
     toCommand: ([, key, from, to]) => changeOf(key!, list, 'ltrim', cut(rankRange(from!, to!), { isOutside: true })),
     toReply: (reply) => {
-      checkRefused(reply!);
+      accepted(reply);
       return ok;
     },
   },

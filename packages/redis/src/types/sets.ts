@@ -1,4 +1,4 @@
-import { CollectionType, type Combining } from '@dcache/base';
+import { CollectionType, type Combining, item } from '@dcache/base';
 import {
   type ItemsEvent,
   ItemsOperationType,
@@ -6,9 +6,8 @@ import {
   ReplyType,
   RespError,
   RespSet,
-  readItems,
 } from '@dcache/protocol/commands';
-import { bulks, changeOf, collectionsOf, cut, membersAsItems, put, randomRange } from '../command/collections.js';
+import { accepted, bulks, changeOf, collectionsOf, cut, itemsIn, put, randomRange } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
@@ -25,7 +24,7 @@ import {
   sum,
   unite,
 } from '../execution/set-algebra.js';
-import { checkRefused, syntaxError } from '../syntax/arguments.js';
+import { syntaxError } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { commonCommands } from './common-commands.js';
 
@@ -81,7 +80,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     syntax: 'sadd key member ...',
     flags: 'write denyoom fast',
     summary: 'Adds members.',
-    toCommand: ([, key, ...members]) => changeOf(key!, set, 'sadd', put(membersAsItems(members))),
+    toCommand: ([, key, ...members]) => changeOf(key!, set, 'sadd', put(members.map((member) => item(member)))),
   },
   {
     syntax: 'smove source destination member',
@@ -91,10 +90,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
       const operation = { type: ItemsOperationType.transfer, to: to!, member: member!, from: 0, at: 0 } as const;
       return changeOf(key!, set, 'srem', operation);
     },
-    toReply: (reply) => {
-      checkRefused(reply!);
-      return Number(reply!.type === ReplyType.ok);
-    },
+    toReply: (reply) => Number(accepted(reply).type === ReplyType.ok),
   },
   {
     syntax: 'spop key [count]',
@@ -106,8 +102,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
       return changeOf(args[1]!, set, 'spop', cut(randomRange(wanted), { isReturned: true }));
     },
     toReply: (reply, args) => {
-      checkRefused(reply!);
-      const items = readItems(reply!.value ?? new Uint8Array(), set);
+      const items = itemsIn(reply, set);
       return args[2] ? new RespSet(bulks(items, 'member')) : items[0]?.member;
     },
     removal: (args) => (args[2] ? { type: set, shape: 'set', toElements: ({ member }) => [member] } : undefined),

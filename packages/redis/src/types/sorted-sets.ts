@@ -8,13 +8,12 @@ import {
   RespDouble,
   RespError,
   type RespReply,
-  readItems,
 } from '@dcache/protocol/commands';
 import { ranksOf } from '@dcache/state';
-import { changeOf, collectionsOf, countOf, cut, put } from '../command/collections.js';
+import { allRanks, changeOf, collectionsOf, countOf, cut, itemsIn, put } from '../command/collections.js';
 import type { Arguments, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
+import { syntaxError, word } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { memberRange, scoredReply, scoredShape, scoreOf, scoreRange, scoreText } from '../syntax/scores.js';
 import { commonCommands } from './common-commands.js';
@@ -60,8 +59,7 @@ function additions(args: Arguments): { readonly items: readonly Item[]; readonly
 
 /** The new score after an addition. Undefined if an option has prevented it. */
 function sumOf(reply: Reply | undefined): RespReply {
-  checkRefused(reply!);
-  const [sum] = reply!.value ? readItems(reply!.value, sortedSet) : [];
+  const [sum] = itemsIn(reply, sortedSet);
   return sum && new RespDouble(sum.score);
 }
 
@@ -103,17 +101,15 @@ function counting(name: string, summary: string, toRange: ToRange): Definition {
   };
 }
 
-function removing(name: string, ends: string, summary: string, event: ItemsEvent, toRange: ToRange): Definition {
+function removing(name: ItemsEvent, ends: string, summary: string, toRange: ToRange): Definition {
   return {
     syntax: `${name} key ${ends}`,
     summary,
-    toCommand: ([, key, min, max]) => changeOf(key!, sortedSet, event, cut(toRange(min!, max!))),
+    toCommand: ([, key, min, max]) => changeOf(key!, sortedSet, name, cut(toRange(min!, max!))),
   };
 }
 
-const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
-
-function popping(name: string, summary: string, event: ItemsEvent, isReverse: boolean): Definition {
+function popping(name: ItemsEvent, summary: string, isReverse: boolean): Definition {
   return {
     syntax: `${name} key [count]`,
     flags: 'write fast',
@@ -121,11 +117,10 @@ function popping(name: string, summary: string, event: ItemsEvent, isReverse: bo
     toCommand: (args) => {
       if (args.length > 3) throw syntaxError();
       const maxCount = args[2] ? popCount(args[2]) : 1;
-      return changeOf(args[1]!, sortedSet, event, cut(allRanks, { maxCount, isReverse, isReturned: true }));
+      return changeOf(args[1]!, sortedSet, name, cut(allRanks, { maxCount, isReverse, isReturned: true }));
     },
     toReply: (reply, args) => {
-      checkRefused(reply!);
-      const items = readItems(reply!.value ?? new Uint8Array(), sortedSet);
+      const items = itemsIn(reply, sortedSet);
       if (args[2]) return scoredReply(items, true);
       return items.flatMap(({ member, score }) => [member, new RespDouble(score)]);
     },
@@ -182,11 +177,11 @@ export const sortedSetCommands: readonly RespCommand[] = define('sorted-set', [
   counting('zcount', 'Counts the members with a score in a range.', scoreRange),
   counting('zlexcount', 'Counts the members between two members.', memberRange),
   ...rangeCommands,
-  removing('zremrangebyrank', 'start stop', 'Removes members by rank.', 'zremrangebyrank', rankRange),
-  removing('zremrangebyscore', 'min max', 'Removes members by score.', 'zremrangebyscore', scoreRange),
-  removing('zremrangebylex', 'min max', 'Removes the members between two members.', 'zremrangebylex', memberRange),
-  popping('zpopmin', 'Removes the members with the lowest scores and returns them.', 'zpopmin', false),
-  popping('zpopmax', 'Removes the members with the highest scores and returns them.', 'zpopmax', true),
+  removing('zremrangebyrank', 'start stop', 'Removes members by rank.', rankRange),
+  removing('zremrangebyscore', 'min max', 'Removes members by score.', scoreRange),
+  removing('zremrangebylex', 'min max', 'Removes the members between two members.', memberRange),
+  popping('zpopmin', 'Removes the members with the lowest scores and returns them.', false),
+  popping('zpopmax', 'Removes the members with the highest scores and returns them.', true),
   ...algebraCommands,
 ]);
 

@@ -24,6 +24,7 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
+import { accepted } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
@@ -78,9 +79,7 @@ export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array,
 }
 
 export function withWrite(reply: Reply | undefined): RespReply {
-  if (!reply) return ok;
-  checkRefused(reply);
-  return reply.type === ReplyType.ok ? ok : undefined;
+  return !reply || accepted(reply).type === ReplyType.ok ? ok : undefined;
 }
 
 /** Writes a value that was computed from the old one, with the same media type and time to live. */
@@ -110,10 +109,7 @@ function adding(name: string, syntax: string, summary: string, amountOf: (args: 
     flags: 'write denyoom fast',
     summary,
     toCommand: (args) => updateCommand(args[1]!, { type: UpdateType.add, amount: amountOf(args), expiry: keepExpiry }),
-    toReply: (reply) => {
-      checkRefused(reply!);
-      return parseInteger(reply!.value!);
-    },
+    toReply: (reply) => parseInteger(accepted(reply).value!),
   };
 }
 
@@ -196,11 +192,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       if (!wantsOld) return setCommand(key!, value!, expiry, condition);
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
     },
-    toReply: (reply, args) => {
-      if (!hasOption(args, 'GET')) return withWrite(reply);
-      checkRefused(reply!);
-      return reply!.value;
-    },
+    toReply: (reply, args) => (hasOption(args, 'GET') ? accepted(reply).value : withWrite(reply)),
     // The log compares no values, and its reply lacks the value that has prevented a write.
     insteadFor: (args) =>
       hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAnew : undefined,
@@ -221,10 +213,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Sets a key and returns its old value.',
     toCommand: ([, key, value]) =>
       updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry: never }),
-    toReply: (reply) => {
-      checkRefused(reply!);
-      return reply!.value;
-    },
+    toReply: (reply) => accepted(reply).value,
   },
   {
     syntax: 'getdel key',

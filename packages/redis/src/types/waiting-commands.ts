@@ -1,4 +1,4 @@
-import { CollectionType, type Item, noBytes } from '@dcache/base';
+import { CollectionType, type Item, item, noBytes } from '@dcache/base';
 import {
   type ItemsEvent,
   ItemsOperationType,
@@ -8,16 +8,15 @@ import {
   RespDouble,
   RespError,
   type RespReply,
-  readItems,
   type UpdateCommand,
 } from '@dcache/protocol/commands';
-import { changeOf, collectionOf, cut, put } from '../command/collections.js';
+import { allRanks, changeOf, collectionOf, cut, itemsIn, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand, WaitPlan } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { checkRefused, textOf } from '../syntax/arguments.js';
+import { textOf } from '../syntax/arguments.js';
 import { checkDecimal } from '../syntax/decimal.js';
 import { popArguments } from '../syntax/pop-arguments.js';
-import { allRanks, movedElement, moving, sideOf } from './lists.js';
+import { movedElement, moving, sideOf } from './lists.js';
 
 const { list, sortedSet } = CollectionType;
 /** Longer timeouts are errors, as in Redis. */
@@ -49,9 +48,7 @@ function taking(
   const events: readonly [ItemsEvent, ItemsEvent] = type === list ? ['lpop', 'rpop'] : ['zpopmin', 'zpopmax'];
   const serve: WaitPlan['serve'] = (entries, key) => {
     const operation = cut(allRanks, { maxCount, isReverse, isReturned: true });
-    const reply = entries.apply(changeOf(key, type, events[isReverse ? 1 : 0], operation));
-    checkRefused(reply);
-    const items = readItems(reply.value ?? noBytes, type);
+    const items = itemsIn(entries.apply(changeOf(key, type, events[isReverse ? 1 : 0], operation)), type);
     return items.length === 0 ? undefined : toReply(keyWithoutDatabase(key), items);
   };
   return (keys) => ({
@@ -71,11 +68,8 @@ function returned(
   isReverse: boolean,
 ): UpdateCommand {
   const elements = parts.filter((part) => part instanceof Uint8Array);
-  const toItem = (member: Uint8Array, at: number): Item => ({
-    member,
-    value: noBytes,
-    score: (parts[2 * at + 1] as RespDouble).value,
-  });
+  const toItem = (member: Uint8Array, at: number): Item =>
+    item(member, noBytes, (parts[2 * at + 1] as RespDouble).value);
   if (type === sortedSet) return changeOf(key, type, 'zadd', put(elements.map(toItem)));
   const operation = {
     type: ItemsOperationType.insert,
