@@ -3,7 +3,7 @@ import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protoco
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import { readsOnly, refusedName, rightOf } from '../command/rights.js';
-import { integer, textOf, word } from '../syntax/arguments.js';
+import { integer, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { categories, commandsIn } from './command-info.js';
 
@@ -54,8 +54,7 @@ function dryRun([, , name, asked, ...rest]: Arguments, { access }: RespClient, t
   const command = table.get(textOf(asked!).toLowerCase());
   if (!command) throw new RespError(`ERR Command '${textOf(asked!)}' not found`);
   const args = [asked!, ...rest];
-  if (!hasArity(command.arity, args))
-    throw new RespError(`ERR wrong number of arguments for '${command.name}' command`);
+  if (!hasArity(command.arity, args)) throw wrongArity(command.name);
   checkSubcommand(command, args);
   if (access === 'write' || rightOf(command, args) !== 'write') return ok;
   return `This user has no permissions to run the '${refusedName(command, args)}' command`;

@@ -46,9 +46,9 @@ function configuration({ server }: RespClient): Readonly<Record<string, string>>
 }
 
 /** Throws a `RespError`. */
-function wholeNumber(text: string): number {
+function wholeNumber(text: string, form = /^\d+$/): number {
   const number = Number(text);
-  if (/^\d+$/.test(text) && Number.isSafeInteger(number)) return number;
+  if (form.test(text) && Number.isSafeInteger(number)) return number;
   throw new RespError("argument couldn't be parsed into an integer");
 }
 
@@ -199,9 +199,7 @@ function presentName(given: string): string {
 }
 
 function changeLimit(name: keyof EncodingLimits, text: string): Change {
-  const limit = Number(text);
-  if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(limit))
-    throw new RespError("argument couldn't be parsed into an integer");
+  const limit = wholeNumber(text, /^-?\d+$/);
   return ({ server }) => {
     server.encodingLimits[name] = limit;
   };

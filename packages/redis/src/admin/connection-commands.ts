@@ -10,7 +10,7 @@ import {
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { modeOf } from '../shared/roles.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
 import { checkName, client, clientSubcommands } from './client-command.js';
 import { helloRole } from './replication.js';
@@ -83,7 +83,7 @@ function hello(args: Arguments, client: RespClient): RespReply {
 }
 
 function pong(args: Arguments): RespReply {
-  if (args.length > 2) throw new RespError("ERR wrong number of arguments for 'ping' command");
+  if (args.length > 2) throw wrongArity('ping');
   return args[1] ?? new RespSimple('PONG');
 }
 

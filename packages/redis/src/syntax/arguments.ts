@@ -5,6 +5,8 @@ import { toError } from './errors.js';
 export const syntaxError = (): RespError => new RespError('ERR syntax error');
 export const wrongType = (): RespError =>
   new RespError('WRONGTYPE Operation against a key holding the wrong kind of value');
+export const wrongArity = (name: string): RespError =>
+  new RespError(`ERR wrong number of arguments for '${name}' command`);
 const notInteger = 'ERR value is not an integer or out of range';
 
 /** An argument in upper case, for the names of options. */
@@ -58,4 +60,13 @@ export function checkRefused(reply: Reply): void {
   if (reply.count === 3) throw notDouble();
   if (reply.count === 2) throw new RespError('ERR resulting score is not a number (NaN)');
   throw new RespError(reply.count === 1 ? 'ERR increment or decrement would overflow' : notInteger);
+}
+
+/** The result of `parse`, or undefined if the arguments are wrong. For questions before a command runs, which then reports the error. */
+export function ifValid<Result>(parse: () => Result): Result | undefined {
+  try {
+    return parse();
+  } catch {
+    return undefined;
+  }
 }

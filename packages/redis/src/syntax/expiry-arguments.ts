@@ -1,4 +1,4 @@
-import { type Expiry, ExpiryType, isInteger64, RespError } from '@dcache/protocol/commands';
+import { ExpireOnly, type Expiry, ExpiryType, isInteger64, RespError } from '@dcache/protocol/commands';
 import { integer } from './arguments.js';
 
 export const never: Expiry = { type: ExpiryType.never, ms: 0 };
@@ -10,6 +10,14 @@ const words: Readonly<Record<string, { readonly unitMs: number; readonly isTimeO
   EXAT: { unitMs: 1_000, isTimeOfDay: true },
   PXAT: { unitMs: 1, isTimeOfDay: true },
 };
+
+/** The conditions of EXPIRE and HEXPIRE. */
+export const expireConditions: ReadonlyMap<string, ExpireOnly> = new Map([
+  ['NX', ExpireOnly.ifNone],
+  ['XX', ExpireOnly.ifSome],
+  ['GT', ExpireOnly.ifLater],
+  ['LT', ExpireOnly.ifEarlier],
+]);
 
 export function isExpiryWord(word: string): boolean {
   return Object.hasOwn(words, word);
@@ -34,6 +42,6 @@ export function timeOf(command: string, word: string, amount: bigint, nowMs: num
   return { type: ExpiryType.after, ms: Number(ms) };
 }
 
-function invalidTime(command: string): RespError {
+export function invalidTime(command: string): RespError {
   return new RespError(`ERR invalid expire time in '${command}' command`);
 }

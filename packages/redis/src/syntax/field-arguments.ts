@@ -1,4 +1,5 @@
 /** The arguments of the commands that name fields of a hash after the word FIELDS. All functions throw a `RespError`. */
+
 import {
   ExpireOnly,
   type Expiry,
@@ -10,7 +11,7 @@ import {
 } from '@dcache/protocol/commands';
 import { integer, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { isExpiryWord, never, timeOf } from './expiry-arguments.js';
+import { expireConditions, invalidTime, isExpiryWord, never, timeOf } from './expiry-arguments.js';
 
 /** The latest expiry time of a field in Redis, in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
@@ -80,24 +81,16 @@ export function fieldExpiry(command: string, unit: string, time: Uint8Array | un
   const amount = integer(time);
   if (amount < 0n) throw new RespError('ERR invalid expire time, must be >= 0');
   const expiry = timeOf(command, unit, amount, nowMs);
-  if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs)
-    throw new RespError(`ERR invalid expire time in '${command}' command`);
+  if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs) throw invalidTime(command);
   return expiry;
 }
-
-const conditions: ReadonlyMap<string, ExpireOnly> = new Map([
-  ['NX', ExpireOnly.ifNone],
-  ['XX', ExpireOnly.ifSome],
-  ['GT', ExpireOnly.ifLater],
-  ['LT', ExpireOnly.ifEarlier],
-]);
 
 /** What follows the time of HEXPIRE and its relatives. */
 export function expireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
   let only: ExpireOnly = ExpireOnly.always;
   const form = { ...names, badCount: 'ERR Parameter `numFields` should be greater than 0' };
   const fields = listOf(args, 3, form, (at) => {
-    const given = conditions.get(word(args[at]));
+    const given = expireConditions.get(word(args[at]));
     if (given === undefined) return 0;
     if (only !== ExpireOnly.always && only !== given) throw new RespError('ERR Multiple condition flags specified');
     only = given;

@@ -38,8 +38,8 @@ export function popCount(argument: Uint8Array): number {
   return Math.min(wanted, Number.MAX_SAFE_INTEGER);
 }
 
-/** The count of HRANDFIELD and its relatives, which can be negative. Throws a `RespError`. */
-export function randomCount(argument: Uint8Array): number {
+/** A count that can be negative, as that of HRANDFIELD or the rank of LPOS. Throws a `RespError`. */
+export function signedCount(argument: Uint8Array): number {
   const max = 2n ** 63n - 1n;
   if (integer(argument) < -max) throw new RespError(`ERR value is out of range, value must between -${max} and ${max}`);
   return count(argument);

@@ -1,5 +1,5 @@
 import { RespError } from '@dcache/protocol/commands';
-import { textOf } from './arguments.js';
+import { textOf, wrongArity } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
 export function hasArity(arity: number, { length }: Arguments): boolean {
@@ -12,8 +12,7 @@ export function checkSubcommand({ name, subcommands }: CommandSpec, args: Argume
   const asked = textOf(args[1]!);
   const known = subcommands.get(asked.toLowerCase());
   if (!known) throw new RespError(`ERR unknown subcommand '${asked.slice(0, 128)}'. Try ${name.toUpperCase()} HELP.`);
-  if (!hasArity(known.arity, args))
-    throw new RespError(`ERR wrong number of arguments for '${name}|${asked.toLowerCase()}' command`);
+  if (!hasArity(known.arity, args)) throw wrongArity(`${name}|${asked.toLowerCase()}`);
 }
 
 /** Longer arguments are no subcommand. */

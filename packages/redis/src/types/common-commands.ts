@@ -6,7 +6,7 @@ import type { Definition } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { randomListing, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, word } from '../syntax/arguments.js';
-import { randomCount } from '../syntax/pop-arguments.js';
+import { signedCount } from '../syntax/pop-arguments.js';
 import { scanItems } from '../syntax/scan-arguments.js';
 
 /** The command that returns the size of a collection. `items` is what Redis calls its items. */
@@ -26,7 +26,7 @@ function randomItems(
   [option, toPair]: WithMore,
 ): Listing {
   if (given && !option) throw syntaxError();
-  const wanted = randomCount(amount!);
+  const wanted = signedCount(amount!);
   if (more.length > 0 || (given && word(given) !== option)) throw syntaxError();
   // As in Redis, the number of elements must fit into 63 bits.
   if (given && (integer(amount) >= 2n ** 62n || integer(amount) <= -(2n ** 62n)))

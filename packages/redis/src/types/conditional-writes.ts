@@ -1,4 +1,5 @@
 /** Commands of Redis 8 and Valkey that delete or set strings under a condition. */
+
 import {
   CommandType,
   ExpiryType,
@@ -10,7 +11,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { word, wrongType } from '../syntax/arguments.js';
+import { ifValid, word, wrongArity, wrongType } from '../syntax/arguments.js';
 import { holdsFor, type SetOptions, setOptions } from '../syntax/set-arguments.js';
 import { replaceAny, setMany, withWrite } from './strings.js';
 
@@ -21,7 +22,7 @@ function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespRep
 
 function deleteCompared(args: Arguments, entries: Entries): RespReply {
   const [, key, option, value] = args;
-  if (args.length !== 2 && args.length !== 4) throw new RespError("ERR wrong number of arguments for 'delex' command");
+  if (args.length !== 2 && args.length !== 4) throw wrongArity('delex');
   const found = entries.find(key!);
   if (!found || !value) return deleteIf(entries, key!, found !== undefined);
   if (found.collection) throw new RespError('ERR Key should be of string type if conditions are specified');
@@ -41,12 +42,8 @@ function manyOptions(args: Arguments, nowMs: number): SetOptions & { readonly pa
 
 /** Whether one command of the log can express MSETEX, because its keys get a TTL or none. A TTL near the limit becomes a time of day. */
 function isOneCommand(args: Arguments): boolean {
-  try {
-    const { type } = manyOptions(args, Number.MAX_SAFE_INTEGER / 2).expiry;
-    return type === ExpiryType.after || type === ExpiryType.never;
-  } catch {
-    return false;
-  }
+  const type = ifValid(() => manyOptions(args, Number.MAX_SAFE_INTEGER / 2))?.expiry.type;
+  return type === ExpiryType.after || type === ExpiryType.never;
 }
 
 /** MSETEX in all other cases. */

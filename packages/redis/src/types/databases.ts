@@ -11,7 +11,7 @@ import {
 import { describeKey, maxSwapped } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
-import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
+import { checkRefused, ifValid, integer, syntaxError, word } from '../syntax/arguments.js';
 import { copyEntry, moveEntry } from './keys.js';
 
 const outOfRange = (): RespError => new RespError('ERR DB index is out of range');
@@ -27,11 +27,7 @@ function databaseIn(argument: Uint8Array | undefined): number {
 
 /** The database that SELECT chooses. Undefined if SELECT will fail. */
 export function selectedBy(args: Arguments, server: Pick<RespServer, 'engine'>): number | undefined {
-  try {
-    return select(args, server);
-  } catch {
-    return undefined;
-  }
+  return ifValid(() => select(args, server));
 }
 
 /** Reports a command to the monitors. As in Redis, they see SELECT in the new database. */

@@ -16,6 +16,7 @@ import { nameOf } from '@dcache/state';
 import { accepted, changeOf, collectionsOf, itemsIn } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { ifValid } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { expireOptions, type FieldOptions, fieldExpiry, fieldOptions, fieldsOf } from '../syntax/field-arguments.js';
 
@@ -97,11 +98,7 @@ const onlyFor = ({ type }: Expiry): ExpireOnly => (type === ExpiryType.never ? E
 
 /** The options of HGETEX, as far as they do not depend on the time. Undefined for invalid ones. */
 function validOptions(args: Arguments): FieldOptions | undefined {
-  try {
-    return fieldOptions('hgetex', args, 0);
-  } catch {
-    return undefined;
-  }
+  return ifValid(() => fieldOptions('hgetex', args, 0));
 }
 
 export const hashFieldCommands: readonly RespCommand[] = define('hash', [

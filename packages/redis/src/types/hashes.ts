@@ -14,7 +14,7 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { listed, listing } from '../execution/listing.js';
-import { checkRefused, integer, textOf } from '../syntax/arguments.js';
+import { checkRefused, integer, textOf, wrongArity } from '../syntax/arguments.js';
 import { addDecimals, checkDecimal } from '../syntax/decimal.js';
 import { commonCommands } from './common-commands.js';
 
@@ -25,8 +25,7 @@ const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 
 /** The fields and values among the arguments. */
 function pairsOf(args: Arguments): ReturnType<typeof item>[] {
-  if (args.length % 2 !== 0)
-    throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
+  if (args.length % 2 !== 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
 }
 

@@ -19,7 +19,7 @@ import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
 import type { Steps } from '../command/item-replies.js';
 import { checkRefused, integer, textOf, word } from '../syntax/arguments.js';
-import { never, timeOf } from '../syntax/expiry-arguments.js';
+import { expireConditions, never, timeOf } from '../syntax/expiry-arguments.js';
 import { checkPattern, matches } from '../syntax/glob.js';
 import { cursorOf, scanOptions } from '../syntax/scan-arguments.js';
 import { updateCommand } from './strings.js';
@@ -67,17 +67,10 @@ function counting(name: string, summary: string): Definition {
   };
 }
 
-const onlyWords: Readonly<Record<string, ExpireOnly>> = {
-  NX: ExpireOnly.ifNone,
-  XX: ExpireOnly.ifSome,
-  GT: ExpireOnly.ifLater,
-  LT: ExpireOnly.ifEarlier,
-};
-
 function onlyOf(args: Arguments): ExpireOnly {
   if (args.length === 3) return ExpireOnly.always;
   const given = args.slice(3).map((one) => {
-    if (!Object.hasOwn(onlyWords, word(one))) throw new RespError(`ERR Unsupported option ${textOf(one)}`);
+    if (!expireConditions.has(word(one))) throw new RespError(`ERR Unsupported option ${textOf(one)}`);
     return word(one);
   });
   const has = (one: string): boolean => given.includes(one);
@@ -86,7 +79,7 @@ function onlyOf(args: Arguments): ExpireOnly {
   if (has('GT') && has('LT')) throw new RespError('ERR GT and LT options at the same time are not compatible');
   // GT implies XX, because no time is later than never. `expireSome` handles XX with LT.
   const first = given.find((one) => one !== 'XX') ?? given[0];
-  return first === undefined ? ExpireOnly.always : onlyWords[first]!;
+  return first === undefined ? ExpireOnly.always : expireConditions.get(first)!;
 }
 
 function expiring(name: string, time: string, summary: string, unit: 'EX' | 'PX' | 'EXAT' | 'PXAT'): Definition {

@@ -1,7 +1,8 @@
 import type { Collection } from '@dcache/base';
 import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments } from '../command/command.js';
-import { count, syntaxError, word } from '../syntax/arguments.js';
+import { syntaxError, word } from '../syntax/arguments.js';
+import { signedCount } from '../syntax/pop-arguments.js';
 
 interface Search {
   /** Maximum number of positions. */
@@ -41,11 +42,7 @@ export function positionsOf(args: Arguments, find: () => Collection | undefined)
     const [option, value] = [word(args[at]), args[at + 1]];
     if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
     if (option === 'RANK') {
-      rank = count(value);
-      if (parseInteger(value) === -(2n ** 63n))
-        throw new RespError(
-          'ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807',
-        );
+      rank = signedCount(value);
       if (rank === 0)
         throw new RespError(
           "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",

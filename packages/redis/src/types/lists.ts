@@ -17,7 +17,7 @@ import { accepted, allRanks, bulks, changeOf, collectionsOf, countOf, cut, items
 import type { RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { listed, listing } from '../execution/listing.js';
-import { count, syntaxError, word } from '../syntax/arguments.js';
+import { count, syntaxError, word, wrongArity } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { sizing } from './common-commands.js';
 import { positionsOf } from './list-positions.js';
@@ -49,7 +49,7 @@ function popping(name: 'lpop' | 'rpop', summary: string, isReverse: boolean): De
     flags: 'write fast',
     summary,
     toCommand: (args) => {
-      if (args.length > 3) throw new RespError(`ERR wrong number of arguments for '${name}' command`);
+      if (args.length > 3) throw wrongArity(name);
       const maxCount = args[2] ? popCount(args[2]) : 1;
       return changeOf(args[1]!, list, name, cut(allRanks, { maxCount, isReverse, isReturned: true }));
     },

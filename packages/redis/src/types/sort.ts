@@ -15,7 +15,7 @@ import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
 import { briefly } from '../node/allowance.js';
 import { overheadBytes } from '../node/reply-bytes.js';
-import { checkRefused, count, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
+import { checkRefused, count, ifValid, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
 
 type Seen = Pick<Entries, 'find'>;
 
@@ -151,13 +151,8 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
 
 /** If no values of other keys are needed, each node sorts the elements itself, so the log does not contain them. */
 function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
-  let options: SortOptions;
-  try {
-    options = optionsOf(args, true);
-  } catch {
-    // The connection asks this before the command runs. `sortAndStore` reports the error.
-    return undefined;
-  }
+  const options = ifValid(() => optionsOf(args, true));
+  if (!options) return undefined;
   const { target, shown, by, isDescending } = options;
   // The log does not reverse a list or a set that keeps its order: see `rulesOfLog`.
   if (!target || shown.length > 0 || (by && (by.includes(star) || isDescending))) return undefined;

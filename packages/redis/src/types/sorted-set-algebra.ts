@@ -18,7 +18,7 @@ import {
   sum,
   unite,
 } from '../execution/set-algebra.js';
-import { integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
+import { ifValid, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
 import { scoredReply, scoreOf } from '../syntax/scores.js';
 
 type AggregateName = Combining['aggregate'];
@@ -149,15 +149,11 @@ function storing(
       },
       // As in Redis, a key of a wrong type is reported before wrong options.
       insteadFor: (args) => {
-        try {
-          askedIn(args, 2, nothing, hasOptions);
-          return undefined;
-        } catch {
-          return (_, entries) => {
-            askedIn(args, 2, entries, hasOptions);
-            throw syntaxError();
-          };
-        }
+        if (ifValid(() => askedIn(args, 2, nothing, hasOptions))) return undefined;
+        return (_, entries) => {
+          askedIn(args, 2, entries, hasOptions);
+          throw syntaxError();
+        };
       },
     },
   ];

@@ -13,7 +13,7 @@ import { ranksOf } from '@dcache/state';
 import { allRanks, changeOf, collectionsOf, countOf, cut, itemsIn, put } from '../command/collections.js';
 import type { Arguments, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { syntaxError, word } from '../syntax/arguments.js';
+import { syntaxError, word, wrongArity } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { memberRange, scoredReply, scoredShape, scoreOf, scoreRange, scoreText } from '../syntax/scores.js';
 import { commonCommands } from './common-commands.js';
@@ -74,7 +74,7 @@ function ranking(name: string, summary: string, toRank: (rank: number, size: num
     flags: 'readonly fast',
     summary,
     read: ([, key, member, option, more], entries) => {
-      if (more) throw new RespError(`ERR wrong number of arguments for '${name}' command`);
+      if (more) throw wrongArity(name);
       if (option && word(option) !== 'WITHSCORE') throw syntaxError();
       const found = sortedSetOf(entries, key);
       const rank = found?.rankOf(member!);

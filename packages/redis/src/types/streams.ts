@@ -4,7 +4,7 @@ import type { Arguments, Entries, Reading, RespCommand } from '../command/comman
 import { define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { listed, replyOf } from '../execution/listing.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { Stream } from './stream-data.js';
 import { idOf, idText, lastId, msOf, parseId, rangeOf, type StreamId } from './stream-ids.js';
 import type { StreamEntry } from './stream-items.js';
@@ -118,8 +118,7 @@ function add(args: Arguments, entries: Entries): RespReply {
   const { at, trimmed, isCareful } = trimOf(args, 2, true);
   const fields = args.slice(at + 1);
   const id = args[at];
-  if (!id || fields.length < 2 || fields.length % 2 !== 0)
-    throw new RespError("ERR wrong number of arguments for 'xadd' command");
+  if (!id || fields.length < 2 || fields.length % 2 !== 0) throw wrongArity('xadd');
   // An invalid id is an error even if there is no stream.
   const wanted = wantedId(id);
   const found = Stream.find(entries, args[1]!);

@@ -28,7 +28,7 @@ import { accepted } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
-import { checkRefused, count, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
+import { checkRefused, count, integer, syntaxError, textOf, word, wrongArity, wrongType } from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
 import { expiryOf, isExpiryWord, never } from '../syntax/expiry-arguments.js';
 import { holdsFor, setOptions } from '../syntax/set-arguments.js';
@@ -144,8 +144,7 @@ function range(name: string): Definition {
 
 /** If a key occurs twice, the last value counts. */
 export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Command {
-  if (args.length % 2 === 0)
-    throw new RespError(`ERR wrong number of arguments for '${textOf(args[0]!).toLowerCase()}' command`);
+  if (args.length % 2 === 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   let sets = times(args.length >> 1, (at) => {
     return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs, flags: 0, condition };
   });
