@@ -7,7 +7,7 @@ import { bulks } from '../command/collections.js';
 import type { Entries, ReadCommand } from '../command/command.js';
 import { commands } from '../connection/table.js';
 import { encodedIfLarge } from './listing.js';
-import { type Combine, combineInSteps, intersect, isLargeCombination, subtract, sum, unite } from './set-algebra.js';
+import { combined, combineInSteps, isLargeCombination, plainly } from './set-algebra.js';
 
 /** The sets `a` with the numbers from 0 to 2999, and `b` with those from 1500 to 4499. */
 function sets(): { readonly store: Store; readonly find: (key: string) => Collection } {
@@ -42,18 +42,17 @@ test('a key that is named thousands of times is read once, or the command is ref
 });
 
 test('sets that change meanwhile are combined as they were', async () => {
-  for (const [combine, count] of [
-    [unite, 4_500],
-    [intersect, 1_500],
-    [subtract, 1_500],
-  ] as readonly [Combine, number][]) {
+  for (const [how, count] of [
+    ['union', 4_500],
+    ['intersection', 1_500],
+    ['difference', 1_500],
+  ] as const) {
     const { store, find } = sets();
     const collections = [find('a'), find('b')];
     const work = {
       collections,
       *toSteps(found: readonly (Collection | undefined)[]) {
-        const operands = found.map((items) => ({ items, weight: 1 }));
-        return new RespSet(bulks(yield* combine(operands, Number.POSITIVE_INFINITY, sum), 'member'));
+        return new RespSet(bulks(yield* combined(found, plainly(how)), 'member'));
       },
     };
     assert.ok(isLargeCombination(work));

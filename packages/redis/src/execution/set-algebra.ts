@@ -22,26 +22,26 @@ const stepItems = 1_000;
 const smallShare = 8;
 
 /** A sorted set, or a set whose members have the score 1, and the factor for its scores. */
-export interface Operand {
+interface Operand {
   readonly items: Collection | undefined;
   readonly weight: number;
 }
 
 export type Aggregate = (one: number, other: number) => number;
 
-/** Combines sets and sorted sets, up to `maxCount` members. Yields when other clients may be served. */
-export type Combine = (
-  operands: readonly Operand[],
-  maxCount: number,
-  aggregate: Aggregate,
-) => Generator<undefined, Item[]>;
+type Combine = (operands: readonly Operand[], maxCount: number, aggregate: Aggregate) => Generator<undefined, Item[]>;
 
 /** As in Redis, the sum of both infinities is 0, and 0 times infinity, too. */
 export function orZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
-export const sum: Aggregate = (one, other) => orZero(one + other);
+/** As in Redis, zero and negative zero are equal, so the first one stays. */
+export const aggregates: Readonly<Record<Combining['aggregate'], Aggregate>> = {
+  sum: (one, other) => orZero(one + other),
+  min: (one, other) => (other < one ? other : one),
+  max: (one, other) => (other > one ? other : one),
+};
 
 function scoreIn({ items, weight }: Operand, { score }: Item): number {
   return orZero((items!.type === CollectionType.set ? 1 : score) * weight);
@@ -55,7 +55,7 @@ function* forEach({ items }: Operand, visit: (one: Item) => boolean): Generator<
   }
 }
 
-export const unite: Combine = function* (operands, _, aggregate) {
+const unite: Combine = function* (operands, _, aggregate) {
   const found = new Map<string, Item>();
   for (const operand of operands)
     yield* forEach(operand, (one) => {
@@ -68,7 +68,7 @@ export const unite: Combine = function* (operands, _, aggregate) {
   return [...found.values()];
 };
 
-export const intersect: Combine = function* (operands, maxCount, aggregate) {
+const intersect: Combine = function* (operands, maxCount, aggregate) {
   const found: Item[] = [];
   if (operands.some(({ items }) => !items)) return found;
   const [smallest, ...others] = [...operands].sort((one, other) => one.items!.size - other.items!.size);
@@ -84,7 +84,7 @@ export const intersect: Combine = function* (operands, maxCount, aggregate) {
   return found;
 };
 
-export const subtract: Combine = function* ([first, ...others]) {
+const subtract: Combine = function* ([first, ...others]) {
   const found: Item[] = [];
   // Small sets are read once, and large ones are asked for each member. So the work is at most the number of all items.
   const size = first!.items?.size ?? 0;
@@ -101,6 +101,23 @@ export const subtract: Combine = function* ([first, ...others]) {
   });
   return found;
 };
+
+const combiners = { union: unite, intersection: intersect, difference: subtract };
+
+/** Combines collections, up to `maxCount` members. Yields when other clients may be served. */
+export function combined(
+  collections: Combination['collections'],
+  { how, weights, aggregate }: Combining,
+  maxCount: number = Number.POSITIVE_INFINITY,
+): Generator<undefined, Item[]> {
+  const operands = collections.map((items, at) => ({ items, weight: weights[at] ?? 1 }));
+  return combiners[how](operands, maxCount, aggregates[aggregate]);
+}
+
+/** A combination without weights. */
+export function plainly(how: Combining['how']): Combining {
+  return { how, weights: [], aggregate: 'sum' };
+}
 
 /** Each key once, in the order of the first occurrences. Otherwise, the work is the product of repetitions and items. */
 export function distinct(keys: Arguments): Arguments {
@@ -139,8 +156,7 @@ export function countingCommon(
   return {
     collections: collections(),
     *toSteps(found) {
-      const operands = found.map((items) => ({ items, weight: 1 }));
-      return (yield* intersect(operands, maxCount || Number.POSITIVE_INFINITY, sum)).length;
+      return (yield* combined(found, plainly('intersection'), maxCount || undefined)).length;
     },
   };
 }

@@ -1,29 +1,11 @@
 import { CollectionType, type Combining, item } from '@dcache/base';
-import {
-  type ItemsEvent,
-  ItemsOperationType,
-  parseInteger,
-  ReplyType,
-  RespError,
-  RespSet,
-} from '@dcache/protocol/commands';
+import { ItemsOperationType, parseInteger, ReplyType, RespError, RespSet } from '@dcache/protocol/commands';
 import { accepted, bulks, changeOf, collectionsOf, cut, itemsIn, put, randomRange } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
 import { listed, listing } from '../execution/listing.js';
-import {
-  type Combine,
-  combining,
-  countingCommon,
-  distinct,
-  intersect,
-  neededKeys,
-  type Operand,
-  subtract,
-  sum,
-  unite,
-} from '../execution/set-algebra.js';
+import { combined, combining, countingCommon, distinct, neededKeys, plainly } from '../execution/set-algebra.js';
 import { syntaxError } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { commonCommands } from './common-commands.js';
@@ -32,21 +14,13 @@ const { set } = CollectionType;
 
 const setOf = collectionsOf(set);
 
-const operands = (sets: Combination['collections']): readonly Operand[] => sets.map((items) => ({ items, weight: 1 }));
-
 /** A command that returns a combination of sets, and the one that stores it. */
-function storing(
-  name: string,
-  summary: string,
-  event: ItemsEvent,
-  how: Combining['how'],
-  combine: Combine,
-): readonly Definition[] {
+function storing(name: 'sinter' | 'sunion' | 'sdiff', how: Combining['how'], summary: string): readonly Definition[] {
   return [
     combining({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
       collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
       *toSteps(sets) {
-        return new RespSet(bulks(yield* combine(operands(sets), Number.POSITIVE_INFINITY, sum), 'member'));
+        return new RespSet(bulks(yield* combined(sets, plainly(how)), 'member'));
       },
     })),
     {
@@ -54,12 +28,8 @@ function storing(
       flags: 'write denyoom',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: ([, target, ...keys]) => {
-        const operation = {
-          type: ItemsOperationType.combine,
-          keys: neededKeys(how, keys),
-          combining: { how, weights: [], aggregate: 'sum' },
-        } as const;
-        return changeOf(target!, set, event, operation, { replaces: true });
+        const operation = { type: ItemsOperationType.combine, keys: neededKeys(how, keys), combining: plainly(how) };
+        return changeOf(target!, set, `${name}store`, operation, { replaces: true });
       },
     },
   ];
@@ -125,15 +95,9 @@ export const setCommands: readonly RespCommand[] = define('set', [
   listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
     listed(setOf(entries, key), 'set', ({ member }) => [member]),
   ),
-  ...storing('sinter', 'Returns the members that all sets have.', 'sinterstore', 'intersection', intersect),
-  ...storing('sunion', 'Returns the members of all sets.', 'sunionstore', 'union', unite),
-  ...storing(
-    'sdiff',
-    'Returns the members of the first set that no other set has.',
-    'sdiffstore',
-    'difference',
-    subtract,
-  ),
+  ...storing('sinter', 'intersection', 'Returns the members that all sets have.'),
+  ...storing('sunion', 'union', 'Returns the members of all sets.'),
+  ...storing('sdiff', 'difference', 'Returns the members of the first set that no other set has.'),
   combining(
     {
       syntax: 'sintercard numkeys key ... [LIMIT limit]',

@@ -1,34 +1,15 @@
 import { type Collection, CollectionType, type Combining, compareBytes, type Item } from '@dcache/base';
-import { type ItemsEvent, ItemsOperationType, RespError } from '@dcache/protocol/commands';
+import { ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { changeOf } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
-import {
-  type Aggregate,
-  type Combine,
-  combining,
-  countingCommon,
-  distinct,
-  intersect,
-  neededKeys,
-  type Operand,
-  subtract,
-  sum,
-  unite,
-} from '../execution/set-algebra.js';
+import { aggregates, combined, combining, countingCommon, distinct, neededKeys } from '../execution/set-algebra.js';
 import { ifValid, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
 import { scoredReply, scoreOf } from '../syntax/scores.js';
 
 type AggregateName = Combining['aggregate'];
-
-/** As in Redis, zero and negative zero are equal, so the first one stays. */
-const aggregates: Readonly<Record<AggregateName, Aggregate>> = {
-  sum,
-  min: (one, other) => (other < one ? other : one),
-  max: (one, other) => (other > one ? other : one),
-};
 
 function aggregateIn(argument: Uint8Array | undefined): AggregateName | undefined {
   const name = word(argument).toLowerCase();
@@ -38,13 +19,8 @@ function aggregateIn(argument: Uint8Array | undefined): AggregateName | undefine
 interface Asked {
   readonly keys: Arguments;
   readonly collections: Combination['collections'];
-  readonly weights: readonly number[];
-  readonly aggregate: AggregateName;
+  readonly combining: Combining;
   readonly withScores: boolean;
-}
-
-function operandsOf({ weights }: Asked, collections: Combination['collections']): readonly Operand[] {
-  return collections.map((items, at) => ({ items, weight: weights[at] ?? 1 }));
 }
 
 /** The number of keys, from which the keys follow. Throws a `RespError`. */
@@ -81,10 +57,11 @@ function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | 
 /** Keys that are not read. */
 const nothing: Pick<Entries, 'find'> = { find: () => undefined };
 
-/** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. `hasOptions` is false for ZDIFF. */
-function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, hasOptions: boolean): Asked {
+/** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has neither of the first two. */
+function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, how: Combining['how']): Asked {
+  const hasOptions = how !== 'difference';
   const keys = keysFrom(args, at);
-  const read = hasOptions ? withFewRepetitions(keys) : neededKeys('difference', keys);
+  const read = hasOptions ? withFewRepetitions(keys) : neededKeys(how, keys);
   const found = read.map((key) => inputOf(entries, key));
   let weights: readonly number[] = [];
   let aggregate: AggregateName = 'sum';
@@ -100,7 +77,7 @@ function askedIn(args: Arguments, at: number, entries: Pick<Entries, 'find'>, ha
     else if (option === 'WITHSCORES' && at === 1) withScores = true;
     else throw syntaxError();
   }
-  return { keys: read, collections: found, weights, aggregate, withScores };
+  return { keys: read, collections: found, combining: { how, weights, aggregate }, withScores };
 }
 
 function sorted(items: readonly Item[]): readonly Item[] {
@@ -110,29 +87,17 @@ function sorted(items: readonly Item[]): readonly Item[] {
 }
 
 /** A command that returns a combination of sorted sets, and the one that stores it. */
-function storing(
-  name: string,
-  summary: string,
-  event: ItemsEvent,
-  how: Combining['how'],
-  combine: Combine,
-  hasOptions = true,
-): readonly Definition[] {
-  const options = hasOptions ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
+function storing(name: 'zunion' | 'zinter' | 'zdiff', how: Combining['how'], summary: string): readonly Definition[] {
+  const options = how !== 'difference' ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
   return [
     combining(
       { syntax: `${name} numkeys key ...${options} [WITHSCORES]`, flags: 'readonly movablekeys', summary },
       (args, entries) => {
-        const asked = askedIn(args, 1, entries, hasOptions);
+        const asked = askedIn(args, 1, entries, how);
         return {
           collections: asked.collections,
           *toSteps(collections) {
-            const items = yield* combine(
-              operandsOf(asked, collections),
-              Number.POSITIVE_INFINITY,
-              aggregates[asked.aggregate],
-            );
-            return scoredReply(sorted(items), asked.withScores);
+            return scoredReply(sorted(yield* combined(collections, asked.combining)), asked.withScores);
           },
         };
       },
@@ -142,16 +107,16 @@ function storing(
       flags: 'write denyoom movablekeys',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: (args) => {
-        const { keys, weights, aggregate } = askedIn(args, 2, nothing, hasOptions);
-        const combining = { how, weights, aggregate };
+        const { keys, combining } = askedIn(args, 2, nothing, how);
+
         const operation = { type: ItemsOperationType.combine, keys, combining } as const;
-        return changeOf(args[1]!, CollectionType.sortedSet, event, operation, { replaces: true });
+        return changeOf(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
       },
       // As in Redis, a key of a wrong type is reported before wrong options.
       insteadFor: (args) => {
-        if (ifValid(() => askedIn(args, 2, nothing, hasOptions))) return undefined;
+        if (ifValid(() => askedIn(args, 2, nothing, how))) return undefined;
         return (_, entries) => {
-          askedIn(args, 2, entries, hasOptions);
+          askedIn(args, 2, entries, how);
           throw syntaxError();
         };
       },
@@ -166,16 +131,9 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
 }
 
 export const algebraCommands: readonly Definition[] = [
-  ...storing('zunion', 'Returns the members of all sorted sets.', 'zunionstore', 'union', unite),
-  ...storing('zinter', 'Returns the members that all sorted sets have.', 'zinterstore', 'intersection', intersect),
-  ...storing(
-    'zdiff',
-    'Returns the members of the first sorted set that no other one has.',
-    'zdiffstore',
-    'difference',
-    subtract,
-    false,
-  ),
+  ...storing('zunion', 'union', 'Returns the members of all sorted sets.'),
+  ...storing('zinter', 'intersection', 'Returns the members that all sorted sets have.'),
+  ...storing('zdiff', 'difference', 'Returns the members of the first sorted set that no other one has.'),
   combining(
     {
       syntax: 'zintercard numkeys key ... [LIMIT limit]',
