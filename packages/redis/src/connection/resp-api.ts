@@ -5,7 +5,7 @@ import type { ChangeListener } from '@dcache/state';
 import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
-import type { RespClient, RespFaults, RespServer } from '../command/command.js';
+import type { RespClient, RespServer } from '../command/command.js';
 import { JobRouter } from '../execution/job-router.js';
 import { receive } from '../execution/script-sharing.js';
 import { withAllowances } from '../node/allowance.js';
@@ -47,20 +47,21 @@ export interface RespApiOptions
       | 'metrics'
       | 'refusedClients'
     >,
-    Partial<Pick<RespServer, 'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf'>> {
+    Partial<
+      Pick<
+        RespServer,
+        'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf' | 'isDurable' | 'maxClients' | 'faults'
+      >
+    > {
   /** The cache, or what is known about the data of an engine. */
   readonly data: RespCache | RespData;
   readonly relay: RespRelay;
-  /** Whether the log is on disk. Default false. */
-  readonly isDurable?: boolean;
-  /** How many clients can be connected. Default: no limit. */
-  readonly maxClients?: number;
+
   /** See `Topology`. Default: all nodes answer. */
   readonly isAlive?: (name: string) => boolean;
   /** Whether the node has a leader, or reaches its engine. Default: always. */
   readonly canServe?: () => boolean;
-  /** Default: none. */
-  readonly faults?: RespFaults;
+
   /** See `ServerOptions`. */
   readonly scriptTimeoutMs?: number;
   /** The setting of the same name in Redis. */

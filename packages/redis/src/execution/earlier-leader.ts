@@ -4,10 +4,10 @@ import {
   hasEarlierForm,
   type JobResult,
   nullArray,
-  parseAnyDouble,
-  RespDouble,
+  ReplyReader,
   RespEncoded,
   type RespReply,
+  toReply,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { RespServer, WaitPlan } from '../command/command.js';
@@ -101,19 +101,8 @@ function isNull({ parts, bytes }: RespEncoded): boolean {
   return bytes <= 5 && /^(_|[*$]-1)\r/.test(fromLatin1(parts[0]!));
 }
 
-/** Reads a reply that consists of arrays, strings and numbers. */
 function decoded({ parts }: RespEncoded): RespReply {
-  const bytes = Buffer.concat(parts);
-  let at = 0;
-  const next = (): RespReply => {
-    const end = bytes.indexOf('\r\n', at);
-    const [kind, text] = [bytes.toString('latin1', at, at + 1), bytes.toString('latin1', at + 1, end)];
-    at = end + 2;
-    if (kind === '*') return Array.from({ length: Number(text) }, next);
-    if (kind === ',') return new RespDouble(parseAnyDouble(text)!);
-    if (kind !== '$') return Number(text);
-    at += Number(text) + 2;
-    return bytes.subarray(end + 2, at - 2);
-  };
-  return next();
+  const reader = new ReplyReader();
+  reader.push(Buffer.concat(parts));
+  return toReply(reader.next()!);
 }

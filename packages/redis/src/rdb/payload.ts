@@ -1,6 +1,7 @@
 import { type Collection, CollectionType } from '@dcache/base';
 import {
   doubleBytes,
+  FileMark,
   lengthBytes,
   sealed,
   streamTypes,
@@ -8,6 +9,7 @@ import {
   timeBytes,
   ValueType,
 } from '@dcache/protocol/commands';
+import type { FunctionLibraries } from '../shared/function-libraries.js';
 import { Stream } from '../types/stream-data.js';
 import { dumpStream } from './streams.js';
 
@@ -49,6 +51,12 @@ export function* dumpCollection(collection: Collection): Generator<undefined, Ui
   }
   if (collection.expiring > 0) return sealed(all, fieldsVersion);
   return sealed(all, collection.type === CollectionType.stream ? latest : undefined);
+}
+
+/** The reply to FUNCTION DUMP. */
+export function dumpLibraries({ all }: FunctionLibraries): Uint8Array {
+  const parts = all.flatMap(({ code }) => [Uint8Array.of(FileMark.library), ...stringParts(code)]);
+  return sealed(parts, latest);
 }
 
 /** Limits for one step: its items, and their bytes on average. */

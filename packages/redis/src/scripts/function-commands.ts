@@ -12,13 +12,11 @@ import {
   type RespReply,
   RespSet,
   RespSimple,
-  sealed,
-  stringParts,
 } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { readsOnly } from '../command/rights.js';
-import { latest } from '../rdb/payload.js';
+import { dumpLibraries } from '../rdb/payload.js';
 import {
   type FunctionFlag,
   FunctionLibraries,
@@ -218,10 +216,7 @@ function read(args: Arguments, entries: Read): RespReply {
     case 'STATS':
       return stats(librariesOf(entries));
     case 'DUMP':
-      return sealed(
-        librariesOf(entries).all.flatMap(({ code }) => [Uint8Array.of(FileMark.library), ...stringParts(code)]),
-        latest,
-      );
+      return dumpLibraries(librariesOf(entries));
     default:
       // No function runs while another command does.
       throw new RespError('NOTBUSY No scripts in execution right now.');

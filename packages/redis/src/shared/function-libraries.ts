@@ -128,9 +128,9 @@ export class FunctionLibraries {
     const found = reader.u8();
     if (found !== format)
       throw new Error(`functions of format ${found}; a newer version wrote them: start that version`);
-    const many = <Item>(read: () => Item): Item[] => Array.from({ length: reader.varint() }, read);
+
     return new FunctionLibraries(
-      many(() => ({ name: reader.text(), code: reader.bytes(), functions: many(() => readFunction(reader)) })),
+      reader.many(() => ({ name: reader.text(), code: reader.bytes(), functions: reader.many(readFunction) })),
     );
   }
 }

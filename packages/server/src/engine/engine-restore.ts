@@ -5,17 +5,14 @@ import {
   DcacheError,
   databaseCount,
   databaseOf,
-  FileMark,
   hasTypePrefix,
   isLibrariesKey,
   keyWithoutDatabase,
   librariesKey,
   type Reply,
-  sealed,
   splitTyped,
-  stringParts,
 } from '@dcache/protocol/commands';
-import { dumpCollection, dumpString, FunctionLibraries, latest } from '@dcache/redis';
+import { dumpCollection, dumpLibraries, dumpString, FunctionLibraries } from '@dcache/redis';
 import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import { TimeSlices } from '../api/time-slices.js';
@@ -104,13 +101,10 @@ export class EngineRestore {
 
   /** As in a cluster, the functions stay if the snapshot has none. */
   async #restoreLibraries(replace: boolean): Promise<void> {
-    const { all } = FunctionLibraries.decode(this.#saved.get(librariesKey)?.value);
+    const libraries = FunctionLibraries.decode(this.#saved.get(librariesKey)?.value);
     this.#saved.delete(librariesKey);
-    if (all.length === 0) return;
-    const payload = sealed(
-      all.flatMap(({ code }) => [Uint8Array.of(FileMark.library), ...stringParts(code)]),
-      latest,
-    );
+    if (libraries.all.length === 0) return;
+    const payload = dumpLibraries(libraries);
     for (const { write } of this.#parts.link.primaries())
       await write(['FUNCTION', 'RESTORE', payload, replace ? 'FLUSH' : 'REPLACE']).catch((error: Error) => {
         throw explained('the functions of the snapshot', error);

@@ -1,6 +1,7 @@
-import { keySizeFault, type Limits, RespError, valueSizeFault } from '@dcache/protocol/commands';
+import { noBytes, utf8 } from '@dcache/base';
+import { type Limits, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '@dcache/redis';
-import { keysIn, word } from '@dcache/redis';
+import { checkSize, keysIn, word } from '@dcache/redis';
 
 const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
@@ -22,8 +23,8 @@ export function withinLimits(command: RespCommand, args: Arguments, limits: Limi
   // The engine has limits for scripts.
   if (kind === 'read' || kind === 'session' || group === 'scripting') return args;
   const { maxValueBytes } = limits;
-  for (const key of keysIn(command, args) ?? []) refuse(keySizeFault(key.length, limits));
-  for (const one of args) refuse(valueSizeFault(one.length, limits));
+  for (const key of keysIn(command, args) ?? []) checkSize(key, undefined, limits);
+  for (const one of args) checkSize(noBytes, one, limits);
   const endBytes =
     name === 'setrange' && args[3]!.length > 0
       ? Number(word(args[2])) + args[3]!.length
@@ -33,16 +34,5 @@ export function withinLimits(command: RespCommand, args: Arguments, limits: Limi
   // The engine has an error for an offset that it does not support.
   if (endBytes > maxValueBytes && endBytes < 2 ** 29) throw new RespError(tooLong);
   if (name !== 'append') return args;
-  return [
-    Buffer.from('EVAL'),
-    Buffer.from(append),
-    Buffer.from('1'),
-    args[1]!,
-    args[2]!,
-    Buffer.from(`${maxValueBytes}`),
-  ];
-}
-
-function refuse(fault: string | undefined): void {
-  if (fault) throw new RespError(`ERR ${fault}`);
+  return [utf8('EVAL'), utf8(append), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];
 }
