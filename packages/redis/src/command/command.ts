@@ -33,10 +33,11 @@ import type { Scripts } from '../shared/scripts.js';
 import type { ServerTime } from '../shared/server-time.js';
 import type { SubscriptionKind, Subscriptions } from '../shared/subscriptions.js';
 import type { Topology } from '../shared/topology.js';
-import type { ClientTracking, TrackedClient, Tracking } from '../shared/tracking.js';
+import type { TrackedClient, Tracking } from '../shared/tracking.js';
 import type { Moved, Traffic } from '../shared/traffic.js';
 import type { UnknownCommands } from '../shared/unknown-commands.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+import { ClientState } from './client-state.js';
 import type { Combination, Listing, Removal, Steps } from './item-replies.js';
 import type { Job } from './job.js';
 
@@ -225,23 +226,8 @@ export interface Transaction {
   isBroken: boolean;
 }
 
-/** A command that waits for data, such as BLPOP. */
-export interface Waiting {
-  /** In the form of the store. */
-  readonly keys?: readonly Uint8Array[] | undefined;
-  /** A read has not looked at its keys yet. It does not count as blocked, because `$` would still skip a new entry. */
-  isStarting?: boolean;
-  /** Ends the wait as if its time were over, or with an error. */
-  unblock(isError: boolean): void;
-  /**
-   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or the node is
-   * `closing` the connection. In the last case, the client still gets items that were taken for it.
-   */
-  leave(reason: 'disconnected' | 'end-of-input' | 'closing'): void;
-}
-
-/** The state of one connection. */
-export class RespClient implements TrackedClient {
+/** One connection. */
+export class RespClient extends ClientState implements TrackedClient {
   readonly id: number;
   readonly address: string;
   readonly server: RespServer;
@@ -267,40 +253,18 @@ export class RespClient implements TrackedClient {
   releaseToken: () => void = () => {};
   /** The role of the port to which it has connected. */
   role: RespRole;
-  name = '';
-  libraryName = '';
-  libraryVersion = '';
-  /** The selected database. */
-  database = 0;
-  lastCommand = '';
+
   lastMs: number;
   transaction: Transaction | undefined;
-  readonly watched: Map<string, Check> = new Map();
-  /** CLIENT TRACKING; only `Tracking` sets it. */
-  tracking: ClientTracking | undefined;
-  /** Only `Subscriptions` changes it. */
-  readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>> = {
-    channel: new Set(),
-    pattern: new Set(),
-    shard: new Set(),
-  };
-  /** The command that waits for data. Nothing else runs meanwhile. */
-  waiting: Waiting | undefined;
-  /** CLIENT PAUSE holds its next command. */
-  isPaused = false;
+
   /** Set by SCRIPT DEBUG. `replace` returns the command that runs instead of the one that the client has named. */
   debugger: { replace(command: RespCommand | undefined): RespCommand | undefined; close(): void } | undefined;
-  /** The revision of the cache after the last write of this client. */
-  revision = 0;
-  /** It has published a message since its last write. Its next write waits until the other nodes have that message. */
-  hasPublished = false;
-  /** `CLIENT REPLY`. */
-  replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 
   constructor(
     parts: Pick<RespClient, 'id' | 'address' | 'server' | 'writer' | 'sinceMs' | 'push' | 'end' | 'access'> &
       Partial<Pick<RespClient, 'openRoom' | 'localAddress' | 'buffered' | 'moved'>>,
   ) {
+    super();
     this.id = parts.id;
     this.address = parts.address;
     this.server = parts.server;
@@ -316,15 +280,6 @@ export class RespClient implements TrackedClient {
     this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));
     this.access = parts.access;
     this.role = parts.server.role;
-  }
-
-  get isBlocked(): boolean {
-    return this.isPaused || (this.waiting !== undefined && !this.waiting.isStarting);
-  }
-
-  get isSubscribed(): boolean {
-    const { channel, pattern, shard } = this.subscriptions;
-    return channel.size + pattern.size + shard.size > 0;
   }
 
   /**

@@ -1,0 +1,56 @@
+import type { Check } from '@dcache/protocol';
+import type { SubscriptionKind } from '../shared/subscriptions.js';
+import type { ClientTracking } from '../shared/tracking.js';
+
+/** A command that waits for data, such as BLPOP. */
+export interface Waiting {
+  /** In the form of the store. */
+  readonly keys?: readonly Uint8Array[] | undefined;
+  /** A read has not looked at its keys yet. It does not count as blocked, because `$` would still skip a new entry. */
+  isStarting?: boolean;
+  /** Ends the wait as if its time were over, or with an error. */
+  unblock(isError: boolean): void;
+  /**
+   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or the node is
+   * `closing` the connection. In the last case, the client still gets items that were taken for it.
+   */
+  leave(reason: 'disconnected' | 'end-of-input' | 'closing'): void;
+}
+
+/** What the commands of a connection set. The part of `RespClient` that refers to neither commands nor the server. */
+export class ClientState {
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  /** The selected database. */
+  database = 0;
+  lastCommand = '';
+  readonly watched: Map<string, Check> = new Map();
+  /** CLIENT TRACKING; only `Tracking` sets it. */
+  tracking: ClientTracking | undefined;
+  /** Only `Subscriptions` changes it. */
+  readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>> = {
+    channel: new Set(),
+    pattern: new Set(),
+    shard: new Set(),
+  };
+  /** The command that waits for data. Nothing else runs meanwhile. */
+  waiting: Waiting | undefined;
+  /** CLIENT PAUSE holds its next command. */
+  isPaused = false;
+  /** The revision of the cache after the last write of this client. */
+  revision = 0;
+  /** It has published a message since its last write. Its next write waits until the other nodes have that message. */
+  hasPublished = false;
+  /** `CLIENT REPLY`. */
+  replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
+
+  get isBlocked(): boolean {
+    return this.isPaused || (this.waiting !== undefined && !this.waiting.isStarting);
+  }
+
+  get isSubscribed(): boolean {
+    const { channel, pattern, shard } = this.subscriptions;
+    return channel.size + pattern.size + shard.size > 0;
+  }
+}
