@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, fromUtf8, item, systemClock, utf8 } from '@dcache/base';
-import { type Command, CommandType, DcacheError, encodeLogEntry } from '@dcache/protocol';
+import { type Command, CommandType, DcacheError, encodeLogEntry, typedValue } from '@dcache/protocol';
 import { CacheStateMachine } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { SnapshotFileReader, writeSnapshotFile } from './snapshot-file.js';
@@ -148,6 +148,14 @@ test('a restore into a smaller cluster returns the number of remaining entries, 
   const held = machine.store.stats().entries;
   assert.ok(held > 0 && held < 100);
   assert.deepEqual(result, { restored: held, expired: 0, skipped: 0, evicted: 100 - held });
+});
+
+test('an evicted value of the maximum size counts as evicted, also if its content type is stored before it', async () => {
+  const typed = typedValue('application/x-unusual', new Uint8Array(mebibyte));
+  const { machine, restore } = target(2_000, undefined, 2.5 * mebibyte);
+  const result = await restore.run(read(file({ a: typed, b: typed, c: typed })), false);
+  assert.equal(machine.store.stats().entries, 2);
+  assert.deepEqual(result, { restored: 2, expired: 0, skipped: 0, evicted: 1 });
 });
 
 test('collections of any size are restored whole, with their time to live, if their keys are missing', async () => {

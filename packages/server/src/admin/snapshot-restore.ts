@@ -77,10 +77,11 @@ export class SnapshotRestore {
       bytes = 0;
     };
     for (const page of pages(saved)) {
-      for (const { key, expiresAtMs, flags, valueBytes } of page) {
+      for (const entry of page) {
+        const { key, expiresAtMs, flags, valueBytes } = entry;
         const ttlMs = expiresAtMs === 0 ? 0 : expiresAtMs - nowMs();
         if (hasExpired(expiresAtMs, nowMs())) expired++;
-        else if (!isValidKey(key)) skipped++;
+        else if (!this.#isAccepted(entry)) skipped++;
         else if (collectionTypeOf(flags) !== undefined) {
           const { collection } = saved.get(key)!;
           const name = `${session}-${restored + skipped}`;
@@ -92,8 +93,7 @@ export class SnapshotRestore {
           );
           if (isRestored) restored++;
           else skipped++;
-        } else if (valueBytes > this.#target.maxValueBytes + (hasTypePrefix(flags) ? maxTypePrefixBytes : 0)) skipped++;
-        else {
+        } else {
           if (bytes + valueBytes > batchBytes && batch.length > 0) await flush();
           batch.push({ key, value: saved.get(key)!.value, ttlMs, flags });
           bytes += key.length + valueBytes;
@@ -124,19 +124,25 @@ export class SnapshotRestore {
 
   /** How many of the saved entries are missing, if entries were evicted since the counter was at `evictions`. */
   async #countMissing(saved: Store, evictions: number): Promise<number> {
-    const { nowMs, settled, maxValueBytes } = this.#target;
+    const { nowMs, settled } = this.#target;
     const store = await settled();
     if (store.stats().evictions === evictions) return 0;
     let missing = 0;
     for (const page of pages(saved)) {
-      for (const { key, expiresAtMs, valueBytes, flags } of page) {
-        const fits = collectionTypeOf(flags) !== undefined || valueBytes <= maxValueBytes;
-        const wasSent = !hasExpired(expiresAtMs, nowMs()) && fits && isValidKey(key);
-        if (wasSent && !store.has(key)) missing++;
+      for (const entry of page) {
+        const wasSent = !hasExpired(entry.expiresAtMs, nowMs()) && this.#isAccepted(entry);
+        if (wasSent && !store.has(entry.key)) missing++;
       }
       await new Promise((resolve) => setImmediate(resolve));
     }
     return missing;
+  }
+
+  /** False for a value that is too large, and for the keys that version 0.2.0 has written by mistake. */
+  #isAccepted({ key, flags, valueBytes }: ScanEntry): boolean {
+    if (key.length > maxLimits.maxKeyBytes || isLibrariesKey(key)) return false;
+    const maxBytes = this.#target.maxValueBytes + (hasTypePrefix(flags) ? maxTypePrefixBytes : 0);
+    return collectionTypeOf(flags) !== undefined || valueBytes <= maxBytes;
   }
 
   async #write(command: StampedCommand): Promise<Reply> {
@@ -167,11 +173,6 @@ export class SnapshotRestore {
       await pause(clock, retryMs);
     }
   }
-}
-
-/** False for the keys that version 0.2.0 has written by mistake. */
-function isValidKey(key: Uint8Array): boolean {
-  return key.length <= maxLimits.maxKeyBytes && !isLibrariesKey(key);
 }
 
 function* pages(store: Store): Generator<readonly ScanEntry[]> {
