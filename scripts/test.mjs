@@ -2,6 +2,7 @@
 // - `npm test`: the fast tests
 // - `npm test -- rest`: all others
 // - `npm test -- all`: both
+// - `npm test -- computing` and `npm test -- processes`: the two parts of the rest
 // - `npm test -- raft server/io`: all tests of some packages, or of folders in them
 // - `npm test -- integration`: the tests of whole clusters
 // - `npm test -- install`: packing and installing
@@ -39,6 +40,7 @@ const computing = [
   'serf/testing/simulation/pool.long.test.ts',
   'sim/bcache/story.long.test.ts',
   'sim/cache/run.long.test.ts',
+  'sim/nodes/all-faults.long.test.ts',
   'sim/nodes/mutations.long.test.ts',
   'sim/nodes/run.long.test.ts',
   'sim/raft/run.long.test.ts',
@@ -89,12 +91,19 @@ const tests = suites.flatMap((suite) =>
     source: join(suite.source, file),
   })),
 );
-const places = wanted.filter((place) => place !== 'all' && place !== 'rest').map((place) => place.replace(/\/?$/, '/'));
+/** The names for groups of tests. */
+const named = new Map([
+  ['all', () => true],
+  ['rest', ({ isSoon }) => !isSoon],
+  ['computing', ({ name }) => computing.includes(name)],
+  ['processes', ({ name, isSoon }) => !isSoon && !computing.includes(name)],
+]);
+const places = wanted.filter((place) => !named.has(place)).map((place) => place.replace(/\/?$/, '/'));
 const unknown = places.filter((place) => !tests.some(({ name }) => name.startsWith(place)));
 if (unknown.length > 0) {
   const known = suites.map((suite) => suite.name).join(', ');
   console.error(
-    `there are no tests in ${unknown.join(', ')}; give all, rest, a package (${known}), or a folder in one`,
+    `there are no tests in ${unknown.join(', ')}; give ${[...named.keys()].join(', ')}, a package (${known}), or a folder in one`,
   );
   process.exit(2);
 }
@@ -103,11 +112,10 @@ if (gone.length > 0) {
   console.error(`scripts/test.mjs lists tests that do not exist: ${gone.join(', ')}`);
   process.exit(2);
 }
-const chosen = tests.filter(
-  ({ name, isSoon }) =>
-    wanted.includes('all') ||
-    places.some((place) => name.startsWith(place)) ||
-    (isSoon ? wanted.length === 0 : wanted.includes('rest')),
+const chosen = tests.filter((one) =>
+  wanted.length === 0
+    ? one.isSoon
+    : wanted.some((word) => named.get(word)?.(one)) || places.some((place) => one.name.startsWith(place)),
 );
 const missing = chosen.filter(({ file }) => !existsSync(join(root, file)));
 if (missing.length > 0) {

@@ -3,56 +3,11 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { turn } from '@dcache/testing';
-import { applicationEvents } from './applications.js';
-import { countedEvents, lossFaults } from './faults.js';
-import type { DriverRunOptions, DriverRunResult } from './options.js';
+import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
 import { publisherEvents } from './publishers.js';
 import { simulateDriver } from './run.js';
-import { runApart, runsApart } from './runs.test.helper.js';
-
-/** Most runs here are shorter than the default and have more faults, because there are many of them. */
-const short = { durationMs: 15_000, faultEveryMs: 1_000 };
-
-/** Runs seeds that must have no violation. An error contains the command that repeats the run. */
-async function hold(
-  count: number,
-  options: Omit<DriverRunOptions, 'seed'> = {},
-): Promise<DriverRunResult['summary'][]> {
-  const summaries: DriverRunResult['summary'][] = [];
-  const seeds = Array.from({ length: count }, (_, at) => at + 1);
-  for await (const { seed, violation, summary } of runsApart({ seeds, options: { ...short, ...options } })) {
-    const what = `seed ${seed} breaks ${violation?.check}: ${violation?.message}`;
-    assert.equal(
-      violation,
-      undefined,
-      `${what}; replay: npm run sim -- --driver${options.hasPipelines ? ' --pipelines' : ''} --from ${seed} --seeds 1`,
-    );
-    assert.equal(summary.counts.get('not judged'), undefined, `seed ${seed}`);
-    summaries.push(summary);
-  }
-  return summaries;
-}
-
-const sum = (summaries: readonly DriverRunResult['summary'][], name: 'operations' | 'crashes' | 'changes'): number =>
-  summaries.reduce((total, summary) => total + summary[name], 0);
-
-const counted = (summaries: readonly DriverRunResult['summary'][], event: string): number =>
-  summaries.reduce((total, { counts }) => total + (counts.get(event) ?? 0), 0);
-
-test('complete nodes keep all guarantees to their clients under all faults, and every promise settles', async () => {
-  const summaries = await hold(500);
-  assert.ok(sum(summaries, 'operations') > 60 * summaries.length);
-  assert.ok(sum(summaries, 'changes') > 2 * summaries.length);
-  assert.ok(sum(summaries, 'crashes') > summaries.length);
-  assert.ok(summaries.some(({ usesLease }) => usesLease) && summaries.some(({ usesLease }) => !usesLease));
-  assert.ok(summaries.some(({ isDurable }) => isDurable) && summaries.some(({ isDurable }) => !isDurable));
-  const happened = new Set(summaries.flatMap(({ counts }) => [...counts.keys()]));
-  assert.deepEqual(
-    [...countedEvents, ...applicationEvents].filter((name) => !happened.has(name)),
-    [],
-  );
-});
+import { counted, hold, runApart, sum } from './runs.test.helper.js';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
   const summaries = await hold(40, pipelineRuns);

@@ -1,0 +1,20 @@
+/** This takes as long as all of `run.long.test.ts`, so it has its own file, and can use another processor. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { applicationEvents } from './applications.js';
+import { countedEvents } from './faults.js';
+import { hold, sum } from './runs.test.helper.js';
+
+test('complete nodes keep all guarantees to their clients under all faults, and every promise settles', async () => {
+  const summaries = await hold(500);
+  assert.ok(sum(summaries, 'operations') > 60 * summaries.length);
+  assert.ok(sum(summaries, 'changes') > 2 * summaries.length);
+  assert.ok(sum(summaries, 'crashes') > summaries.length);
+  assert.ok(summaries.some(({ usesLease }) => usesLease) && summaries.some(({ usesLease }) => !usesLease));
+  assert.ok(summaries.some(({ isDurable }) => isDurable) && summaries.some(({ isDurable }) => !isDurable));
+  const happened = new Set(summaries.flatMap(({ counts }) => [...counts.keys()]));
+  assert.deepEqual(
+    [...countedEvents, ...applicationEvents].filter((name) => !happened.has(name)),
+    [],
+  );
+});
