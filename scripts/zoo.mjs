@@ -30,7 +30,7 @@ const quick = new Set([
   ...['matches-its-own-end', 'commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'half-commits'],
   ...['follows-an-old-leader', 'counts-old-terms', 'leader-counts-itself-at-once'],
   ...['snapshot-forgets-the-sessions', 'snapshot-forgets-the-keys', 'overtakes-a-failed-write'],
-  ...['message-overtakes-a-write', 'write-overtakes-a-message'],
+  ...['run-without-the-one-before', 'message-overtakes-a-write', 'write-overtakes-a-message'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;

@@ -134,9 +134,9 @@ export const serverBugs = [
   },
   {
     name: 'retries-without-a-session',
-    story: 'a write is sent to the next leader without a session, and applied twice',
+    story: 'a write is sent to the next leader with a new stamp, and applied twice',
     file: 'server/dist/group/router.js',
-    edits: [['begun = this.#sendToLeader(stamped)', 'begun = this.#sendToLeader({ ...stamped, session: undefined })']],
+    edits: [['if (!mayBeApplied)\n            this.#unstamp(write);', 'this.#unstamp(write);']],
   },
   {
     name: 'lost-answer-means-nothing-done',
@@ -163,6 +163,27 @@ export const serverBugs = [
     file: 'redis/dist/connection/dispatch.js',
     simulation: 'pipelines',
     edits: [['isRefused && isWriting', 'false && isWriting']],
+  },
+  {
+    name: 'run-without-the-one-before',
+    story: 'the log applies a run although the one before it on its connection is missing',
+    file: 'state/dist/sessions/session-table.js',
+    simulation: 'pipelines',
+    edits: [['?? outOfOrder)', ')']],
+  },
+  {
+    name: 'run-behind-a-refused-one',
+    story: 'the log applies a run although it has refused the one before it',
+    file: 'state/dist/sessions/session-table.js',
+    simulation: 'pipelines',
+    edits: [['session.replies.get(stamp.after) ??', '(session.replies.get(stamp.after) && {}) ??']],
+  },
+  {
+    name: 'reads-before-its-own-run',
+    story: 'a read whose barrier has begun early does not wait until its node has applied the run before it',
+    file: 'redis/dist/execution/reads.js',
+    simulation: 'pipelines',
+    edits: [['first.early?.order?.stamp', 'undefined']],
   },
   {
     name: 'message-overtakes-a-write',

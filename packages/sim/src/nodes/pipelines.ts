@@ -8,7 +8,7 @@ import { ask } from './cache-node.js';
 import { ClientSocket } from './client-socket.js';
 import type { ExpiryWorld } from './expiry.js';
 import type { Member } from './member.js';
-import { seldomKeys } from './near-client.js';
+import { registers } from './requests.js';
 
 export interface PipelineWorld extends ExpiryWorld {
   leader(): Member | undefined;
@@ -51,8 +51,8 @@ export class Pipelines {
       random: scheduler.random,
       now: this.#now,
       travelTime: 0,
-      // The fault `comeback` holds back the writes of `union`.
-      slowWrite: () => (scheduler.chance(0.7) ? ['SET', scheduler.pick(seldomKeys), 'x'] : ['DEL', 'union']),
+      // Near caches with leases have the registers, and PERSIST does not change them. The fault `comeback` holds back the writes of `union`.
+      slowWrite: () => (scheduler.chance(0.7) ? ['PERSIST', scheduler.pick(registers)] : ['DEL', 'union']),
     });
     const before = renewals();
     const judge = (): void => {
