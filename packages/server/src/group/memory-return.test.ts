@@ -45,3 +45,13 @@ test('a thread collects garbage after it has dropped many segments', () => {
   for (let i = 0; i < 100; i++) memory.dropped(i * mebibyte);
   assert.equal(collections, 3);
 });
+
+test('a log that has shrunk starts no collection while it gets entries', () => {
+  let collections = 0;
+  const memory = new MemoryReturn(() => collections++);
+  memory.look(0, 64 * mebibyte);
+  for (let i = 0; i < 1_000; i++) memory.look(0, mebibyte + i);
+  assert.equal(collections, 0);
+  for (let i = 0; i < 2; i++) memory.look(0, mebibyte);
+  assert.equal(collections, 1);
+});

@@ -15,6 +15,9 @@ export class MemoryReturn {
   /** The maximum size of the store since the last collection. */
   #maxBytes = 0;
   #lastBytes = 0;
+  /** The same for the log. */
+  #maxLogBytes = 0;
+  #lastLogBytes = 0;
   /** The number of looks since the store has become smaller. */
   #looks = Number.POSITIVE_INFINITY;
   #droppedBytes = 0;
@@ -29,13 +32,17 @@ export class MemoryReturn {
    */
   look(allocatedBytes: number, logBytes = 0): boolean {
     const isSteady = allocatedBytes === this.#lastBytes;
-    const bytes = allocatedBytes + logBytes;
+    // A log also shrinks when its entries become smaller. That is no reason to stop a node that has writes.
+    const logDecrease = logBytes === this.#lastLogBytes ? this.#maxLogBytes - logBytes : 0;
     this.#lastBytes = allocatedBytes;
-    this.#maxBytes = Math.max(this.#maxBytes, bytes);
-    if (isSteady && this.#maxBytes - bytes >= minBytes) {
-      this.#maxBytes = bytes;
+    this.#lastLogBytes = logBytes;
+    if (isSteady && Math.max(0, this.#maxBytes - allocatedBytes) + Math.max(0, logDecrease) >= minBytes) {
+      this.#maxBytes = 0;
+      this.#maxLogBytes = 0;
       this.#looks = 0;
     }
+    this.#maxBytes = Math.max(this.#maxBytes, allocatedBytes);
+    this.#maxLogBytes = Math.max(this.#maxLogBytes, logBytes);
     if (collectingLooks.includes(this.#looks++)) this.#collect();
     return !isSteady;
   }
