@@ -1,6 +1,7 @@
 import { systemClock } from '@dcache/base';
 import type { Logger as PinoLogger } from 'pino';
 import type { EngineServer } from './engine/engine-server.js';
+import { tuneGarbageCollector } from './garbage-collector.js';
 import { logFatal } from './observe/fatal-log.js';
 import { LogOutput } from './observe/log-output.js';
 import { standardError } from './observe/log-target.js';
@@ -59,6 +60,7 @@ export async function main(args: readonly string[]): Promise<number | undefined>
     endBySignal(server, logger);
     process.on('SIGHUP', () => server.reload());
     await server.start();
+    tuneGarbageCollector();
     if (isForPeople && logger.isLevelEnabled('info'))
       output.write(startMessage(options, server.rpcAddr, version, server.status().cluster, server.redisPorts));
   } catch (error) {
