@@ -10,7 +10,7 @@ import {
   RespTooLargeError,
 } from '@dcache/protocol/commands';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from '../command/command.js';
-import { type Moment, momentOf, Step, type StepOwner } from '../execution/step.js';
+import { Moment, Step, type StepOwner } from '../execution/step.js';
 import { StepQueue } from '../execution/step-queue.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { isUnavailable, toError } from '../syntax/errors.js';
@@ -53,6 +53,8 @@ export class RespConnection implements QuickConnection {
   #failed: FailedPipeline | undefined;
   /** Set while commands are admitted. */
   #moment: Moment | undefined;
+  /** The time at which the steps of the current part have ended, or 0. Those of an engine end one by one. */
+  #endMs = 0;
   #receivedBytes = 0;
   #givesWay = false;
   #hasHeard = false;
@@ -102,7 +104,7 @@ export class RespConnection implements QuickConnection {
     this.#owner = {
       client: this.client,
       openRoom: () => this.#memory.openRoom(),
-      moment: () => this.#moment ?? momentOf(server),
+      moment: () => this.#moment ?? new Moment(server),
       ended: (step) => this.#ended(step),
     };
     this.#quick = new QuickGets(this);
@@ -225,6 +227,7 @@ export class RespConnection implements QuickConnection {
   readonly #pump = (): void => {
     const steps = this.#steps;
     this.#quick.release();
+    this.#endMs = 0;
     while ((!steps.isRunning || steps.mayOverlap) && !this.#running) {
       if (steps.hasFailed) this.failPipeline();
       steps.hasFailed = false;
@@ -233,6 +236,7 @@ export class RespConnection implements QuickConnection {
       if (!next || this.#running) break;
       if (this.#isGone && !steps.isRunning && isTooLate(next.asked, this.#goneMs, this.client)) this.#dropSteps();
       else if (!this.#isReading() || !steps.runPart()) break;
+      this.#endMs = 0;
     }
     if (this.#isHeard || this.#isEnding) this.client.waiting?.leave(this.#isEnding ? 'closing' : 'end-of-input');
     if (this.#isGone) {
@@ -253,8 +257,10 @@ export class RespConnection implements QuickConnection {
   /** Admits the commands that have arrived, until one of them must wait for the others. */
   #admit(): void {
     try {
-      while (!this.#isEnding && !this.#running && this.#steps.hasRoom && this.#makesRoom()) {
-        const args = this.#next ?? this.#read();
+      while (!this.#isEnding && !this.#running) {
+        const hasInput = this.#next !== undefined || this.#reader.heldBytes > 0;
+        if (hasInput && !(this.#steps.hasRoom && this.#makesRoom())) return;
+        const args = hasInput ? (this.#next ?? this.#read()) : undefined;
         if (!args) {
           // A command that waits must first learn that the input has ended.
           this.#isEnding = (this.#isHeard || this.#isGone) && !this.#steps.first;
@@ -342,7 +348,7 @@ export class RespConnection implements QuickConnection {
     if (command?.kind === 'session') this.#replies.write();
     server.commands++;
     client.lastCommand = asked ? fullName(asked, args) : '';
-    if (!this.#moment || !this.#steps.first) this.#moment = momentOf(server);
+    if (!this.#moment || !this.#steps.first) this.#moment = new Moment(server);
     client.lastMs = this.#moment.monotonicMs;
     const opened = this.#replies.open();
     const slot = this.#run(asked, command, args, opened);
@@ -396,9 +402,11 @@ export class RespConnection implements QuickConnection {
     return slot;
   }
 
-  #ended({ asked, args, startMs, reply, error }: Step): void {
+  #ended({ asked, args, kind, startMs, reply, error }: Step): void {
+    if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
+    const endMs = this.#endMs;
     // The time in which a client has waited for data says nothing about the server.
-    this.client.server.accounting.done(asked, args, asked.canWait ? performance.now() : startMs, error);
+    this.client.server.accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs);
     // The commands behind a wait without a reply do not run.
     if (reply === noReply) this.#end();
   }

@@ -4,7 +4,7 @@ import { isOfOneWrite, isUnavailable } from '../syntax/errors.js';
 import { type JobHints, runJob } from './job-run.js';
 import { endWith, readAlone, readTogether } from './reads.js';
 import { maxRunBytes, RunPlan } from './run-plan.js';
-import { classify, momentOf, Step, type StepOwner } from './step.js';
+import { classify, Moment, Step, type StepOwner } from './step.js';
 import { waitFor } from './waits.js';
 import { WriteRun, writeAlone } from './write-run.js';
 
@@ -297,7 +297,7 @@ export function runStep(
 ): Promise<RespReply> {
   return new Promise((resolve, reject) => {
     const ended = ({ reply, error }: Step): void => (error === undefined ? resolve(reply) : reject(error));
-    const step = make({ client, openRoom: client.openRoom, moment: () => momentOf(client.server), ended });
+    const step = make({ client, openRoom: client.openRoom, moment: () => new Moment(client.server), ended });
     if (!(step instanceof Step)) return resolve(step);
     if (step.isDone) return;
     const queue: StepQueue = new StepQueue(() => queue.next && queue.runPart());

@@ -17,17 +17,28 @@ import { isShareable } from './single-write.js';
 export const maxAtOnce = 10_000;
 
 /** The readings of the clocks. They take as long as a simple command, so the commands that arrive together share them. */
-export interface Moment {
+export class Moment {
   /** Of `performance.now()`. */
-  readonly startMs: number;
+  readonly startMs: number = performance.now();
   /** Of the node's clock. */
   readonly monotonicMs: number;
-  /** Log time. */
-  readonly nowMs: number;
-}
+  readonly #server: RespServer;
+  #nowMs: number | undefined;
 
-export function momentOf({ clock, data }: RespServer): Moment {
-  return { startMs: performance.now(), monotonicMs: clock.monotonicMs(), nowMs: data.nowMs() };
+  constructor(server: RespServer) {
+    this.#server = server;
+    this.monotonicMs = server.clock.monotonicMs();
+  }
+
+  /** Log time. Most commands do not need it. */
+  get nowMs(): number {
+    this.#nowMs ??= this.#server.data.nowMs();
+    return this.#nowMs;
+  }
+
+  get maxValueBytes(): number {
+    return this.#server.limits.maxValueBytes;
+  }
 }
 
 /** The connection of a step. */
@@ -126,9 +137,8 @@ export function classify(step: Step): Step {
   }
   // A command that removes more than 99 items may need steps for its reply.
   if (args.length > maxAtOnce || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
-  const { limits } = owner.client.server;
   // The node checks the write with its run. If one is invalid, they run one by one.
-  const write = command.toCommand(args, { nowMs: owner.moment().nowMs, maxValueBytes: limits.maxValueBytes }, database);
+  const write = command.toCommand(args, owner.moment(), database);
   step.write = write;
   if (!write) step.end(command.toReply(undefined, args));
   else if (isShareable(write)) step.kind = 'write';

@@ -15,11 +15,12 @@ export interface Metrics {
   misses: number;
   of(protocol: string, verb: string): Series;
   nextId(): number | undefined;
-  /** A request that began at `startMs` of `performance.now()` has ended. */
+  /** A request that began at `startMs` of `performance.now()` has ended, by default now. */
   done(
     series: Series,
     startMs: number,
     about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined },
+    endMs?: number,
   ): void;
   doneTogether(series: Series, startMs: number, count: number, key: Uint8Array): void;
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void;

@@ -186,6 +186,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom',
     summary: 'Sets the value of a key.',
     toCommand: (args, entries) => {
+      if (args.length === 3) return setCommand(args[1]!, args[2]!);
       const { expiry, condition, wantsOld } = setOptions('set', args, 3, entries.nowMs);
       const [, key, value] = args;
       if (!wantsOld) return setCommand(key!, value!, expiry, condition);

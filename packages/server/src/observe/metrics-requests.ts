@@ -136,8 +136,8 @@ export class RequestMetrics {
    * Call it when a request has been answered. `startMs` is from `performance.now()`. `about` is for the debug log, the
    * slow log and tracing.
    */
-  done(series: RequestSeries, startMs: number, about: RequestDetails = {}): void {
-    const ms = performance.now() - startMs;
+  done(series: RequestSeries, startMs: number, about: RequestDetails = {}, doneMs: number = performance.now()): void {
+    const ms = doneMs - startMs;
     const { error } = about;
     series.observe(ms / 1_000);
     if (this.frequencies.isOn && !error) this.#countKey(series, about.key);
