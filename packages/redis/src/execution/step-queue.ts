@@ -199,10 +199,12 @@ export class StepQueue {
 
   #write(count: number): true {
     const part = this.#take(count);
-    const order = this.isShared ? { after: this.#order?.stamp, stamp: undefined } : undefined;
-    if (order && !order.after) this.#movedMs = part[0]!.owner.client.server.clock.monotonicMs();
+    const { server, tracking } = part[0]!.owner.client;
+    // With NOLOOP, invalidations wait for a moment in which the client has no write on its way.
+    this.mayOverlap = this.isShared && !tracking?.isNoLoop;
+    const order = this.mayOverlap ? { after: this.#order?.stamp, stamp: undefined } : undefined;
+    if (order && !order.after) this.#movedMs = server.clock.monotonicMs();
     this.#order = order;
-    this.mayOverlap = this.isShared;
     new WriteRun(part, order, this.#written).start();
     return true;
   }

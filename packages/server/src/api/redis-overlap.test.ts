@@ -150,3 +150,11 @@ test('a write waits for the reads before it', async () => {
   while ((await one.answer()) > 0);
   assert.deepEqual(one.codes(), [':1', ':1', '+OK']);
 });
+
+test('the runs of a client with NOLOOP do not overlap, because its invalidations wait until it has no write on its way', async () => {
+  const one = await shared();
+  await one.each('CLIENT TRACKING ON NOLOOP', 'SET a x', 'SET a y');
+  assert.deepEqual(one.runs(), ['x']);
+  await one.answer();
+  assert.deepEqual(one.runs(), ['x', 'y']);
+});
