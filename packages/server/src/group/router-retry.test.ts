@@ -210,3 +210,35 @@ test('a read with an early barrier gets another one only if this node lacks the 
   await router.reader.look({ barrier, after: order.stamp }, () => {});
   assert.equal(log.barriers.length, 2);
 });
+
+for (const [role, leader, clients] of [
+  ['the leader', self, 5_000],
+  ['a follower', 2, 3_000],
+] as const)
+  test(`writes that follow each other leave room in the session of ${role} for thousands of clients`, async () => {
+    const { log, router } = await following();
+    await log.append(encodeLogEntry({ stampMs: 1, commands: [{ type: CommandType.raise, level: latestLevel }] }));
+    log.lead(leader);
+    const firsts = Array.from({ length: clients }, () => {
+      const first = ordered(router, set('a', '1'));
+      for (let i = 0, last = first; i < 3 && last.order.stamp; i++) last = ordered(router, set('a', '2'), last);
+      return first;
+    });
+    await turns();
+    assert.ok(firsts[0]!.order.stamp);
+    assert.equal(firsts.find(({ error }) => error)?.error, undefined);
+  });
+
+test('a write that could be named tells its new stamp, also on a node that has become crowded', async () => {
+  const { log, clock, router, leader } = await following();
+  await log.append(encodeLogEntry({ stampMs: 1, commands: [{ type: CommandType.raise, level: latestLevel }] }));
+  leader.script.push('refuse', 'drop');
+  const { order } = ordered(router, set('a', '1'));
+  const { stamp } = order;
+  await turns();
+  for (let i = 0; i < 1_000; i++) void router.write(set('b', '1'));
+  await turns();
+  clock.pass(20);
+  await turns();
+  assert.ok(order.stamp!.sequence > stamp!.sequence, 'a read behind it waits for this stamp');
+});

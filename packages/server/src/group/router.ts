@@ -39,6 +39,8 @@ export interface RouterOptions extends ReplicaView {
 
 /** The approximate memory of a pending write in addition to its key and value. */
 const writeOverheadBytes = 1_024;
+/** With more pending writes, none may be followed by another of its client. The session of a node has room for only 4,000. */
+const maxFollowedWrites = 500;
 
 /**
  * Decides which node handles a request. The leader proposes writes, and a follower forwards them. For a read, this node
@@ -55,6 +57,7 @@ export class Router implements CommandHandler {
   readonly #maxInFlightBytes: number;
   readonly #observers: WriteObservers;
   #inFlightBytes = 0;
+  #inFlightWrites = 0;
 
   constructor(parts: RouterOptions) {
     this.#parts = parts;
@@ -83,6 +86,7 @@ export class Router implements CommandHandler {
     const bytes = commandBytes(command);
     const isFirst = this.#inFlightBytes === 0;
     this.#inFlightBytes += bytes + writeOverheadBytes;
+    this.#inFlightWrites++;
     const write = new PendingWrite(command, bytes, receiver, options, this.#parts.clock.monotonicMs(), this.#tried);
     // A write above the limit is accepted if no others are pending. Otherwise it would never be.
     if (isFirst || this.#inFlightBytes <= this.#maxInFlightBytes) return this.#attempt(write);
@@ -99,7 +103,7 @@ export class Router implements CommandHandler {
     const { command, receiver } = write;
     const leader = log.leader();
     if (leader === 0) return this.#retry(write);
-    const needsStamp = leader !== log.id || receiver.observe || receiver.order;
+    const needsStamp = leader !== log.id || receiver.observe || receiver.order?.after || this.#mayBeFollowed(receiver);
     if (!needsStamp || write.session || !takesSession(command) || command.session) return this.#send(leader, write);
     const stamp = this.#session.next(receiver.order?.after);
     if (stamp) return this.#send(leader, this.#stamped(write, stamp));
@@ -130,8 +134,15 @@ export class Router implements CommandHandler {
     const { observe, order } = write.receiver;
     write.session = stamp;
     if (observe) this.#observers.add(stamp, observe);
-    if (order && this.#parts.stateMachine.level >= atomicLevel) order.stamp = stamp;
+    if (order && this.#mayBeFollowed(write.receiver)) order.stamp = stamp;
     return write;
+  }
+
+  /** Whether the client of a write learns its stamp. If it knows an earlier one, its reads need the new one. */
+  #mayBeFollowed({ order }: WriteReceiver): boolean {
+    if (!order) return false;
+    if (order.stamp) return true;
+    return this.#inFlightWrites <= maxFollowedWrites && this.#parts.stateMachine.level >= atomicLevel;
   }
 
   /** The write will not be sent with its stamp again. */
@@ -186,6 +197,7 @@ export class Router implements CommandHandler {
 
   #settle(write: PendingWrite, reply: Reply | undefined, error?: unknown): void {
     this.#inFlightBytes -= write.bytes + writeOverheadBytes;
+    this.#inFlightWrites--;
     this.#unstamp(write);
     if (reply) write.receiver.resolve(reply);
     else write.receiver.reject(error);
