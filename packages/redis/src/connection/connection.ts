@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { endWith, SocketWriter } from '@dcache/base';
 import {
   noReply,
+  queued,
   RespError,
   RespProtocolError,
   type RespReply,
@@ -396,7 +397,8 @@ export class RespConnection implements QuickConnection {
       if (!reply.isDone) this.#steps.add(reply);
       return reply;
     }
-    if (command && !(reply instanceof RespError)) accounting.done(command, args, startMs);
+    // Adding a command to a transaction takes less time than reading the clock.
+    if (command && !(reply instanceof RespError)) accounting.done(command, args, startMs, undefined, reply === queued ? startMs : undefined);
     slot.reply = reply;
     slot.isDone = true;
     return slot;
