@@ -398,7 +398,8 @@ export class RespConnection implements QuickConnection {
       return reply;
     }
     // Adding a command to a transaction takes less time than reading the clock.
-    if (command && !(reply instanceof RespError)) accounting.done(command, args, startMs, undefined, reply === queued ? startMs : undefined);
+    if (command && !(reply instanceof RespError))
+      accounting.done(command, args, startMs, undefined, reply === queued ? startMs : undefined);
     slot.reply = reply;
     slot.isDone = true;
     return slot;

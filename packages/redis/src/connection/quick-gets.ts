@@ -20,8 +20,9 @@ export interface QuickConnection {
 /** GET on a connection on which nothing else is pending. It needs neither the queue of replies nor objects for its arguments. */
 export class QuickGets {
   readonly #connection: QuickConnection;
-  /** Bytes that begin with a GET, and wait for the read barrier. */
-  #held: Uint8Array | undefined;
+  /** Chunks that begin with a GET, in their order, and their size. Each waits for a read barrier that began after its arrival. */
+  readonly #held: Uint8Array[] = [];
+  #heldBytes = 0;
 
   constructor(connection: QuickConnection) {
     this.#connection = connection;
@@ -29,14 +30,14 @@ export class QuickGets {
 
   /** Whether a GET waits for the read barrier. */
   get isReading(): boolean {
-    return this.#held !== undefined;
+    return this.#heldBytes > 0;
   }
 
   /** Runs the GETs at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
   run(chunk: Uint8Array): number {
-    if (!this.isReading && beginsWithGet(chunk) && this.#isAllowed()) return this.#runGets(chunk);
-    this.release();
-    return 0;
+    const at = beginsWithGet(chunk) && this.#isAllowed() ? this.#runGets(chunk) : 0;
+    if (at === 0) this.release();
+    return at;
   }
 
   #isAllowed(): boolean {
@@ -46,21 +47,28 @@ export class QuickGets {
 
   /** Moves what waits here to the general path. Call it before anything else is added to the queue. */
   release(): void {
-    if (this.#held) this.#connection.giveBack(this.#held);
-    this.#held = undefined;
+    while (this.isReading) this.#connection.giveBack(this.#shift());
+  }
+
+  #shift(): Uint8Array {
+    const chunk = this.#held.shift()!;
+    this.#heldBytes -= chunk.length;
+    return chunk;
   }
 
   #runGets(chunk: Uint8Array): number {
     const { client } = this.#connection;
     if (!client.server.hasCache) return 0;
     const views = client.server.cache.views();
-    if (!(views instanceof Promise)) return views ? this.#answerGets(chunk, views, performance.now()) : 0;
+    if (!(views instanceof Promise))
+      return views && !this.isReading ? this.#answerGets(chunk, views, performance.now()) : 0;
     // The general path counts the memory of more bytes, and reports a failure of the barrier.
-    if (chunk.length > maxAheadBytes) {
+    if (this.#heldBytes + chunk.length > maxAheadBytes) {
       views.catch(() => {});
       return 0;
     }
-    this.#held = chunk;
+    this.#held.push(chunk);
+    this.#heldBytes += chunk.length;
     const startMs = performance.now();
     const end = (find?: FindView): void =>
       client.server.guard.run(
@@ -73,12 +81,17 @@ export class QuickGets {
     return chunk.length;
   }
 
-  #answerHeld(chunk: Uint8Array, find: FindView | undefined, startMs: number): void {
-    if (this.#held !== chunk) return;
-    this.#held = undefined;
+  /** The barrier of `last` also covers the chunks before it. */
+  #answerHeld(last: Uint8Array, find: FindView | undefined, startMs: number): void {
     const { cache } = this.#connection.client.server;
-    const at = find && this.#isAllowed() ? this.#answerGets(chunk, untilDue(find, cache), startMs) : 0;
-    if (at < chunk.length) this.#connection.giveBack(chunk.subarray(at));
+    for (let count = this.#held.indexOf(last) + 1; count > 0; count--) {
+      const chunk = this.#shift();
+      const at = find && this.#isAllowed() ? this.#answerGets(chunk, untilDue(find, cache), startMs) : 0;
+      if (at === chunk.length) continue;
+      // The next chunk may even begin in the middle of a command.
+      this.#connection.giveBack(chunk.subarray(at));
+      return this.release();
+    }
   }
 
   #answerGets(chunk: Uint8Array, find: FindView, startMs: number): number {

@@ -368,8 +368,34 @@ function visitWithBarrier() {
     await turn(10);
     while ((await one.answer()) > 0);
   };
-  return { one, end };
+  const pass = async (at: number): Promise<void> => {
+    barriers[at]!.pass();
+    await turn(10);
+  };
+  return { one, end, pass };
 }
+
+test('GETs that arrive one after the other each wait for their own barrier, or a later one', async () => {
+  const { one, pass } = visitWithBarrier();
+  for (const key of 'abcd') await one.tell(getCommand(key));
+  const said = (): string => one.said.replace(/\$1|\r\n/g, '');
+  await pass(0);
+  assert.equal(said(), 'a');
+  await pass(2);
+  await pass(1);
+  assert.equal(said(), 'abc');
+  await pass(3);
+  assert.deepEqual([said(), one.connection.isPlainAndIdle], ['abcd', true]);
+});
+
+test('a value that looks like a GET is not taken for one while GETs wait', async () => {
+  const { one, end } = visitWithBarrier();
+  const value = getCommand('b');
+  await one.tell(`${getCommand('a')}*2\r\n$4\r\nECHO\r\n$${value.length}\r\n`);
+  await one.tell(`${value}\r\n`);
+  await end('pass');
+  assert.equal(one.said, `$1\r\na\r\n$${value.length}\r\n${value}\r\n`);
+});
 
 test('linearizable GETs are answered together behind one barrier', async () => {
   const { one, end } = visitWithBarrier();
