@@ -11,7 +11,7 @@ import { WriteRun, writeAlone } from './write-run.js';
 /** Maximum number of steps that wait or run. */
 const maxSteps = 256;
 /** Maximum number of runs on their way. More of them would be smaller, and each can cost a round of Raft. */
-const maxRuns = 4;
+const maxRuns = 16;
 /** No run follows others that have had no reply for this time, in milliseconds. If they fail, their errors wait for it. */
 const maxSilentMs = 250;
 const noSteps: readonly Step[] = [];

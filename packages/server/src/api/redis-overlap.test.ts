@@ -38,13 +38,13 @@ test('a run names the one before it, and the replies keep their order', async ()
   assert.equal(one.runs().at(-1), 'last');
 });
 
-test('with four runs on their way, further writes wait for the first one, and share a run', async () => {
+test('with 16 runs on their way, further writes wait for the first one, and share a run', async () => {
   const one = await shared();
-  await one.each(...['1', '2', '3', '4', '5', '6'].map((value) => `SET a ${value}`));
-  assert.equal(one.runs().length, 4);
+  await one.each(...Array.from({ length: 18 }, (_, at) => `SET a ${at + 1}`));
+  assert.equal(one.runs().length, 16);
   await one.answer(0, 1);
   assert.deepEqual(one.codes(), ['+OK']);
-  assert.equal(one.runs().at(-1), '5+6 after 6');
+  assert.equal(one.runs().at(-1), '17+18 after 18');
 });
 
 test('no run follows one that has had no reply for long', async () => {
