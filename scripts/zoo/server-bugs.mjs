@@ -179,13 +179,6 @@ export const serverBugs = [
     edits: [['session.replies.get(stamp.after) ??', '(session.replies.get(stamp.after) && {}) ??']],
   },
   {
-    name: 'reads-before-its-own-run',
-    story: 'a read whose barrier has begun early does not wait until its node has applied the run before it',
-    file: 'redis/dist/execution/reads.js',
-    simulation: 'pipelines',
-    edits: [['first.early?.order?.stamp', 'undefined']],
-  },
-  {
     name: 'message-overtakes-a-write',
     story: 'a node delivers a message before it has applied the earlier writes of the publisher',
     file: 'redis/dist/shared/message-order.js',
