@@ -16,6 +16,8 @@ async function shared(clock = new HandClock()) {
   await one.tell('SET a second\r\n');
   assert.deepEqual(one.written, ['first'], 'the first run has no stamp, so nothing can follow it');
   while ((await one.answer()) > 0);
+  // A new connection expects large replies, and so admits few commands.
+  await one.tell('PING\r\n'.repeat(50));
   const before = one.said.length;
   return Object.assign(one, {
     each: async (...commands: string[]) => {
