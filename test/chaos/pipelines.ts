@@ -31,7 +31,7 @@ export class Pipelines {
   #names = 0;
   #isStopped = false;
 
-  /** `nearKey` returns a key without a TTL that a near cache may have. */
+  /** `nearKey` returns a key that a near cache may have. */
   constructor(machines: readonly Machine[], random: Random, nearKey: () => string) {
     this.#machines = machines;
     this.#random = random;
@@ -69,7 +69,8 @@ export class Pipelines {
         random: this.#random,
         now,
         travelTime: travelMs,
-        slowWrite: () => ['PERSIST', this.#nearKey()],
+        // The TTL is longer, so the key keeps its revision.
+        slowWrite: () => ['EXPIRE', this.#nearKey(), '1', 'GT'],
       });
       const sinceMs = now();
       const asides: Promise<unknown>[] = [];

@@ -54,9 +54,12 @@ async function compare(
   if (!(await subscriber.send('SUBSCRIBE', key)).startsWith('*')) return undefined;
   const sinceMs = performance.now();
   let isOver = false;
-  void publisher.pipeline(announcements(key, key, rounds, random).flat()).then(() => {
+  const commands = announcements(key, key, rounds, random).flat();
+  const replies = publisher.pipeline(commands).finally(() => {
     isOver = true;
   });
+  const story = async (): Promise<string> =>
+    (await replies).map((reply, at) => `\n  ${commands[at]![0]}: ${reply.trim().replaceAll('\r\n', ' ')}`).join('');
   const heard = new Set<number>();
   let [isPrompt, lastValue, changedMs] = [true, 0, sinceMs];
   for (let isLast = false; !isLast; ) {
@@ -72,7 +75,7 @@ async function compare(
       heard.add(Number(number));
     }
     if (value === undefined) return undefined;
-    if (value < newest) return `gets message ${newest}, and then reads ${value} at the level ${level}`;
+    if (value < newest) return `gets message ${newest}, and then reads ${value} at the level ${level}${await story()}`;
     if (newest > 0) onCheck('write');
     const nowMs = performance.now();
     isPrompt &&= nowMs - changedMs < promptMs && calmMs() > nowMs - sinceMs + 3 * promptMs;
