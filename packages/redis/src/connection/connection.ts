@@ -22,7 +22,7 @@ import { dispatch, mayFollow } from './dispatch.js';
 import { FailedPipeline } from './failed-pipeline.js';
 import { isPlain, type QuickConnection, QuickGets } from './quick-gets.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
-import { isPaused, isTooLate, nextReplies, outlives } from './run-rules.js';
+import { isPaused, isRefusedAtStart, isTooLate, nextReplies, outlives } from './run-rules.js';
 import { commands } from './table.js';
 import { isOnlyQueued } from './transactions.js';
 import { maxAheadBytes } from './unread-replies.js';
@@ -378,6 +378,7 @@ export class RespConnection implements QuickConnection {
           : dispatch(asked, args, this.#owner, isRefused);
     } catch (error) {
       accounting.refused(error);
+      if (command && isRefusedAtStart(command, args, this.client)) this.failPipeline();
       reply = toError(error);
     }
     if (reply instanceof Promise) {

@@ -40,6 +40,11 @@ export function isWriting(command: RespCommand, args: Arguments, { server, trans
   return isWrite(command, args) || (command.kind === 'session' && rightOf(command, args) === 'write');
 }
 
+/** Whether a command is a write that gets `LOADING`. The node may be ready for the next one, and needs no data for a message. */
+export function isRefusedAtStart(command: RespCommand, args: Arguments, client: RespClient): boolean {
+  return client.server.isLoading && command.kind !== 'session' && isWriting(command, args, client);
+}
+
 /** CLIENT REPLY SKIP applies to the next command. */
 export function nextReplies(client: RespClient): void {
   if (client.replies === 'skip') client.replies = 'on';

@@ -108,6 +108,14 @@ test('after a write has failed without a cluster, no write of its pipeline overt
   assert.deepEqual(one.written, ['x', 'again'], 'the client knows of the failure now');
 });
 
+test('while the node starts, no message overtakes a write that is refused', async () => {
+  const one = visit();
+  Object.defineProperty(one.connection.client.server, 'isLoading', { value: true });
+  await one.tell('PUBLISH c m\r\nSET a x\r\nPUBLISH c m\r\nGET a\r\n');
+  await one.tell('PUBLISH c m\r\n');
+  assert.deepEqual(one.said.match(/^\S+/gm), [':0', '-LOADING', '-CLUSTERDOWN', '-LOADING', ':0']);
+});
+
 test('without a leader, a pipeline waits once, and then the rest of it fails', async () => {
   for (const round of ['SET a x|STRLEN a|PING', 'STRLEN a|PING|SET a x', 'STRLEN a', 'WATCH a|STRLEN a']) {
     const one = visit();
