@@ -2,8 +2,7 @@ import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { formatAddress } from '@dcache/base';
 import { listenAddresses } from '@dcache/serf';
-import type { ResolvedOptions } from './settings/options.js';
-import { type OwnPort, ownPorts, type PortSettings } from './settings/options.js';
+import { type OwnPort, ownPorts, type PortSettings, type ResolvedOptions } from './settings/options.js';
 
 /**
  * The error for a start that failed with `address-in-use`. It names all ports of the node that other processes use, so

@@ -6,8 +6,7 @@ import type { JobLink, RespApi, RespCache, RespData, RespEngine, RespRelay } fro
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
-import type { PortStats } from '../observe/port-stats.js';
-import { sumOfPorts } from '../observe/port-stats.js';
+import { type PortStats, sumOfPorts } from '../observe/port-stats.js';
 import { RequestHistory } from '../observe/request-history.js';
 import type { Peers } from '../peers/peers.js';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.js';

@@ -1,5 +1,4 @@
-import type { Clock, Logger } from '@dcache/base';
-import { type Address, parseAddress } from '@dcache/base';
+import { type Address, type Clock, type Logger, parseAddress } from '@dcache/base';
 import type { LocalNode } from '../members/local-node.js';
 import { Peers } from '../peers/peers.js';
 import type { InputGuard } from '../security/input-guard.js';

@@ -22,7 +22,7 @@ export class DemandPort extends IoThreads {
   #demand: Demand = noDemand;
   /** The threads at the places below this number get new connections. They are wanted, and have started. */
   #serving = 0;
-  /** MuxStats the new connections, which go to the threads in turn. */
+  /** Counts the new connections, which go to the threads in turn. */
   #turn = 0;
   /** The places that have got a connection since the last decision. It may have ended already. */
   readonly #given = new Set<number>();

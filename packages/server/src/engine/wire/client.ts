@@ -7,8 +7,7 @@ import type { Lane } from './lane.js';
 import { EngineNode } from './node.js';
 import { type EngineArguments, EngineError, EngineLostError, type EngineReply } from './reply.js';
 import { type Primary, redirected, type Topology, textOf, topologyFrom } from './topology.js';
-import type { EngineWait } from './waiting-lane.js';
-import { runWaiting } from './waiting-lane.js';
+import { type EngineWait, runWaiting } from './waiting-lane.js';
 import { type EngineWatch, transactIfUnchanged } from './watched.js';
 
 export interface EngineClientOptions {
