@@ -213,7 +213,7 @@ try {
       const results = servers.map(() => []);
       for (const server of servers)
         for (let left = warmWindows; left > 0; left--)
-          await measure(server, name, pipelines, depth, maxWarmSeconds, warmCommands * Math.min(depth, 2));
+          await measure(server, name, pipelines, depth, maxWarmSeconds, warmCommands * Math.min(depth, 4));
       for (let round = 0; round < rounds; round++)
         for (const [at, server] of servers.entries())
           results[at].push(await measure(server, name, pipelines, depth, seconds));
