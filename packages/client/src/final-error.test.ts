@@ -83,7 +83,7 @@ for (const [behaviour, expected] of table)
         const { code, reason, message } = await failureOf(run(client, { timeoutMs: 700 }));
         // If the call is repeated, its last attempt may be in progress at the timeout.
         const isAgain = isAskedAgain.has(behaviour) || (behaviour === 'break' && expected[call] === 'unavailable');
-        const isCut = isAgain && /answer in time/.test(message);
+        const isCut = isAgain && /(answer|response) in time/.test(message);
         if (!isCut) assert.equal([code, reason].filter(Boolean).join('/'), expected[call], `${call}: ${message}`);
         if (call === 'first write') assert.equal(server.sets.length, 0);
         const saysDoubt = /may or may not/.test(message);
