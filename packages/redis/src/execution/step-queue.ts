@@ -153,7 +153,7 @@ export class StepQueue {
     const reads = leading(steps, 'read');
     if (reads === steps.length) {
       const barrier = steps.at(-1)!.early ? undefined : server.cache.beginBarrier?.();
-      // A run can take the reads, and then nobody waits for the barrier.
+      // If a run takes the reads, the barrier is not used. Its failure must not be an unhandled rejection.
       barrier?.catch(ignore);
       const early = barrier && { barrier, order };
       if (early) for (const step of steps) step.early ??= early;

@@ -83,7 +83,7 @@ function faultOfSequences({ found }: OrderedRequest, needed: Needed): string | u
   for (const [key, numbers] of found)
     for (const [at, number] of numbers.entries()) {
       const write = writes.find((one) => one.number === number && one.places.includes(key));
-      if (!write) return `finds write ${number} in ${key}, which nobody has sent`;
+      if (!write) return `finds write ${number} in ${key}, which no client has sent`;
       if (numbers.includes(number, at + 1)) return `finds write ${number} twice in ${key}`;
       const overtaken = needed.get(write)!.find((one) => numbers.includes(one.number, at + 1));
       if (overtaken) return `finds write ${number} before write ${overtaken.number} in ${key}`;
