@@ -92,7 +92,9 @@ class Deployment {
       const result = await check();
       if (result) return result;
     }
-    assert.fail(`not in time: ${what}\n${this.log}`);
+    // Only the end of the output is shown, so it gets no stacks and no repeated lines.
+    const lines = new Set(this.log.split('\n').filter((line) => !/^(\s|\})/.test(line)));
+    assert.fail(`${[...lines].join('\n')}\nnot in time: ${what}`);
   }
 
   /** The number of instances that grant this lock. */

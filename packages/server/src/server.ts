@@ -197,6 +197,22 @@ export class Server implements CommandHandler {
     return this.stop();
   }
 
+  /**
+   * As `leave` if a majority of the other voters responds, otherwise as `stop`. For a node with a disk that may or may not
+   * return: without its vote, the cluster could not serve, and so could not add it again.
+   */
+  async leaveUnlessNeeded(): Promise<void> {
+    const group = this.#group;
+    const missing = group.isMember && this.#localNode.log?.isDurable ? await group.rollCall.missingVoters() : [];
+    if (missing.length === 0) return this.leave();
+    const names = missing.map((id) => group.nameOf(id) ?? id).join(', ');
+    this.#basis.logger.warn(
+      {},
+      `this node stays a member, because ${names} did not respond; the cluster serves again when a majority of its voters runs`,
+    );
+    return this.stop();
+  }
+
   /** Serves a Redis client whose connection the program has accepted. Needs `resp`, and a node that has started. */
   acceptRedisClient(socket: Socket): void {
     this.#apiServer.acceptRedisClient(socket);

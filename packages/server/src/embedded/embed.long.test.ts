@@ -148,21 +148,27 @@ test('the remaining instance is told when the others have lost their memory', as
   await redis.stop();
 });
 
-test('while one of three instances is down, another one can restart', async (t) => {
-  const peers: string[] = [];
-  for (let at = 0; at < 3; at++) peers.push(`127.0.0.1:${await freePort()}`);
-  const optionsOf = (at: number) => ({ peers, expect: 3, listen: peers[at], dataDir: join(folders, `restart ${at}`) });
-  const code = `await (await import(${entry})).embedRedis(${JSON.stringify(optionsOf(2))}); console.log('ready');`;
-  const third = run(process.execPath, ['--input-type=module', '-e', code]);
-  const ended = third.catch(() => {});
-  t.after(() => third.child.kill('SIGKILL'));
-  const isReady = new Promise((resolve) => third.child.stdout!.once('data', resolve));
-  const [first, second] = await Promise.all([start(t, optionsOf(0)), start(t, optionsOf(1)), isReady]);
-  await first.client.set('job', '1');
-  third.child.kill('SIGKILL');
-  await ended;
-  second.client.disconnect();
-  await second.redis.stop();
-  const again = await start(t, { ...optionsOf(1), signal: AbortSignal.timeout(60_000) });
-  assert.equal(await again.client.get('job'), '1');
-});
+for (const [fault, signal] of Object.entries({ down: 'SIGKILL', frozen: 'SIGSTOP' } as const))
+  test(`while one of three instances is ${fault}, another one can restart`, async (t) => {
+    const peers: string[] = [];
+    for (let at = 0; at < 3; at++) peers.push(`127.0.0.1:${await freePort()}`);
+    const optionsOf = (at: number) => ({
+      peers,
+      expect: 3,
+      listen: peers[at],
+      dataDir: join(folders, `${fault} ${at}`),
+    });
+    const code = `await (await import(${entry})).embedRedis(${JSON.stringify(optionsOf(2))}); console.log('ready');`;
+    const third = run(process.execPath, ['--input-type=module', '-e', code]);
+    const ended = third.catch(() => {});
+    t.after(() => third.child.kill('SIGKILL'));
+    const isReady = new Promise((resolve) => third.child.stdout!.once('data', resolve));
+    const [first, second] = await Promise.all([start(t, optionsOf(0)), start(t, optionsOf(1)), isReady]);
+    await first.client.set('job', '1');
+    third.child.kill(signal);
+    if (fault === 'down') await ended;
+    second.client.disconnect();
+    await second.redis.stop();
+    const again = await start(t, { ...optionsOf(1), signal: AbortSignal.timeout(60_000) });
+    assert.equal(await again.client.get('job'), '1');
+  });

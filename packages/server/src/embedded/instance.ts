@@ -7,7 +7,6 @@ import { idAt, type WrittenOptions } from '../settings/program-options.js';
 import { ClientDoor } from './client-door.js';
 import { linkTo } from './owner-link.js';
 import type { Plan, Report } from './plan.js';
-import { othersHaveMajority } from './remaining-voters.js';
 import { SharedFolder } from './shared-folder.js';
 
 /** Intervals at which a process looks whether its node is ready, and whether the node of another one is. In milliseconds. */
@@ -92,12 +91,10 @@ export class Instance {
         this.#ending.abort();
       },
     });
-    // It leaves also with a folder: it is unknown whether this instance returns, and the others must keep a majority.
-    const leave = async (): Promise<void> =>
-      folder && !(await othersHaveMajority(server)) ? server.stop() : server.leave();
     let leaving: Promise<void> | undefined;
     const end = (): Promise<void> => {
-      leaving ??= leave();
+      // It leaves also with a folder: it is unknown whether this instance returns, and the others must keep a majority.
+      leaving ??= server.leaveUnlessNeeded();
       return leaving;
     };
     // Also ends a start that waits for other nodes.

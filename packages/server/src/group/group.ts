@@ -16,6 +16,7 @@ import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
 import { Recovery } from '../members/recovery.js';
+import { RollCall } from '../members/roll-call.js';
 import { NearCaches } from '../near/near-caches.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
@@ -55,6 +56,7 @@ export class Group {
   readonly forwarder: Forwarder;
   readonly membership: Membership;
   readonly departure: Departure;
+  readonly rollCall: RollCall;
   readonly farewells: Farewells;
   readonly recovery: Recovery;
   readonly quorum: QuorumWatch;
@@ -133,6 +135,7 @@ export class Group {
     });
     this.membership = membership;
     this.departure = new Departure(log, links, clock, membership);
+    this.rollCall = new RollCall(log, links, clock);
     const members = (): GossipMember[] =>
       membership.gossip().filter(({ cluster }) => cluster === localNode.openLog.cluster);
     const farewells = new Farewells({ log, links, members, clock });
