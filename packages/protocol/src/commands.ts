@@ -18,7 +18,6 @@ export {
   type ClearCommand,
   type CloseSessionCommand,
   type Command,
-  type CommandHandler,
   CommandType,
   type Condition,
   ConditionType,
@@ -26,7 +25,6 @@ export {
   type DeleteCommand,
   type EntryWrite,
   type FlushCommand,
-  type Found,
   type IdempotencyStamp,
   idempotencyBytes,
   ifAbsent,
@@ -36,13 +34,9 @@ export {
   type OpenSessionCommand,
   type PrepareCommand,
   type RaiseCommand,
-  ReadLevel,
-  type ReadOptions,
   type RenewCommand,
   type Reply,
   ReplyType,
-  type RequestOptions,
-  type ServerInfo,
   type SessionStamp,
   type SetCommand,
   type SetManyCommand,
@@ -53,12 +47,20 @@ export {
   type TransactionWrite,
   takesSession,
   type UpdateCommand,
-  type WriteObserver,
-  type WriteOrder,
-  type WriteReceiver,
   withSession,
 } from './command.js';
 export { commandBytes, readCommand, writeCommand, writeLogCommand } from './command-codec.js';
+export {
+  type CommandHandler,
+  type Found,
+  ReadLevel,
+  type ReadOptions,
+  type RequestOptions,
+  type ServerInfo,
+  type WriteObserver,
+  type WriteOrder,
+  type WriteReceiver,
+} from './command-handler.js';
 export { contentTypeOf, hasTypePrefix, maxTypePrefixBytes, splitTyped, typedValue } from './content-type.js';
 export {
   databaseAt,

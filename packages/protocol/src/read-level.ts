@@ -1,4 +1,4 @@
-import { ReadLevel } from './command.js';
+import { ReadLevel } from './command-handler.js';
 import { DcacheError } from './errors.js';
 
 /**

@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { ReadLevel, type ServerInfo } from '../command.js';
+import { ReadLevel, type ServerInfo } from '../command-handler.js';
 import {
   Admin,
   type LeaveResponse,

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { type Command, CommandType, ConditionType, ReadLevel, ReplyType } from '../command.js';
+import { type Command, CommandType, ConditionType, ReplyType } from '../command.js';
+import { ReadLevel } from '../command-handler.js';
 import { defaultLimits, maxManyKeys } from '../limits.js';
 import { adminService } from './admin.js';
 import {

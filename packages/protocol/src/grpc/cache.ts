@@ -6,15 +6,14 @@ import {
   type Condition,
   ConditionType,
   type EntryWrite,
-  type Found,
   noTtl,
   type OpenSessionCommand,
-  ReadLevel,
   type Reply,
   ReplyType,
   type SessionStamp,
   type SetManyCommand,
 } from '../command.js';
+import { type Found, ReadLevel } from '../command-handler.js';
 import { maxDurationMs } from '../duration.js';
 import { DcacheError } from '../errors.js';
 import {

@@ -1,7 +1,8 @@
 import { create } from '@bufbuild/protobuf';
 import { utf8 } from '@dcache/base';
 import { noSuchKey } from '../check-reply.js';
-import { type Command, CommandType, type ServerInfo } from '../command.js';
+import { type Command, CommandType } from '../command.js';
+import type { ServerInfo } from '../command-handler.js';
 import {
   Cache,
   type DeleteRequest,

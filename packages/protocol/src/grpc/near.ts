@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import type { Found } from '../command.js';
+import type { Found } from '../command-handler.js';
 import {
   type GetNearRequest,
   GetNearRequestSchema,

@@ -1,5 +1,6 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
-import { type Condition, ConditionType, noTtl, type ReadLevel, type SessionStamp } from '../command.js';
+import { type Condition, ConditionType, noTtl, type SessionStamp } from '../command.js';
+import type { ReadLevel } from '../command-handler.js';
 import {
   type LeaveRequest,
   LeaveRequestSchema,

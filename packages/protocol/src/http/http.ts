@@ -1,4 +1,5 @@
-import { type Command, CommandType, type Condition, type Found, noTtl, type ReadLevel } from '../command.js';
+import { type Command, CommandType, type Condition, noTtl } from '../command.js';
+import type { Found, ReadLevel } from '../command-handler.js';
 import { contentTypeOf, typedValue } from '../content-type.js';
 import { parseDuration } from '../duration.js';
 import { DcacheError } from '../errors.js';

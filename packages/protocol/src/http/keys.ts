@@ -1,4 +1,4 @@
-import type { ReadLevel } from '../command.js';
+import type { ReadLevel } from '../command-handler.js';
 import { DcacheError } from '../errors.js';
 import { checkKey, type Limits, maxManyKeys } from '../limits.js';
 import { parseReadLevel } from '../read-level.js';

@@ -1,0 +1,93 @@
+/** How the protocols pass requests to a node, and what they get back. */
+
+import type { Collection } from '@dcache/base';
+import type { Command, Reply, SessionStamp } from './command.js';
+
+export const ReadLevel = {
+  /** Reads from this node. The data may be outdated. Needs no messages. */
+  local: 'local',
+  /** Reads from the leader while it has a lease. A follower asks the leader. */
+  lease: 'lease',
+  /** Reads after a quorum has confirmed the leader. (Thesis §6.4) */
+  linearizable: 'linearizable',
+} as const;
+export type ReadLevel = (typeof ReadLevel)[keyof typeof ReadLevel];
+
+/** The result of a read. */
+export interface Found {
+  /** A copy. Throws a `DcacheError` with the code `wrong-type` if the key has a collection. */
+  readonly value: Uint8Array;
+  /** The hash, set, sorted set or list of the key. Valid until the store changes. */
+  readonly collection?: Collection | undefined;
+  readonly revision: number;
+  /** Milliseconds of log time. 0 means never. */
+  readonly expiresAtMs: number;
+  readonly flags: number;
+  /** The media type, if the flags contain no number for it. */
+  readonly contentType?: string | undefined;
+}
+
+/** A server of the cluster, as clients see it. */
+export interface ServerInfo {
+  readonly id: string;
+  /** `host:port` of the port for all protocols. */
+  readonly rpcAddr: string;
+  readonly isLeader: boolean;
+  readonly voteStatus: 'Voter' | 'Nonvoter' | 'Staging';
+  /** The Raft id of the server. Undefined if the protocol has no field for it. */
+  readonly raftId?: number;
+}
+
+/** The interface that all protocol servers call. The router implements it. */
+export interface CommandHandler {
+  /** Applies a write. Rejects with a `DcacheError`. */
+  write(command: Command, options?: RequestOptions): Promise<Reply>;
+  /** Reads one key. Undefined if it does not exist. */
+  read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined>;
+  /** Reads several keys as of one moment, in their order. */
+  readMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly (Found | undefined)[]>;
+  servers(): readonly ServerInfo[];
+}
+
+/** Receives the result of a write: either `resolve` or `reject` is called, once. */
+export interface WriteReceiver {
+  resolve(reply: Reply): void;
+  reject(error: unknown): void;
+  /**
+   * For a transaction: called on this node while it applies the writes, before each of them and after the last one. `resolve` follows
+   * these calls. They are missing if the node gets the writes in a snapshot. It must neither throw nor write.
+   */
+  readonly observe?: WriteObserver | undefined;
+  /** Set if the client sends further commands before it has the result. */
+  readonly order?: WriteOrder | undefined;
+}
+
+/** The place of a write among those of one client that are on their way together (ADR 130). */
+export interface WriteOrder {
+  /** The stamp of the write before it. If that one is not applied first, this one is rejected with a `NotAppendedError`. */
+  readonly after: SessionStamp | undefined;
+  /** The node sets it when a later write can name this one. */
+  stamp: SessionStamp | undefined;
+}
+
+/** `applied` is the number of writes that the entries contain. `stampMs` is log time. */
+export type WriteObserver = (applied: number, find: (key: Uint8Array) => Found | undefined, stampMs: number) => void;
+
+export interface RequestOptions {
+  /**
+   * The time at which the client stops waiting, according to `Clock.monotonicMs` of the server. Default: never. The
+   * server's own timeout also applies. A write that was already sent may still be applied; others are not sent any
+   * more.
+   */
+  readonly deadlineMs?: number | undefined;
+}
+
+export interface ReadOptions extends RequestOptions {
+  /** Default: the server's `--read-consistency`, which is linearizable unless it was changed. */
+  readonly level?: ReadLevel | undefined;
+  /**
+   * Called with the size of the values that were found, in bytes, before they are copied. If it throws, the read fails
+   * with this error. An engine that holds the data does not call it.
+   */
+  readonly admit?: ((bytes: number) => void) | undefined;
+}
