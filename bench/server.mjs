@@ -27,6 +27,12 @@ if (unknown !== undefined) {
   process.exit(2);
 }
 const options = { ...values, rounds: Number(values.rounds), seconds: Number(values.seconds) };
+// wrk and h2load take only whole seconds.
+for (const name of ['rounds', 'seconds'])
+  if (!Number.isInteger(options[name]) || options[name] < 1) {
+    console.error(`--${name} is ${values[name]}; it takes a whole number from 1`);
+    process.exit(2);
+  }
 console.log(`medians of ${options.rounds} rounds of ${options.seconds} s`);
 for (const [name, part] of Object.entries(parts)) {
   const isWanted = positionals.length > 0 ? positionals.includes(name) : name !== 'versions';
