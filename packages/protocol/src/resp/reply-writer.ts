@@ -106,21 +106,24 @@ export class RespReplyWriter {
 
   #items(kind: number, items: readonly RespReply[]): void {
     this.#number(kind, items.length);
-    for (const item of items) this.write(item);
+    // Most items are strings, which need no recursion.
+    for (const item of items)
+      if (item instanceof Uint8Array) this.#bulk(Kind.bulk, item);
+      else this.write(item);
   }
 
   #bulk(kind: number, value: Uint8Array): void {
-    this.#number(kind, value.length);
-    if (value.length >= largeBytes) this.#uncopied(value);
-    else this.#copy(value);
+    const { length } = value;
+    this.#number(kind, length);
+    if (length < largeBytes) return this.#copyLine(value);
+    this.#uncopied(value);
     this.#line(undefined, '');
   }
 
   /** Writes a line whose text may come from a client. */
   #text(kind: number, text: string): void {
     this.#reserve(1)[this.#at++] = kind;
-    this.#copy(utf8(text.replace(/[\r\n]/g, ' ')));
-    this.#line(undefined, '');
+    this.#copyLine(utf8(text.replace(/[\r\n]/g, ' ')));
   }
 
   #number(kind: number, value: number): void {
@@ -147,9 +150,13 @@ export class RespReplyWriter {
     this.#at = at;
   }
 
-  #copy(bytes: Uint8Array): void {
-    putBytes(this.#reserve(bytes.length + 2), this.#at, bytes);
-    this.#at += bytes.length;
+  #copyLine(bytes: Uint8Array): void {
+    const buffer = this.#reserve(bytes.length + 2);
+    const end = this.#at + bytes.length;
+    putBytes(buffer, this.#at, bytes);
+    buffer[end] = 0x0d;
+    buffer[end + 1] = 0x0a;
+    this.#at = end + 2;
   }
 
   #uncopied(part: Uint8Array): void {
