@@ -27,8 +27,8 @@ export interface LogStorage extends LogReader {
    * Writes entries, and the hard state if there is one. Replaces all entries with the same or higher indexes. Resolves
    * when both are durable. Calls are atomic and ordered: after a crash, either all entries of a call exist or none, and
    * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
-   * durable later, but not after the entries of a later call. A rejection is final, and the storage cannot be used any
-   * more. A storage that is not durable returns undefined, and the caller continues at once.
+   * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is final, and
+   * the storage cannot be used any more. A storage that is not durable returns undefined, and the caller continues at once.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined): Promise<void> | undefined;
   /**

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SeededRandom, silentLogger } from '@dcache/base';
 import { HandClock, turn } from '@dcache/testing';
 import { codeOf } from '../cluster.test.helper.js';
-import type { Entry, HardState } from '../core/message.js';
+import { type Entry, EntryType, type HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { allOf, entriesOf, metadataOf, writeState } from '../storage.test.helper.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
@@ -93,6 +93,25 @@ test('a new commit index alone causes no sync, and after a crash it may be old',
   disk.crash();
   assert.equal((await open(disk)).initialState().hardState.commit, 3);
 });
+
+for (const restarts of [false, true])
+  test(`the commit of a membership change is durable at once${restarts ? ', also after a restart' : ''}`, async () => {
+    const disk = new SimulatedDisk();
+    let storage = await open(disk);
+    const entries = entriesOf(1, 1, 3).map((one) => (one.index === 2 ? { ...one, type: EntryType.confChangeV2 } : one));
+    await storage.append(entries, { term: 1, vote: 0, commit: 1 });
+    if (restarts) {
+      disk.crash();
+      storage = await open(disk);
+    }
+    await storage.append([], { term: 1, vote: 0, commit: 2 });
+    await settle();
+    const syncs = disk.syncs;
+    await storage.append([], { term: 1, vote: 0, commit: 3 });
+    assert.equal(disk.syncs, syncs, 'later commits need no sync');
+    disk.crash();
+    assert.equal((await open(disk)).initialState().hardState.commit, 2);
+  });
 
 test('every entry on disk has the commit indexes of earlier writes, even if a write needs several frames', async () => {
   const disk = new SimulatedDisk();

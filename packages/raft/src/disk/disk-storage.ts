@@ -1,7 +1,7 @@
 import { type Clock, type Logger, type Random, silentLogger, systemClock, systemRandom } from '@dcache/base';
 import type { InitialState } from '../core/log-reader.js';
 import type { ConfState, Entry, HardState, NodeId, Snapshot, SnapshotMetadata } from '../core/message.js';
-import { noBytes } from '../core/message.js';
+import { EntryType, noBytes } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { emptyConfState, emptyHardState, type LogStorage, type SnapshotFile, type StoredSnapshot } from '../storage.js';
 import { syncFolders } from './durable-file.js';
@@ -58,6 +58,8 @@ export class DiskStorage implements LogStorage {
   #hardState: HardState = emptyHardState;
   #snapshot: SnapshotMetadata | undefined;
   #confState: ConfState = emptyConfState;
+  /** The index of the last membership change that was appended. */
+  #changeIndex = 0;
   #temporaryCount = 0;
 
   private constructor(
@@ -169,12 +171,18 @@ export class DiskStorage implements LogStorage {
   }
 
   append(entries: readonly Entry[], hardState: HardState | undefined): Promise<void> {
-    const { term, vote } = this.#hardState;
+    const { term, vote, commit } = this.#hardState;
     if (hardState !== undefined) this.#hardState = hardState;
-    if (entries.length === 0 && hardState?.term === term && hardState.vote === vote)
+    // A node that forgot the commit of a removal would need the vote of the removed member to learn it again.
+    if (entries.length === 0 && hardState?.term === term && hardState.vote === vote && commit >= this.#changeIndex)
       return this.#writer.writeLazily(hardState);
+    for (const entry of entries) this.#noteChange(entry);
     this.#entries.append(entries);
     return this.#writer.write({ entries, hardState });
+  }
+
+  #noteChange({ type, index }: Pick<Entry, 'type' | 'index'>): void {
+    if (type !== EntryType.normal) this.#changeIndex = index;
   }
 
   async applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
@@ -245,6 +253,7 @@ export class DiskStorage implements LogStorage {
       readRecords(payload, `${segment.path} at offset ${position}`, (record) => {
         if (record.type === 'hardState') this.#hardState = record.hardState;
         else this.#entries.replay(record, segment, position);
+        if (record.type === 'entry') this.#noteChange(record.entry);
       });
       this.#entries.shrink();
     });
