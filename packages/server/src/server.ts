@@ -191,25 +191,12 @@ export class Server implements CommandHandler {
     return this.#lifecycle.stop();
   }
 
-  /** As `stop`, but a node with a log on disk leaves the cluster, too. If it is started again, the leader adds it again. */
+  /**
+   * As `stop`, but a node with a log on disk leaves the cluster, too. If it is started again, the leader adds it again. It stays a
+   * member, and logs a warning, if the other voters have no majority without it.
+   */
   leave(): Promise<void> {
     this.#leavesForGood = true;
-    return this.stop();
-  }
-
-  /**
-   * As `leave` if a majority of the other voters responds, otherwise as `stop`. For a node with a disk that may or may not
-   * return: without its vote, the cluster could not serve, and so could not add it again.
-   */
-  async leaveUnlessNeeded(): Promise<void> {
-    const group = this.#group;
-    const missing = group.isMember && this.#localNode.log?.isDurable ? await group.rollCall.missingVoters() : [];
-    if (missing.length === 0) return this.leave();
-    const names = missing.map((id) => group.nameOf(id) ?? id).join(', ');
-    this.#basis.logger.warn(
-      {},
-      `this node stays a member, because ${names} did not respond; the cluster serves again when a majority of its voters runs`,
-    );
     return this.stop();
   }
 

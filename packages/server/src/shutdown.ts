@@ -11,6 +11,8 @@ const departureMessage = {
   unheard: 'stops without leaving the cluster: no member accepted the request',
 } as const;
 
+const stillNeeded =
+  'stops and stays a member, because a majority of the other voters did not respond; if the cluster does not serve, start this node or the missing ones again';
 const noCluster = 'stops; it did not belong to a cluster';
 
 /**
@@ -35,7 +37,8 @@ export async function depart(
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
   } else {
     const result = await group.leave();
-    logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
+    if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeeded);
+    else logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
     const isNeeded = result === 'unheard' && !log?.isDurable;
     await Promise.all([attempt('leave', () => serf.leave(), logger), isNeeded && group.farewells.deliver()]);
   }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFile, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -148,27 +149,65 @@ test('the remaining instance is told when the others have lost their memory', as
   await redis.stop();
 });
 
-for (const [fault, signal] of Object.entries({ down: 'SIGKILL', frozen: 'SIGSTOP' } as const))
-  test(`while one of three instances is ${fault}, another one can restart`, async (t) => {
-    const peers: string[] = [];
-    for (let at = 0; at < 3; at++) peers.push(`127.0.0.1:${await freePort()}`);
-    const optionsOf = (at: number) => ({
-      peers,
-      expect: 3,
-      listen: peers[at],
-      dataDir: join(folders, `${fault} ${at}`),
-    });
-    const code = `await (await import(${entry})).embedRedis(${JSON.stringify(optionsOf(2))}); console.log('ready');`;
-    const third = run(process.execPath, ['--input-type=module', '-e', code]);
-    const ended = third.catch(() => {});
-    t.after(() => third.child.kill('SIGKILL'));
-    const isReady = new Promise((resolve) => third.child.stdout!.once('data', resolve));
-    const [first, second] = await Promise.all([start(t, optionsOf(0)), start(t, optionsOf(1)), isReady]);
-    await first.client.set('job', '1');
-    third.child.kill(signal);
-    if (fault === 'down') await ended;
-    second.client.disconnect();
-    await second.redis.stop();
-    const again = await start(t, { ...optionsOf(1), signal: AbortSignal.timeout(60_000) });
-    assert.equal(await again.client.get('job'), '1');
+/** Instances with folders. The last one runs in a process of its own. `warnings` are those of the others. */
+async function startWithFolders(t: TestContext, name: string, count: number) {
+  const peers: string[] = [];
+  for (let at = 0; at < count; at++) peers.push(`127.0.0.1:${await freePort()}`);
+  const optionsOf = (at: number) => ({
+    peers,
+    expect: count,
+    listen: peers[at],
+    dataDir: join(folders, `${name} ${at}`),
   });
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  const startAt = (at: number) => start(t, { ...optionsOf(at), logger, signal: AbortSignal.timeout(60_000) });
+  const startLast = async () => {
+    const code = `console.log((await (await import(${entry})).embedRedis(${JSON.stringify(optionsOf(count - 1))})).url);`;
+    const running = run(process.execPath, ['--input-type=module', '-e', code]);
+    const ended = running.catch(() => {});
+    const kill = (): Promise<unknown> => {
+      running.child.kill('SIGKILL');
+      return ended;
+    };
+    t.after(kill);
+    const [url] = await once(running.child.stdout!, 'data', { signal: AbortSignal.timeout(60_000) });
+    return { url: String(url).trim(), kill, freeze: () => running.child.kill('SIGSTOP') };
+  };
+  const [last, ...own] = await Promise.all([startLast(), ...peers.slice(1).map((_, at) => startAt(at))]);
+  await own[0]!.client.set('job', '1');
+  const stopAt = (at: number): Promise<void> => {
+    own[at]!.client.disconnect();
+    return own[at]!.redis.stop();
+  };
+  return { last, warnings, startAt, stopAt, startLast };
+}
+
+for (const fault of ['kill', 'freeze'] as const)
+  test(`after a ${fault} of one of three instances, another one stays a member and can restart`, async (t) => {
+    const { last, warnings, startAt, stopAt } = await startWithFolders(t, fault, 3);
+    await last[fault]();
+    await stopAt(1);
+    assert.match(warnings.join(), /stays a member/);
+    assert.equal(await (await startAt(1)).client.get('job'), '1');
+  });
+
+test('while one of four instances is down, two others can restart together', async (t) => {
+  const { last, startAt, stopAt } = await startWithFolders(t, 'together', 4);
+  await last.kill();
+  await Promise.all([1, 2].map(stopAt));
+  for (const { client } of await Promise.all([1, 2].map(startAt))) assert.equal(await client.get('job'), '1');
+});
+
+test('the last instance serves alone after the others have stopped, although it crashes before and after that', async (t) => {
+  const { last, stopAt, startLast } = await startWithFolders(t, 'last', 3);
+  await last.kill();
+  // It has another stream port now, which the log may not have yet.
+  const moved = await startLast();
+  await stopAt(0);
+  await stopAt(1);
+  await moved.kill();
+  const client = new Redis((await startLast()).url);
+  t.after(() => client.disconnect());
+  assert.equal(await client.incr('job'), 2);
+});

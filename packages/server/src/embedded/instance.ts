@@ -93,8 +93,8 @@ export class Instance {
     });
     let leaving: Promise<void> | undefined;
     const end = (): Promise<void> => {
-      // It leaves also with a folder: it is unknown whether this instance returns, and the others must keep a majority.
-      leaving ??= server.leaveUnlessNeeded();
+      // It asks to leave even with a folder, because it may never return. A failed node cannot ask.
+      leaving ??= this.#failure ? server.stop() : server.leave();
       return leaving;
     };
     // Also ends a start that waits for other nodes.

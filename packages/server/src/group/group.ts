@@ -16,7 +16,6 @@ import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
 import { Recovery } from '../members/recovery.js';
-import { RollCall } from '../members/roll-call.js';
 import { NearCaches } from '../near/near-caches.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
@@ -56,7 +55,6 @@ export class Group {
   readonly forwarder: Forwarder;
   readonly membership: Membership;
   readonly departure: Departure;
-  readonly rollCall: RollCall;
   readonly farewells: Farewells;
   readonly recovery: Recovery;
   readonly quorum: QuorumWatch;
@@ -132,10 +130,10 @@ export class Group {
       ensureConnected: (id, name, rpcAddr) => links.ensureConnected(id, name, rpcAddr),
       canRead: (id) => !isTooOld(links.featureOf(id) ?? 0, stateMachine.level),
       hasStopped: (id) => farewells.known.has(id),
+      appendProbe: settings.inMemory ? undefined : () => this.groupCommit.appendTime(),
     });
     this.membership = membership;
     this.departure = new Departure(log, links, clock, membership);
-    this.rollCall = new RollCall(log, links, clock);
     const members = (): GossipMember[] =>
       membership.gossip().filter(({ cluster }) => cluster === localNode.openLog.cluster);
     const farewells = new Farewells({ log, links, members, clock });

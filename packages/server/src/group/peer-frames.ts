@@ -7,7 +7,7 @@ import type { Group } from './group.js';
 
 /** Gives a frame that does not belong to Raft to the part that it is for. Throws a `BytesError` for an unknown one. */
 export function handlePeerFrame(
-  { groupCommit, membership, departure, rollCall, forwarder, relay, recovery, farewells, jobs, log, nearbyLog }: Group,
+  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, jobs, log, nearbyLog }: Group,
   from: number,
   kind: number,
   payload: Uint8Array,
@@ -46,7 +46,6 @@ export function handlePeerFrame(
       return;
     case ForwardFrame.dataResponse:
       recovery.receive(from, payload);
-      rollCall.receive(from);
       return;
     case ForwardFrame.farewell:
       farewells.receive(from, payload);

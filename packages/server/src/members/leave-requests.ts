@@ -14,6 +14,10 @@ export class LeaveRequests {
     return this.#ids;
   }
 
+  isUnanswered(id: number): boolean {
+    return this.#unanswered.has(id);
+  }
+
   /** Resolves when the member was removed. A repeated request gets the same answer. */
   add(id: number): Promise<void> {
     this.#ids.add(id);

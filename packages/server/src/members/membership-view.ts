@@ -50,6 +50,11 @@ export interface MembershipView {
    * the voters that leave, itself included.
    */
   readonly leaving: ReadonlySet<number>;
+  /**
+   * With a log on disk: the members that have stored an entry since the latest of these requests. Unlike `active`, it contains none
+   * that has failed a moment before. Undefined in memory.
+   */
+  readonly confirmed: ReadonlySet<number> | undefined;
   /** The maximum number of voters. */
   readonly voterLimit: number;
   readonly nowMs: number;

@@ -53,6 +53,8 @@ export interface MembershipOptions {
   readonly canRead: (id: number) => boolean;
   /** Whether the node with this Raft id has said farewell. */
   readonly hasStopped: (id: number) => boolean;
+  /** Set if the log is on disk. Appends an entry that changes nothing, and resolves when it is committed. */
+  readonly appendProbe?: (() => Promise<void>) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly removeFailedAfterMs: number;
@@ -86,6 +88,8 @@ export class Membership {
   /** For each Raft id that was removed while gossip reported it alive, the time of the removal. */
   readonly #removedAtMs = new Map<number, number>();
   readonly #leaveRequests = new LeaveRequests();
+  /** The index of the first entry after the latest of these requests. */
+  #probeIndex = 0;
   readonly #health = new MemberHealth();
   /** The other values of `--voters` that were logged. */
   #saidLimits = '';
@@ -207,6 +211,14 @@ export class Membership {
 
   /** Removes `id` from the configuration at its own request, when it is its turn. Rejects if this node is not the leader. */
   remove(id: number): Promise<void> {
+    const { log, appendProbe } = this.#options;
+    if (appendProbe && log.leader() === log.id && !this.#leaveRequests.isUnanswered(id)) {
+      this.#probeIndex = log.status().lastIndex + 1;
+      appendProbe().then(
+        () => this.look(),
+        (error: unknown) => this.#leaveRequests.failed(id, error),
+      );
+    }
     const removal = this.#leaveRequests.add(id);
     this.look();
     return removal;
@@ -320,10 +332,12 @@ export class Membership {
     const silent = new Set<number>();
     const unfit = new Set<number>();
     const caughtUp = new Set<number>();
+    const confirmed = this.#options.appendProbe && new Set<number>();
     for (const { id, isActive, matchIndex } of status.progress) {
       if (hasStopped(id)) continue;
       if (isActive) active.add(id);
       else if (this.#health.isSilent(id)) silent.add(id);
+      if (matchIndex >= this.#probeIndex) confirmed?.add(id);
       if (this.#health.isUnfit(id)) unfit.add(id);
       // A node that has acknowledged nothing may be unreachable, however short the log is.
       const hasEntries = matchIndex > 0 && matchIndex + caughtUpEntries >= status.lastIndex;
@@ -346,6 +360,7 @@ export class Membership {
       unfit,
       unchangedMs: this.#health.unchangedMs,
       leaving: new Set([...this.#leaveRequests.ids, ...(this.#isLeaving ? [log.id] : [])]),
+      confirmed,
       voterLimit: voters,
       nowMs: clock.monotonicMs(),
       missedSinceMs: (id) => this.#sinceMs(id, 'missed'),

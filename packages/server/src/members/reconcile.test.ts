@@ -41,6 +41,7 @@ function view(change: Partial<MembershipView> & { voters?: number[]; learners?: 
     unfit: new Set(),
     unchangedMs: 60_000,
     leaving: new Set(),
+    confirmed: undefined,
     hasStopped: () => false,
     voterLimit: 5,
     nowMs: 1000,
@@ -167,4 +168,23 @@ test('the new address of a member is written to the log', () => {
     id: 2,
     identity: { name: 'n2', rpcAddr: '127.0.0.1:99' },
   });
+});
+
+test('a voter with a disk leaves only if a majority of the others has stored an entry since its request', () => {
+  const next = (voters: number[], leaving: number[], confirmed?: number[], learners: number[] = []) => {
+    const gossip = [...voters, ...learners].map((id) => member(id));
+    const asked = { leaving: new Set(leaving), confirmed: confirmed && new Set(confirmed) };
+    const change = nextChange(view({ voters, learners, gossip, caughtUp: new Set(confirmed), ...asked }));
+    return change && `${change.type} ${change.id}`;
+  };
+  assert.equal(next([1, 2], [2], []), 'remove 2');
+  assert.equal(next([1, 2, 3], [2], [3]), 'remove 2');
+  assert.equal(next([1, 2, 3], [2], [2]), undefined, 'although node 3 still counts as active');
+  assert.equal(next([1, 2, 3], [2]), 'remove 2', 'a node in memory cannot return');
+  assert.equal(next([1, 2, 3, 4, 5], [2, 3, 4], [2, 3, 4]), 'remove 2');
+  assert.equal(next([1, 3, 4, 5], [3, 4], [3, 4]), 'remove 3');
+  assert.equal(next([1, 4, 5], [4], [4]), undefined);
+  assert.equal(next([1, 2, 3], [2, 3], [2]), 'remove 3', 'the silent one has asked, too');
+  assert.equal(next([1, 2, 3], [2], [2, 4], [4]), 'promote 4');
+  assert.equal(next([1, 2, 3], [2, 4], [2], [4]), 'remove 4');
 });

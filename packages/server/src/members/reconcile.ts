@@ -20,8 +20,8 @@ export function nextChange(heard: MembershipView): MembershipChange | undefined 
 }
 
 /** Removes a node that leaves and does not vote. It may not be a member yet. */
-function leavingOther({ leaving, selfId }: MembershipView): MembershipChange | undefined {
-  const id = [...leaving].find((one) => one !== selfId);
+function leavingOther({ leaving, selfId, confState }: MembershipView): MembershipChange | undefined {
+  const id = [...leaving].find((one) => one !== selfId && !confState.voters.includes(one));
   return id === undefined ? undefined : { type: 'remove', id, why: 'it leaves' };
 }
 

@@ -62,6 +62,7 @@ function viewOf({
     unfit: failed,
     unchangedMs,
     leaving: new Set(isLeaving ? [self] : []),
+    confirmed: undefined,
     hasStopped: () => false,
     voterLimit: limit,
     nowMs: 1_000,

@@ -31,13 +31,18 @@ export function voterCount(limit: number): number {
  * The next change that replaces the other voters that leave. They wait only for a limited time, and the members that stay must be
  * a majority by then. Each change brings this one step nearer. Promotions and removals alternate, so that the cluster tolerates
  * failures meanwhile.
+ *
+ * A voter with a disk stays if the others have no majority without it. Then the cluster serves again when it returns. After its
+ * removal, nobody could add it again.
  */
 export function leavingVoter(view: MembershipView): MembershipChange | undefined {
-  const { selfId, confState, leaving, voterLimit } = view;
-  const id = [...leaving].find((one) => one !== selfId && confState.voters.includes(one));
-  if (id === undefined) return undefined;
+  const { selfId, confState, leaving, confirmed, voterLimit } = view;
+  const ids = [...leaving].filter((one) => one !== selfId && confState.voters.includes(one));
+  if (ids.length === 0) return undefined;
   const ready = confState.voters.length < voterCount(voterLimit) ? readyLearners(view) : [];
-  return ready.length > 0 ? { type: 'promote', id: choose(view, ready) } : { type: 'remove', id, why: 'it leaves' };
+  if (ready.length > 0) return { type: 'promote', id: choose(view, ready) };
+  const id = ids.find((one) => !confirmed || keepsQuorum(view, one, confirmed));
+  return id === undefined ? undefined : { type: 'remove', id, why: 'it leaves' };
 }
 
 /** The next change that gives the cluster the voters that it needs to tolerate failures. */
@@ -55,7 +60,9 @@ export function neededVoter(view: MembershipView): MembershipChange | undefined 
   const successor = willing.find((id) => id !== selfId && view.active.has(id) && caughtUp.has(id));
   if (unwilling.includes(selfId) && successor !== undefined)
     return view.unchangedMs < handOverAfterMs ? undefined : { type: 'hand-over', id: successor };
-  const excluded = unwilling.find((id) => id !== selfId && willing.length > 0 && keepsQuorum(view, id));
+  // `leavingVoter` decides about those that leave.
+  const staying = unwilling.filter((id) => id !== selfId && !view.leaving.has(id));
+  const excluded = staying.find((id) => willing.length > 0 && keepsQuorum(view, id));
   return excluded === undefined ? undefined : { type: 'demote', id: excluded, why: 'it runs with --voter=false' };
 }
 
@@ -78,10 +85,10 @@ export function betterVoters(view: MembershipView): MembershipChange | undefined
 }
 
 /** Whether the responding voters are a quorum of the configuration without `id`. Learners can always be removed. */
-export function keepsQuorum(view: MembershipView, id: number): boolean {
+export function keepsQuorum(view: MembershipView, id: number, responding: ReadonlySet<number> = view.active): boolean {
   if (!view.confState.voters.includes(id)) return true;
   const rest = view.confState.voters.filter((voter) => voter !== id && !view.forsaken.has(voter));
-  const answering = rest.filter((voter) => voter === view.selfId || view.active.has(voter)).length;
+  const answering = rest.filter((voter) => voter === view.selfId || responding.has(voter)).length;
   return answering > rest.length / 2;
 }
 
