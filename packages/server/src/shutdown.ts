@@ -12,7 +12,7 @@ const departureMessage = {
 } as const;
 
 const stillNeeded =
-  'stops and stays a member, because a majority of the other voters did not respond; if the cluster does not serve, start this node or the missing ones again';
+  'stops and stays a member, because no leader has removed it: the others may need its vote; if the cluster does not serve, start this node or the missing ones again';
 const noCluster = 'stops; it did not belong to a cluster';
 
 /**

@@ -102,8 +102,9 @@ export class LogWriter {
 
   /**
    * Writes a hard state in which only the commit index changed. It needs no sync of its own, because a lost commit
-   * index is found again. It is written with the next write, so that an entry on disk always has the commit indexes
-   * before it. Otherwise, a node could restart with very old members. Resolves when all earlier writes are durable.
+   * index is found again, unless it commits a membership change. It is written with the next write, so that an entry
+   * on disk always has the commit indexes before it. Otherwise, a node could restart with very old members. Resolves
+   * when all earlier writes are durable.
    */
   async writeLazily(hardState: HardState): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;

@@ -85,6 +85,11 @@ export class Admin implements AdminHandler {
         'precondition-failed',
         `${this.#basis.settings.id} is the last voter: stop it to end the cluster`,
       );
+    if (result === 'unheard' && !this.#basis.settings.inMemory && log.leader() !== 0)
+      throw new DcacheError(
+        'precondition-failed',
+        `${this.#basis.settings.id} stays a member, because a majority of the other voters did not respond; start or remove the missing ones first`,
+      );
     if (result === 'unheard') throw new DcacheError('no-leader', 'no leader took the request to leave; try again');
     this.#basis.logger.info({ id: this.#basis.settings.id }, 'leaves at the request of a client');
     return this.#stop;
@@ -188,7 +193,7 @@ export class Admin implements AdminHandler {
     const seen = membership.gossip().find((member) => member.raftId === id);
     if (seen?.status === 'alive')
       throw new DcacheError('precondition-failed', `${name} is alive at ${seen.rpcAddr}; ask it itself to leave`);
-    await membership.remove(id);
+    await membership.remove(id, 'client');
     this.#basis.logger.info({ id: name }, 'removed at the request of a client');
   }
 

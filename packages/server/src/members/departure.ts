@@ -22,8 +22,8 @@ const othersFirstMs = 300;
 const lookMs = 20;
 
 /**
- * The result: the node has `left` the configuration, stayed as the `last` voter, or stopped `unheard`, without a
- * response.
+ * The result: the node has `left` the configuration, stayed as the `last` voter, or is `unheard`: no leader has
+ * removed it in time. A leader does not if the others need its vote.
  */
 export type DepartureResult = 'left' | 'last' | 'unheard';
 

@@ -6,12 +6,13 @@ interface Request {
 
 /** The members that have asked this leader to remove them, and the answers that they wait for. */
 export class LeaveRequests {
-  readonly #ids = new Set<number>();
+  /** When each request expires, unless it is repeated. */
+  readonly #untilMs = new Map<number, number>();
   readonly #unanswered = new Map<number, Request>();
 
   /** In the order of their first requests. A member whose removal has failed is still among them. */
   get ids(): ReadonlySet<number> {
-    return this.#ids;
+    return new Set(this.#untilMs.keys());
   }
 
   isUnanswered(id: number): boolean {
@@ -19,8 +20,8 @@ export class LeaveRequests {
   }
 
   /** Resolves when the member was removed. A repeated request gets the same answer. */
-  add(id: number): Promise<void> {
-    this.#ids.add(id);
+  add(id: number, untilMs: number): Promise<void> {
+    this.#untilMs.set(id, untilMs);
     const known = this.#unanswered.get(id);
     if (known) return known.promise;
     let settle: Omit<Request, 'promise'> | undefined;
@@ -32,7 +33,7 @@ export class LeaveRequests {
   }
 
   removed(id: number): void {
-    this.#ids.delete(id);
+    this.#untilMs.delete(id);
     this.#unanswered.get(id)?.resolve();
     this.#unanswered.delete(id);
   }
@@ -42,9 +43,17 @@ export class LeaveRequests {
     this.#unanswered.delete(id);
   }
 
+  /** Refuses and forgets the requests that have expired by this time. */
+  refuseExpired(nowMs: number, error: () => Error): void {
+    for (const [id, untilMs] of this.#untilMs) {
+      if (untilMs > nowMs) continue;
+      this.#untilMs.delete(id);
+      this.failed(id, error());
+    }
+  }
+
   /** Refuses all requests. The members repeat them to the next leader. */
   refuseAll(error: () => Error): void {
-    for (const id of this.#ids) this.failed(id, error());
-    this.#ids.clear();
+    this.refuseExpired(Number.POSITIVE_INFINITY, error);
   }
 }

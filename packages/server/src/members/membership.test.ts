@@ -86,7 +86,7 @@ class FakeLog {
   }
 }
 
-function make(members: Member[], logger: Logger = silentLogger) {
+function make(members: Member[], logger: Logger = silentLogger, appendProbe?: () => Promise<void>) {
   const log = new FakeLog();
   const clock = new HandClock();
   const state = { members, cluster: 'c' as string | undefined, directory: new Directory() };
@@ -107,6 +107,7 @@ function make(members: Member[], logger: Logger = silentLogger) {
     },
     canRead: (id) => !tooOld.has(id),
     hasStopped: () => false,
+    appendProbe,
     clock,
     logger,
     removeFailedAfterMs: 30_000,
@@ -527,4 +528,52 @@ test('a learner knows whether it will vote: by the value of the leader, and alwa
   assert.equal(of({ voters: '3' }), false);
   assert.equal(of({ voters: '' }), true, 'that version has no such tag');
   assert.equal(of({ voters: '5' }, { vote: 'no' }), false);
+});
+
+/** Node 1 leads three voters with disks, and node 3 lacks one entry. `store` lets all others store one more. */
+function makeDurable(appendProbe = async (): Promise<void> => {}) {
+  const made = make([member('n1', 1), member('n2', 2), member('n3', 3)], silentLogger, appendProbe);
+  made.log.voters = [1, 2, 3];
+  made.log.lagging.add(3);
+  const store = (): void => {
+    made.log.lastIndex += 257;
+    made.membership.look();
+  };
+  return { ...made, store };
+}
+
+test('a voter with a disk waits for the other voters as long as it repeats its request', async () => {
+  const { log, clock, membership, store } = makeDurable();
+  const removed = membership.remove(2);
+  store();
+  for (let asked = 0; asked < 12; asked++) {
+    clock.pass(250);
+    assert.equal(membership.remove(2), removed);
+  }
+  assert.deepEqual(log.changes, []);
+  store();
+  await log.apply();
+  await removed;
+  assert.deepEqual(log.voters, [1, 3]);
+});
+
+test('a voter with a disk that has given up its request is not removed later', async () => {
+  const { log, clock, membership, store } = makeDurable();
+  const refused = assert.rejects(membership.remove(2), { code: 'precondition-failed' });
+  clock.pass(1_200);
+  await refused;
+  store();
+  store();
+  assert.deepEqual(log.changes, []);
+});
+
+test("a client's request to remove a dead voter does not expire, and fails if the log takes no entry", async () => {
+  const { log, clock, membership, store } = makeDurable();
+  const removed = membership.remove(3, 'client');
+  clock.pass(5_000);
+  store();
+  await log.apply();
+  await removed;
+  const full = makeDurable(() => Promise.reject(new DcacheError('busy', 'the disk is full')));
+  await assert.rejects(full.membership.remove(3, 'client'), /the disk is full/);
 });

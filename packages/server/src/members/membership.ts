@@ -66,6 +66,8 @@ export interface MembershipOptions {
 
 /** How long gossip may need to report the leave of a removed node, in milliseconds. */
 const leavingMs = 10_000;
+/** A member with a disk that has not repeated its leave request for this time has given up, and may still run. In milliseconds. */
+const leaveRequestMs = 1_000;
 /** Errors after which a quick repetition does not help. */
 const stuck: ReadonlySet<ErrorCode> = new Set(['busy', 'unknown-outcome']);
 /** If the members have not changed for this time, the node is quiet. In milliseconds. */
@@ -75,6 +77,7 @@ const quietIntervalMs = 1_000;
 /** A learner that lacks at most this many entries counts as caught up. */
 const caughtUpEntries = 256;
 
+const givenUp = (): Error => new DcacheError('precondition-failed', 'the member no longer asks to leave');
 const notLeader = (): Error => new DcacheError('no-leader', 'this node does not lead');
 
 /**
@@ -88,7 +91,7 @@ export class Membership {
   /** For each Raft id that was removed while gossip reported it alive, the time of the removal. */
   readonly #removedAtMs = new Map<number, number>();
   readonly #leaveRequests = new LeaveRequests();
-  /** The index of the first entry after the latest of these requests. */
+  /** The index of the first entry after the latest leave request. */
   #probeIndex = 0;
   readonly #health = new MemberHealth();
   /** The other values of `--voters` that were logged. */
@@ -184,6 +187,7 @@ export class Membership {
     // After an election, or when a change is needed, the short intervals begin at once.
     if (!this.#led) this.#pulse.hurry();
     if (this.#isChanging || this.#pause.lasts(log.status())) return;
+    this.#leaveRequests.refuseExpired(this.#options.clock.monotonicMs(), givenUp);
     const change = this.#allowed(this.#next());
     this.#isWanting = change !== undefined;
     if (!change) return;
@@ -209,9 +213,12 @@ export class Membership {
     );
   }
 
-  /** Removes `id` from the configuration at its own request, when it is its turn. Rejects if this node is not the leader. */
-  remove(id: number): Promise<void> {
-    const { log, appendProbe } = this.#options;
+  /**
+   * Removes `id` from the configuration, when it is its turn. The member itself repeats its request, and a client asks once for a
+   * dead one. Rejects if this node is not the leader.
+   */
+  remove(id: number, asker: 'member' | 'client' = 'member'): Promise<void> {
+    const { log, appendProbe, clock } = this.#options;
     if (appendProbe && log.leader() === log.id && !this.#leaveRequests.isUnanswered(id)) {
       this.#probeIndex = log.status().lastIndex + 1;
       appendProbe().then(
@@ -219,14 +226,16 @@ export class Membership {
         (error: unknown) => this.#leaveRequests.failed(id, error),
       );
     }
-    const removal = this.#leaveRequests.add(id);
+    const validMs = appendProbe && asker === 'member' ? leaveRequestMs : Number.POSITIVE_INFINITY;
+    const removal = this.#leaveRequests.add(id, clock.monotonicMs() + validMs);
     this.look();
     return removal;
   }
 
   /** Whether other voters wait for their removal by this node. */
   get hasLeavingVoters(): boolean {
-    return this.#options.log.status().confState.voters.some((id) => this.#leaveRequests.ids.has(id));
+    const { ids } = this.#leaveRequests;
+    return this.#options.log.status().confState.voters.some((id) => ids.has(id));
   }
 
   /** A standalone node founds a cluster without a search, so it must never have had other members. */

@@ -186,5 +186,6 @@ test('a voter with a disk leaves only if a majority of the others has stored an 
   assert.equal(next([1, 4, 5], [4], [4]), undefined);
   assert.equal(next([1, 2, 3], [2, 3], [2]), 'remove 3', 'the silent one has asked, too');
   assert.equal(next([1, 2, 3], [2], [2, 4], [4]), 'promote 4');
+  assert.equal(next([1, 2, 3, 4, 5, 6], [6], []), undefined, 'although there are too many voters');
   assert.equal(next([1, 2, 3], [2, 4], [2], [4]), 'remove 4');
 });

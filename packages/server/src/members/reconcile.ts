@@ -16,7 +16,9 @@ export function nextChange(heard: MembershipView): MembershipChange | undefined 
   // Voters come first: a learner that stops before its removal does no harm.
   const urgent = departed(view, confState.voters) ?? leavingVoter(view) ?? neededVoter(view);
   const removal = urgent ?? leavingOther(view) ?? departed(view, confState.learners);
-  return removal || view.leaving.has(selfId) ? removal : (newcomer(view) ?? moved(view) ?? betterVoters(view));
+  if (removal || view.leaving.has(selfId)) return removal;
+  // A voter that waits for its removal needs the present ones, and perhaps a successor.
+  return newcomer(view) ?? moved(view) ?? (view.leaving.size === 0 ? betterVoters(view) : undefined);
 }
 
 /** Removes a node that leaves and does not vote. It may not be a member yet. */
