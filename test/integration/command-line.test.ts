@@ -172,3 +172,16 @@ test('a member can be removed by name', ofCluster, async () => {
   assert.equal(code, 4);
   assert.match(stderr, /last voter/);
 });
+
+test('a durable voter refuses to leave while another one is down, and keeps running', ofCluster, async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
+  const durable = await Cluster.start(3, (name) => ['--in-memory=false', '--data-dir', join(folder, name)]);
+  t.after(() => durable.destroy().then(() => rm(folder, { recursive: true })));
+  const [needed, down] = (await durable.followers()) as [Node, Node];
+  await down.kill();
+  const leave = [clientBin, '--addr', `localhost:${needed.rpcPort}`, 'leave', needed.name];
+  const { code, stderr } = await run(process.execPath, leave);
+  assert.match(stderr, /stays a member, because a majority of the other voters did not respond/);
+  assert.equal(code, 4);
+  await eventually('it still takes writes', async () => (await needed.set('kept', '1')).status < 300);
+});
