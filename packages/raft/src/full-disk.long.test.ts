@@ -76,11 +76,11 @@ class DurableCluster extends TestCluster {
   }
 
   /** Writes until the condition holds. Nodes with a full disk report it when their segment is used up. */
-  async writeUntil(condition: () => boolean): Promise<string[]> {
+  async writeUntil(condition: () => boolean, text = value): Promise<string[]> {
     const codes: string[] = [];
     for (let i = 0; !condition(); i++) {
       assert.ok(i < 500, 'no disk is full after 500 writes');
-      codes.push(...(await this.writeAsClient(`key${i}=${value}`)));
+      codes.push(...(await this.writeAsClient(`key${i}=${text}`)));
       await turn(1);
     }
     return codes;
@@ -142,7 +142,8 @@ test('if all disks are full, one leader remains, refuses writes and serves reads
   await cluster.foundDurable(3);
   cluster.fill(1, 2, 3);
   const full = (): boolean => [1, 2, 3].every((id) => cluster.isFull(id));
-  await cluster.writeUntil(full);
+  // The logs differ in size, and two full disks end the writes. So one write must use up all three segments.
+  await cluster.writeUntil(full, 'x'.repeat(40_000));
   // The first full node may transfer to another that has not yet reported a full disk. After that, the leader stays.
   await cluster.votesInQuiet();
   const leader = await cluster.settledLeader(({ progress }) => progress.every(({ hasRoom }) => hasRoom === false));
