@@ -32,6 +32,7 @@ const exact = (_, value, context) =>
 export class Redis extends EventTarget {
   #ask;
   #choice;
+  #last = Promise.resolve();
 
   /** `ask` is `fetch` with the token of the page. `choice` is the element that selects the database. */
   constructor(ask, choice) {
@@ -61,8 +62,14 @@ export class Redis extends EventTarget {
     }
   }
 
-  /** Returns the result of each command, or its `Error`. */
-  async pipeline(commands, database = this.database) {
+  /** Returns the result of each command, or its `Error`. One request runs at a time, because CLIENT LIST would show the others. */
+  pipeline(commands, database = this.database) {
+    const results = this.#last.then(() => this.#send(commands, database));
+    this.#last = results.catch(() => {});
+    return results;
+  }
+
+  async #send(commands, database) {
     if (commands.length === 0) return [];
     // The node keeps bytes that are not UTF-8, unless it sees what looks like the escape of such a character.
     const body = toBytes(JSON.stringify(commands).replaceAll('\\\\', '\\u005c'));
