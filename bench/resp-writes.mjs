@@ -1,8 +1,8 @@
 // The CPU time of writes and of two reads through the Redis protocol, as a multiple of that of redis-server, with the same load on both in turn.
 // Prints a table: for pipelines of 16 and for single commands, the leader of three nodes and its slower follower. The figures are
 // means of the rounds, because a median would hide full garbage collections. Needs Linux.
-// Options: --rows SET,ZADD   --pipelines 16,1   --rounds 10   --seconds 0.3   --warm-seconds 15   --connections 50
-//          --nodes 3   --via follower (the clients use a follower)   --other BIN (another version in the same run)   --profile FOLDER
+// Options: --rows SET,ZADD   --pipelines 16,1   --rounds 3   --seconds 1   --connections 50   --nodes 3
+//          --via follower (the clients use a follower)   --other BIN (another version in the same run)   --profile FOLDER
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -18,9 +18,8 @@ const { values } = parseArgs({
     nodes: text('3'),
     pipelines: text('16,1'),
     rows: text(),
-    rounds: text('10'),
-    seconds: text('0.3'),
-    'warm-seconds': text('15'),
+    rounds: text('3'),
+    seconds: text('1'),
     connections: text('50'),
     via: text('leader'),
     other: text(),
@@ -31,13 +30,11 @@ const numbers = (list) => list.split(',').map(Number);
 const [rounds, seconds, connections] = [values.rounds, values.seconds, values.connections].map(Number);
 /** A window ends after so many commands, even if its time is not over. So lists and streams stay bounded. */
 const maxCommands = 200_000;
-/**
- * The time in which a cluster reaches its steady state under a new load. Until then, V8 compiles the paths of the row, and the log
- * and the young generation grow to their limits. That adds up to half of the time.
- */
-const warmMs = Number(values['warm-seconds']) * 1_000;
+/** V8 has compiled a path after about so many commands. */
+const warmCommands = 50_000;
+const maxWarmSeconds = 5;
 /** When the first connections close, V8 discards much of the compiled code. So the warm-up has several windows. */
-const warmWindowSeconds = 2;
+const warmWindows = 3;
 
 let seed = 1;
 const random = (below) => {
@@ -125,7 +122,7 @@ function replyCounter() {
 }
 
 /** Sends pipelines until the time or the number is reached. Returns the time of each process, and the number of requests. */
-async function window({ port, children }, name, pipelines, depth, forSeconds) {
+async function window({ port, children }, name, pipelines, depth, forSeconds, max = maxCommands) {
   await prepare(name, port);
   const expected = depth * rows[name]().length;
   const sockets = Array.from({ length: connections }, () => connect({ port, host: '127.0.0.1', noDelay: true }));
@@ -140,7 +137,7 @@ async function window({ port, children }, name, pipelines, depth, forSeconds) {
       const count = replyCounter();
       let missing = 0;
       const send = () => {
-        if (sent * depth >= maxCommands || performance.now() >= endMs) return done();
+        if (sent * depth >= max || performance.now() >= endMs) return done();
         missing = expected;
         socket.write(pipelines[sent++ % pipelines.length]);
       };
@@ -214,11 +211,9 @@ try {
         Buffer.from(Array.from({ length: depth }, request).join('')),
       );
       const results = servers.map(() => []);
-      for (const server of servers) {
-        const endMs = performance.now() + (server.nodes ? warmMs : 0);
-        do await measure(server, name, pipelines, depth, server.nodes ? warmWindowSeconds : seconds);
-        while (performance.now() < endMs);
-      }
+      for (const server of servers)
+        for (let left = warmWindows; left > 0; left--)
+          await measure(server, name, pipelines, depth, maxWarmSeconds, warmCommands * Math.min(depth, 4));
       for (let round = 0; round < rounds; round++)
         for (const [at, server] of servers.entries())
           results[at].push(await measure(server, name, pipelines, depth, seconds));
