@@ -29,6 +29,19 @@ async function start(t: TestContext, options: EmbeddedOptions): Promise<{ redis:
   return { redis, client };
 }
 
+/** Runs a module in a process of its own. `ready` resolves with its first output. */
+function startProcess(t: TestContext, code: string) {
+  const running = run(process.execPath, ['--input-type=module', '-e', code]);
+  const ended = running.catch(() => {});
+  const kill = (): Promise<unknown> => {
+    running.child.kill('SIGKILL');
+    return ended;
+  };
+  t.after(kill);
+  const output = once(running.child.stdout!, 'data', { signal: AbortSignal.timeout(60_000) });
+  return { ready: output.then(([text]) => String(text).trim()), kill, freeze: () => running.child.kill('SIGSTOP') };
+}
+
 test('errors name the options', async () => {
   const wrong: readonly [EmbeddedOptions, RegExp][] = [
     [{ listen: '7946' }, /^listen is .7946.; it takes host:port/],
@@ -124,16 +137,7 @@ test('the remaining instance is told when the others have lost their memory', as
   const code = `const { embedRedis } = await import(${entry});
     await Promise.all(${JSON.stringify(peers.slice(1))}.map((listen) => embedRedis({ ...${options}, listen })));
     console.log('ready');`;
-  const others = (): { readonly kill: () => Promise<unknown>; readonly ready: Promise<unknown> } => {
-    const running = run(process.execPath, ['--input-type=module', '-e', code]);
-    const ended = running.catch(() => {});
-    const kill = (): Promise<unknown> => {
-      running.child.kill('SIGKILL');
-      return ended;
-    };
-    t.after(kill);
-    return { kill, ready: new Promise((resolve) => running.child.stdout!.once('data', resolve)) };
-  };
+  const others = () => startProcess(t, code);
   const before = others();
   const { redis, client } = await start(t, { peers, expect: 3, secret, listen: peers[0] });
   let losses = 0;
@@ -164,15 +168,8 @@ async function startWithFolders(t: TestContext, name: string, count: number) {
   const startAt = (at: number) => start(t, { ...optionsOf(at), logger, signal: AbortSignal.timeout(60_000) });
   const startLast = async () => {
     const code = `console.log((await (await import(${entry})).embedRedis(${JSON.stringify(optionsOf(count - 1))})).url);`;
-    const running = run(process.execPath, ['--input-type=module', '-e', code]);
-    const ended = running.catch(() => {});
-    const kill = (): Promise<unknown> => {
-      running.child.kill('SIGKILL');
-      return ended;
-    };
-    t.after(kill);
-    const [url] = await once(running.child.stdout!, 'data', { signal: AbortSignal.timeout(60_000) });
-    return { url: String(url).trim(), kill, freeze: () => running.child.kill('SIGSTOP') };
+    const started = startProcess(t, code);
+    return { ...started, url: await started.ready };
   };
   const [last, ...own] = await Promise.all([startLast(), ...peers.slice(1).map((_, at) => startAt(at))]);
   await own[0]!.client.set('job', '1');

@@ -33,7 +33,7 @@ export function voterCount(limit: number): number {
  * failures meanwhile.
  *
  * A voter with a disk stays if the others have no majority without it. Then the cluster serves again when it returns. After its
- * removal, nobody could add it again.
+ * removal, there would be no leader to add it again.
  */
 export function leavingVoter(view: MembershipView): MembershipChange | undefined {
   const { selfId, confState, leaving, confirmed, voterLimit } = view;
