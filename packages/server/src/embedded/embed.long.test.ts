@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { promisify } from 'node:util';
+import { inspect, promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
@@ -207,4 +207,12 @@ test('the last instance serves alone after the others have stopped, although it 
   const client = new Redis((await startLast()).url);
   t.after(() => client.disconnect());
   assert.equal(await client.incr('job'), 2);
+});
+
+test('printing or serializing the result does not show the secret', async (t) => {
+  const secret = 'a-secret-that-is-not-printed';
+  const redis = await embedRedis({ secret, logger: silentLogger });
+  t.after(() => redis.stop());
+  assert.equal(redis.password, secret);
+  assert.ok(!`${inspect(redis, { depth: 10 })}${JSON.stringify(redis)}`.includes(secret));
 });

@@ -18,7 +18,8 @@ const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 /** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
 class Embedded extends EventEmitter implements EmbeddedRedis {
   readonly host = '127.0.0.1';
-  readonly password: string | undefined;
+  /** Private, so that printing or serializing this object does not show it. */
+  readonly #password: string | undefined;
   /** Rejects if the thread ends before it serves. */
   readonly started: Promise<void>;
   port = 0;
@@ -31,7 +32,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
     super();
     const { logger = consoleLogger } = options;
     const plan = planOf(options, isWorkerProcess());
-    this.password = plan.secret;
+    this.#password = plan.secret;
     // The thread does not need the flags of the process, and some would break it.
     const thread = startThread({ name: 'dcache', workerData: plan, execArgv: [], resourceLimits });
     this.#thread = thread;
@@ -57,6 +58,10 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
         else if (!this.#isStopping) this.emit('error', error);
       });
     });
+  }
+
+  get password(): string | undefined {
+    return this.#password;
   }
 
   get url(): string {

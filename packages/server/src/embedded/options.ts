@@ -13,7 +13,7 @@ export interface EmbeddedOptions {
   readonly expect?: number | undefined;
   /**
    * Encrypts gossip, proves the instances to each other, and is the password of clients. At least 16 visible ASCII characters.
-   * Required if other machines can reach `listen`.
+   * Required if other machines can reach `listen`. Without it, every user of this machine can read and change the data.
    */
   readonly secret?: string | undefined;
   /** TCP port on which the instances replicate, for firewalls. Default 0: a free port. */
