@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '@dcache/testing';
-import { dcacheBin, type Node } from './harness.js';
+import type { Node } from './harness.js';
 import { RespWire } from './resp-wire.js';
 
 type Commands = readonly (readonly string[])[];
@@ -42,8 +42,6 @@ export class RedisLoad {
   readonly #counts = new Map<string, { acknowledged: number; sent: number }>();
   readonly #errors = new Set<string>();
   readonly #queues = { list: newQueue(), stream: newQueue() };
-  /** The elements that a node of version 0.2.0 has sent. When it stops, it can also return them to their list. */
-  readonly #mayReturn = new Set<string>();
   #lastId = 0;
   #isStopped = false;
 
@@ -92,7 +90,7 @@ export class RedisLoad {
       stream.taken.push(...idsIn(await wire.send(...'XREADGROUP GROUP g c STREAMS load:queue >'.split(' '))));
       for (const [type, { added, taken, unknown }] of Object.entries(this.#queues)) {
         const unique = new Set(taken);
-        const doubled = taken.toSorted().filter((id, at, all) => id === all[at - 1] && !this.#mayReturn.has(id));
+        const doubled = taken.toSorted().filter((id, at, all) => id === all[at - 1]);
         const lost = added.filter((id) => !unique.has(id));
         assert.deepEqual({ type, doubled, lost: lost.slice(unknown) }, { type, doubled: [], lost: [] });
       }
@@ -120,21 +118,20 @@ export class RedisLoad {
       (id) => words(add(id)),
       (_, id) => added.push(id) > 0,
     );
-    let mayReturn = false;
-    const commands = (): Commands => {
-      mayReturn = type === 'list' && node.bin !== dcacheBin;
-      return words(take);
-    };
     const succeeded = (reply: string): boolean => {
       const ids = idsIn(reply);
       taken.push(...ids);
-      if (mayReturn) for (const id of ids) this.#mayReturn.add(id);
       return ids.length > 0;
     };
-    // Version 0.2.0 also answers with an error if it cannot return the elements.
-    this.#repeat(node, take, commands, succeeded, (error) => {
-      if (error.startsWith(mayReturn ? '-' : '-UNKNOWN')) queue.unknown += take.includes('COUNT') ? 5 : 1;
-    });
+    this.#repeat(
+      node,
+      take,
+      () => words(take),
+      succeeded,
+      (error) => {
+        if (error.startsWith('-UNKNOWN')) queue.unknown += take.includes('COUNT') ? 5 : 1;
+      },
+    );
   }
 
   /** `succeeded` receives the last reply of a round without errors, and returns whether it counts as progress. */

@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,8 +8,9 @@ import { run } from './harness.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** The released states whose data this version opens, the last one first. It is 0.2.0, and the others call themselves 0.1.0. */
+/** The released states whose data this version opens, the last one first. They are 0.3.0, 0.2.0, and three of 0.1.0. */
 export const released = [
+  'ea29bfbd386b0fb2fdd9a756b0fd2d1c692e8221',
   '695c53aa29e57dcd4ce150e86057f1d2df57ffb3',
   'bc238fc21d7feb3025ab0a8928dabe876e12dc0d',
   '3664d55eddc6188af7d8e5884a4eb9919cff095b',
@@ -26,8 +28,8 @@ export function whyNotReleased(): string | false {
 }
 
 /**
- * Builds a released version in this folder, with the installed dependencies. `lua-wasm-bindings` is installed only for these
- * versions. Returns the paths of the programs.
+ * Builds a released version in this folder, with the installed dependencies. `lua-wasm-bindings` is installed only for the
+ * versions before 0.3.0. Returns the paths of the programs.
  */
 export async function buildReleased(
   folder: string,
@@ -59,6 +61,8 @@ export async function buildReleased(
   }
   for (const name of await readdir(join(root, 'node_modules')))
     if (name !== '@dcache' && !own.has(name)) await symlink(join(root, 'node_modules', name), join(modules, name));
+  const buildLua = join(place, 'packages/lua/dist/build/main.js');
+  if (existsSync(buildLua)) await finished(process.execPath, [buildLua]);
   return {
     server: join(place, 'packages/server/bin/dcache.js'),
     client: join(place, 'packages/client/bin/dcache-client.js'),

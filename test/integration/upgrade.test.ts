@@ -87,7 +87,6 @@ test('a cluster of the released version can be upgraded node by node under load,
     redisLoad = await RedisLoad.start(nodes);
     await using near = new Client({ address: nodes.map(addressOf), near: { maxBytes: 1_000_000, level: 'lease' } });
     let count = 0;
-    /** Scripts, transactions and exchanges of databases have another form in the log of the released version. */
     const countOnAll = async (): Promise<void> => {
       for (const asked of nodes) {
         const wire = new RespWire(asked.rpcPort);
@@ -118,11 +117,9 @@ test('a cluster of the released version can be upgraded node by node under load,
         return (await node.status()).role === 'leader';
       });
       await redisLoad.progress();
-      // What the released version cannot read is refused until the last node is upgraded. Values above its limit reach its nodes.
       const wire = new RespWire(first.rpcPort);
-      const isDone = node === nodes.at(-1);
-      assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), isDone ? /:-1/ : /finish the upgrade/);
-      assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), isDone ? /OK/ : /finish the upgrade/);
+      assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), /:-1/);
+      assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), /OK/);
       assert.equal(await wire.send('CONFIG', 'SET', 'maxmemory', `${count}00mb`), '+OK\r\n');
       assert.equal(await wire.send('SET', 'large', 'x'.repeat(5_000_000)), '+OK\r\n');
       wire.close();
@@ -134,12 +131,12 @@ test('a cluster of the released version can be upgraded node by node under load,
     await load.checkEveryRead(nodes);
     await cluster.converged();
     assert.equal((await cli(old.client, first, 'get', 'before')).stdout, 'kept', 'the released client goes on');
-    // Its log contains a command that the released version cannot read.
+    // The log has no new command, so a node can go back.
     await first.stop();
     first.bin = old.server;
     first.start();
-    assert.notEqual(await first.exited(), 0);
-    assert.match(first.output, /has the bits \d+; this version takes|unknown (event|operation)/);
+    await cluster.formed(3);
+    await cluster.converged();
   } finally {
     await Promise.all([load?.stop(), redisLoad?.stop(), cluster.destroy()]);
   }
@@ -177,7 +174,7 @@ const prefix = '\xff\xfedb\xfe\xff';
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 for (const place of ['log', 'snapshot'])
-  test(`this version opens a ${place} that commands have damaged in the released version`, {
+  test(`this version opens a ${place} that commands have damaged in version 0.2.0`, {
     skip: whyNotReleased(),
   }, async () => {
     const node = await Node.create('node1', [
@@ -196,7 +193,7 @@ for (const place of ['log', 'snapshot'])
       return replies;
     };
     try {
-      node.bin = (await builtRelease()).server;
+      node.bin = (await builtRelease(released[1])).server;
       node.start('--standalone');
       await new Cluster([node]).formed(1);
       await send(
@@ -220,7 +217,7 @@ for (const place of ['log', 'snapshot'])
       }
       // The script depends on the revision of the key, so every earlier entry must be applied as it was.
       await send(['SET', 'last', '1'], ['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'last']);
-      // Each of these stops the released version.
+      // Each of these stops that version.
       const fatal =
         place === 'log'
           ? ['ZREMRANGEBYSCORE', 'z', '0x0p2000', 'inf']
@@ -294,7 +291,7 @@ test('tokens can be given to a running cluster node by node, and then each node 
   }
 });
 
-test('version 0.1.0 is refused with the way to upgrade it', {
+test('version 0.2.0 is refused with the way to upgrade it', {
   skip: whyNotReleased(),
 }, async () => {
   const cluster = await Cluster.start(1);
@@ -304,7 +301,7 @@ test('version 0.1.0 is refused with the way to upgrade it', {
     old.bin = (await builtRelease(released[1])).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs version 0\.1\.0; install version 0\.2\.0 on every node first/.test(first.output),
+      /old runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {

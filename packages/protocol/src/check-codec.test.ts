@@ -26,7 +26,7 @@ test('compact checks decode to the same, whatever their keys share', () => {
   assert.throws(() => readChecks(new ByteReader(Uint8Array.of(1, 1, 0, 1, 0)), true), BytesError);
 });
 
-test('many checks are compact, except in the form that version 0.2.0 reads', () => {
+test('many checks are compact, except in a transaction without the field atomic', () => {
   const checks = Array.from({ length: 2_000 }, (_, n) => ({ key: utf8(`bull:some-queue:${n}`), condition: absent }));
   const [compact, earlier] = [atomically, undefined].map((atomic) => {
     const writer = new ByteWriter();

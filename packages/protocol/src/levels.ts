@@ -1,10 +1,8 @@
 /** Feature levels: which version can read a command of the log. */
 
-import { type Command, CommandType, type EntryWrite, type TransactionWrite } from './command.js';
+import { type Command, CommandType, type EntryWrite } from './command.js';
 import { databaseOf, isLibrariesKey } from './database.js';
-import { DcacheError } from './errors.js';
 import { ItemsOperationType } from './items-update.js';
-import { withMarkerChecks } from './marker-checks.js';
 import { type Update, UpdateType } from './update.js';
 
 /** Feature level for commands with another database than 0. An earlier version would mix the databases. */
@@ -15,11 +13,11 @@ export const renewalLevel = 6;
 export const collectionsLevel = 7;
 /**
  * Feature level for `TransactionCommand.atomic`, `SwapCommand.checksKeys`, `ConfigureCommand.only`, `UpdateCommand.newTtlMs` and expiring
- * fields. `SessionStamp.after` is only used when the log has reached this level.
+ * fields. It is that of version 0.3.0.
  */
 export const atomicLevel = 8;
-/** The highest feature level that this version knows. */
-export const latestLevel: number = atomicLevel;
+/** The highest feature level that this version knows. It also tells a node which frames its peers know. */
+export const latestLevel: number = 9;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {
@@ -69,29 +67,4 @@ export function levelOf(command: Command): number {
     default:
       return 1;
   }
-}
-
-/** The command as version 0.2.0 writes it, for clusters that still have such a node. Throws a `DcacheError` if there is no such form. */
-export function earlierForm(command: Command): Command {
-  switch (command.type) {
-    case CommandType.transaction:
-      return withMarkerChecks({ ...command, writes: command.writes.map(earlierForm) as TransactionWrite[] });
-    case CommandType.swap:
-      return { ...command, checksKeys: undefined };
-    case CommandType.update:
-      if (timesFields(command.update)) throw needsUpgrade('this command for fields of hashes');
-      return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
-    case CommandType.configure:
-      if (command.only === 'eviction' || command.eviction === 'volatile') throw needsUpgrade('another eviction policy');
-      return { ...command, only: undefined };
-    default:
-      return command;
-  }
-}
-
-function needsUpgrade(feature: string): DcacheError {
-  return new DcacheError(
-    'unsupported',
-    `${feature} needs version 0.3.0 on all nodes; nothing was done, so finish the upgrade first`,
-  );
 }

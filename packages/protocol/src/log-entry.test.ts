@@ -8,7 +8,7 @@ import { DcacheError } from './errors.js';
 import { ExpireOnly, ExpiryType } from './expiry.js';
 import { ItemsOperationType } from './items-update.js';
 import { anyItemsUpdate, record } from './items-update.test.helper.js';
-import { earlierForm, latestLevel } from './levels.js';
+import { latestLevel } from './levels.js';
 import { maxLimits } from './limits.js';
 import { decodeLogEntry, encodeLogEntry } from './log-entry.js';
 import { atomicOf } from './marker-checks.js';
@@ -177,7 +177,7 @@ test('whatever a field contains, a command that passes the check can be decoded'
   assert.ok(counts.accepted > 1_000 && counts.refused > 1_000);
 });
 
-test('the encodings of an atomic transaction and of a checked swap never change, and neither do their earlier forms', () => {
+test('the encodings of an atomic transaction and of a checked swap never change, and their forms of version 0.2.0 can be read', () => {
   const atomic = { mayExceed: true, receipts: [Uint8Array.of(9)] };
   const commands: Command[] = [
     { type: CommandType.transaction, checks: [], writes: [], atomic },
@@ -187,12 +187,15 @@ test('the encodings of an atomic transaction and of a checked swap never change,
   const hexOf = (one: Command): string =>
     Buffer.from(encodeLogEntry({ stampMs: 0, commands: [one] }).subarray(13)).toString('hex');
   assert.deepEqual(commands.map(hexOf), ['0b08000001010109', '0b0800000000', '0d080001']);
-  assert.deepEqual(commands.map(earlierForm).map(hexOf), [
+  const head = encodeLogEntry({ stampMs: 0, commands: [commands[0]!] }).subarray(0, 13);
+  const [marked, plain, swap] = [
     '0b000208fffe6462feff0109010007fffe6462feff03010000',
     '0b000107fffe6462feff02010000',
     '0d000001',
-  ]);
-  assert.deepEqual(atomicOf(earlierForm(commands[0]!) as TransactionCommand), atomic);
+  ].map((hex) => decodeLogEntry(new Uint8Array([...head, ...Buffer.from(hex, 'hex')])).commands[0]!);
+  assert.deepEqual(atomicOf(plain as TransactionCommand), atomically);
+  assert.deepEqual([swap!.type, 'checksKeys' in swap! && Boolean(swap.checksKeys)], [CommandType.swap, false]);
+  assert.deepEqual(atomicOf(marked as TransactionCommand), atomic);
 });
 
 test('the encoding of a set with a condition and a session never changes', () => {

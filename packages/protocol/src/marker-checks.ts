@@ -1,5 +1,5 @@
 /**
- * Below `atomicLevel`, a transaction has no field `atomic`. It has checks instead that require a marker key to be absent:
+ * In logs of version 0.2.0, a transaction has no field `atomic`. It has checks instead that require a marker key to be absent:
  *
  *   ff fe 64 62 fe ff 01 | content    a receipt
  *   ff fe 64 62 fe ff 02              no other meaning; any check makes a transaction atomic
@@ -8,23 +8,12 @@
  * A client can write such a key, and then these checks fail. They must still fail when an old log is applied again.
  */
 
-import { concatBytes } from '@dcache/base';
-import { type Atomic, type Check, ifAbsent, type TransactionCommand } from './command.js';
+import type { Atomic, TransactionCommand } from './command.js';
 
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xfe, 0x64, 0x62, 0xfe, 0xff);
 
 // Append only: these numbers are in the log.
 const Marker = { receipt: 1, atomic: 2, mayExceed: 3 } as const;
-
-/** The same transaction without the field `atomic`. */
-export function withMarkerChecks(command: TransactionCommand): TransactionCommand {
-  const { atomic } = command;
-  if (!atomic) return command;
-  const checks = command.checks.concat(atomic.receipts.map((content) => markerCheck(Marker.receipt, content)));
-  if (atomic.mayExceed) checks.push(markerCheck(Marker.mayExceed));
-  else if (checks.length === 0) checks.push(markerCheck(Marker.atomic));
-  return { ...command, checks, atomic: undefined };
-}
 
 /** The field `atomic` of a transaction of any level. */
 export function atomicOf({ atomic, checks }: TransactionCommand): Atomic | undefined {
@@ -38,9 +27,4 @@ export function atomicOf({ atomic, checks }: TransactionCommand): Atomic | undef
     mayExceed ||= marker === Marker.mayExceed && key.length === prefix.length + 1;
   }
   return { mayExceed, receipts };
-}
-
-function markerCheck(marker: number, content: Uint8Array = new Uint8Array()): Check {
-  const key = concatBytes([prefix, Uint8Array.of(marker), content]);
-  return { key, condition: ifAbsent };
 }

@@ -5,7 +5,6 @@ import {
   atomically,
   type Command,
   CommandType,
-  earlierForm,
   encodeLogEntry,
   ItemsOperationType,
   keyIn,
@@ -14,6 +13,7 @@ import {
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
+import { earlierForm } from './earlier-form.test.helper.js';
 import { cut, Machine, set } from './state-machine.test.helper.js';
 
 const put = (key: Uint8Array, value: string): Command => ({ ...(set('', value) as Command & { type: 1 }), key });

@@ -7,12 +7,12 @@ import {
   type Command,
   CommandType,
   ConditionType,
-  earlierForm,
   ItemsOperationType,
   ReplyType,
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
+import { earlierForm } from './earlier-form.test.helper.js';
 import { del, Machine, set } from './state-machine.test.helper.js';
 
 /** A full cache without eviction, with 20 entries of about 240 bytes. */

@@ -2,7 +2,6 @@ import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import { readChecks, writeChecks } from '../check-codec.js';
 import type { Check } from '../command.js';
 import { DcacheError } from '../errors.js';
-import { smallBytes } from '../limits.js';
 import { readError } from '../reply-codec.js';
 import { nullArray, RespDouble, RespEncoded, RespError, type RespReply, RespSimple } from './reply.js';
 import { encodeRespReply } from './reply-writer.js';
@@ -18,10 +17,7 @@ import { encodeRespReply } from './reply-writer.js';
  *             | count:varint | count x outcome    or    2:u8 | code:text | message:text (the job has failed)
  *   outcome   tag:u8 | what `Tag` describes
  *
- * `results` is also the content of a receipt in the log. A job of version 0.2.0 has one step:
- *
- *   job       kind:u8 | version:u8 | commands
- *   result    0:u8 | count:varint | count x outcome    or    1:u8 | error:text    or    2:u8 as above    or    3:u8 (not run)
+ * `results` is also the content of a receipt in the log.
  */
 
 export interface RemoteCommand {
@@ -54,8 +50,6 @@ export interface RemoteJob {
   readonly isAlone: boolean;
   /** The job has the text of each script that the sender knows, instead of its digest. */
   readonly hasTexts: boolean;
-  /** The job and its result have the form of version 0.2.0. */
-  readonly isEarlier: boolean;
 }
 
 export interface JobRequest {
@@ -83,16 +77,13 @@ export interface JobResult {
   readonly revisions?: readonly number[] | undefined;
 }
 
-export interface JobResults<Form = unknown> {
+export interface JobResults<Version = unknown> {
   readonly nonce: number;
   readonly number: number;
   /** The leader will do nothing more for this request. */
   readonly isEnd: boolean;
-  readonly results: readonly (readonly [job: number, result: JobResult | DcacheError, form: Form])[];
+  readonly results: readonly (readonly [job: number, result: JobResult | DcacheError, version: Version])[];
 }
-
-/** What the encoding of a result depends on. */
-export type JobForm = Pick<RemoteJob, 'steps' | 'version' | 'isEarlier'>;
 
 // Append only: these numbers are the protocol.
 const Tag = {
@@ -107,21 +98,12 @@ const Tag = {
   nil: 8,
   simple: 9,
 } as const;
-const ResultTag = { replies: 0, error: 1, failed: 2, notRun: 3, steps: 4 } as const;
+const ResultTag = { failed: 2, steps: 4 } as const;
 const stepsKind = 3;
-
-/** Whether a leader of version 0.2.0 can run the first step of a job. */
-export function hasEarlierForm({ steps: [step], isAlone, hasTexts }: RemoteJob): boolean {
-  return kinds.indexOf(step!.kind) < 2 && step!.watched.length === 0 && !isAlone && !hasTexts;
-}
 
 export function encodeJobRequest({ number, term, nonce, jobs }: JobRequest): Uint8Array {
   const writer = new ByteWriter(1_024).varint(number).varint(term).u64(nonce).varint(jobs.length);
-  for (const { steps, version, maxBytes, isAlone, hasTexts, isEarlier } of jobs) {
-    if (isEarlier) {
-      writeCommands(writer.u8(kinds.indexOf(steps[0]!.kind)).u8(version), steps[0]!.commands);
-      continue;
-    }
+  for (const { steps, version, maxBytes, isAlone, hasTexts } of jobs) {
     const flags = Number(isAlone) | (Number(hasTexts) << 1);
     writer.u8(stepsKind).u8(version).u8(flags).varint(maxBytes).varint(steps.length);
     for (const { kind, commands, watched } of steps) {
@@ -149,57 +131,34 @@ export function decodeJobRequest(bytes: Uint8Array): JobRequest {
 
 function readJob(reader: ByteReader): RemoteJob {
   const kind = reader.u8();
+  if (kind !== stepsKind) throw new BytesError(`a job has the unknown kind ${kind}`);
   const version = reader.u8() === 3 ? 3 : 2;
   const readCommands = (): RemoteCommand[] =>
     reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) }));
-  if (kind < stepsKind) {
-    const commands = readCommands();
-    // Of a pipeline, which has the kind 2, the leader may run only the first command.
-    const step: JobStep =
-      kind === 1
-        ? { kind: 'transaction', commands, watched: [] }
-        : { kind: 'single', commands: commands.slice(0, 1), watched: [] };
-    return { steps: [step], version, maxBytes: smallBytes, isAlone: false, hasTexts: false, isEarlier: true };
-  }
   const [flags, maxBytes] = [reader.u8(), reader.varint()];
   const steps = reader.many(() => {
     const stepKind = kinds[reader.u8()];
     if (!stepKind) throw new BytesError('a job has a step of an unknown kind');
     return { kind: stepKind, commands: readCommands(), watched: readChecks(reader, false) };
   });
-  return { steps, version, maxBytes, isAlone: (flags & 1) !== 0, hasTexts: (flags & 2) !== 0, isEarlier: false };
+  return { steps, version, maxBytes, isAlone: (flags & 1) !== 0, hasTexts: (flags & 2) !== 0 };
 }
 
-export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<JobForm>): Uint8Array {
+/** Each result comes with the version of the protocol of its client. */
+export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<2 | 3>): Uint8Array {
   const writer = new ByteWriter(256).u64(nonce).varint(number).u8(Number(isEnd)).varint(results.length);
-  for (const [job, result, form] of results) {
+  for (const [job, result, version] of results) {
     writer.varint(job);
-    if (result instanceof DcacheError) writeOutcome(writer, result, form.version);
-    else if (form.isEarlier) writeEarlierResult(writer, result, form);
+    if (result instanceof DcacheError) writeOutcome(writer, result, version);
     else {
       const { outcomes, lacksScript = false, neededBytes = 0, revision = 0, revisions = [] } = result;
       writer.u8(ResultTag.steps).u8(Number(lacksScript)).varint(neededBytes).varint(revision).varint(revisions.length);
       for (const one of revisions) writer.varint(one);
       writer.varint(outcomes.length);
-      for (const one of outcomes) writeOutcome(writer, one, form.version);
+      for (const one of outcomes) writeOutcome(writer, one, version);
     }
   }
   return writer.finish();
-}
-
-function writeEarlierResult(writer: ByteWriter, { outcomes }: JobResult, { steps, version }: JobForm): void {
-  const [outcome] = outcomes;
-  if (outcomes.length === 0) writer.u8(ResultTag.notRun);
-  else if (outcome instanceof DcacheError) writeOutcome(writer, outcome, version);
-  else {
-    const isList = steps[0]!.kind === 'transaction' && Array.isArray(outcome);
-    if (steps[0]!.kind === 'transaction' && !isList) return writeOutcome(writer, outcome, version);
-    const replies: readonly RespReply[] = isList ? outcome : [outcome];
-    writer.u8(ResultTag.replies).varint(replies.length);
-    for (const reply of replies)
-      if (reply instanceof RespError) writeOutcome(writer, reply, version);
-      else writer.u8(Tag.encoded).bytes(encodeRespReply(reply, version));
-  }
 }
 
 /** The sender looks into lists, numbers and bytes, so these keep their structure. */
@@ -226,37 +185,21 @@ export function requestOfResults(bytes: Uint8Array): Pick<JobResults, 'nonce' | 
   return { nonce: reader.u64(), number: reader.varint() };
 }
 
-/** `formOf` returns the job at a place of the request. The replies are views of `bytes`. Throws a `BytesError`. */
-export function decodeJobResults(bytes: Uint8Array, formOf: (job: number) => JobForm | undefined): JobResults {
+/** The replies are views of `bytes`. Throws a `BytesError`. */
+export function decodeJobResults(bytes: Uint8Array): JobResults {
   const reader = new ByteReader(bytes);
   const [nonce, number, isEnd] = [reader.u64(), reader.varint(), reader.u8() === 1];
-  const results = reader.many(() => {
-    const job = reader.varint();
-    return [job, readResult(reader, formOf(job)), undefined] as const;
-  });
+  const results = reader.many(() => [reader.varint(), readResult(reader), undefined] as const);
   return { nonce, number, isEnd, results };
 }
 
-function readResult(reader: ByteReader, form: JobForm | undefined): JobResult | DcacheError {
-  switch (reader.u8()) {
-    case ResultTag.steps: {
-      const [lacksScript, neededBytes, revision] = [reader.u8() === 1, reader.varint(), reader.varint()];
-      const revisions = reader.many(() => reader.varint());
-      return { lacksScript, neededBytes, revision, revisions, outcomes: reader.many(() => readOutcome(reader)) };
-    }
-    case ResultTag.replies: {
-      const replies = reader.many(() => readOutcome(reader) as RespReply);
-      return { outcomes: form?.steps[0]?.kind === 'transaction' ? [replies] : replies };
-    }
-    case ResultTag.error: {
-      const message = reader.text();
-      return { outcomes: message.startsWith('NOSCRIPT') ? [] : [new RespError(message)] };
-    }
-    case ResultTag.failed:
-      return readError(reader);
-    default:
-      return { outcomes: [] };
-  }
+function readResult(reader: ByteReader): JobResult | DcacheError {
+  const tag = reader.u8();
+  if (tag === ResultTag.failed) return readError(reader);
+  if (tag !== ResultTag.steps) throw new BytesError(`the result of a job has the unknown kind ${tag}`);
+  const [lacksScript, neededBytes, revision] = [reader.u8() === 1, reader.varint(), reader.varint()];
+  const revisions = reader.many(() => reader.varint());
+  return { lacksScript, neededBytes, revision, revisions, outcomes: reader.many(() => readOutcome(reader)) };
 }
 
 function readOutcome(reader: ByteReader): StepOutcome {

@@ -2,7 +2,6 @@ import {
   DcacheError,
   decodeJobRequest,
   encodeJobResults,
-  type JobForm,
   type JobResult,
   type JobResults,
   type StepOutcome,
@@ -15,7 +14,7 @@ import { freeBytes } from './job-run.js';
 /** Requests that their senders have ended, and that may still arrive on another connection. */
 const maxEnded = 10_000;
 
-type Results = JobResults<JobForm>['results'];
+type Results = JobResults<2 | 3>['results'];
 type End = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 
 interface Request {
@@ -55,7 +54,9 @@ export class GuestJobs {
     const settled = Promise.all(all).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
-        return code === 'unknown-outcome' ? [] : [[at, code === 'stopping' ? { outcomes: [] } : result, jobs[at]!]];
+        return code === 'unknown-outcome'
+          ? []
+          : [[at, code === 'stopping' ? { outcomes: [] } : result, jobs[at]!.version]];
       }),
     );
     const known: Request = { from, stops, end };
@@ -108,7 +109,7 @@ export function receiptsOf(all: readonly Done[], server: RespServer): readonly U
       return bytes > freeBytes && typeof outcome === 'object' ? lostReply : outcome;
     });
     const results = requests.get(guest.request) ?? [];
-    results.push([guest.at, { outcomes: kept }, queued.job]);
+    results.push([guest.at, { outcomes: kept }, queued.job.version]);
     requests.set(guest.request, results);
   }
   return [...requests].map(([{ nonce, number }, results]) =>

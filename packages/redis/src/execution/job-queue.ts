@@ -18,7 +18,7 @@ import { ParkedJobs, type QueuedJob } from './parked-jobs.js';
 
 /** Maximum number of jobs in one transaction. */
 const maxTogether = 256;
-/** The checks of a transaction fail only under a leader of version 0.2.0, or if its entry first removes something. */
+/** The checks of a transaction fail only if its entry first removes something. */
 const maxFailures = 100;
 
 /** The result of a job that did nothing, and can run again. */

@@ -3,7 +3,6 @@ import { DcacheError, type JobResult } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { Job } from '../command/job.js';
 import type { JobLink } from '../node/peers.js';
-import { EarlierLeader } from './earlier-leader.js';
 import { GuestJobs } from './guest-jobs.js';
 import { keyNamesOf } from './invoke.js';
 import { JobQueue, notRun } from './job-queue.js';
@@ -23,7 +22,6 @@ function hasRun(result: JobResult | DcacheError): boolean {
 export class JobRouter {
   readonly #server: () => RespServer;
   readonly #queue: JobQueue;
-  readonly #earlier: EarlierLeader;
   readonly #peers: { readonly link: JobLink; readonly sent: SentJobs } | undefined;
 
   /** `link` is undefined if there are no other nodes. */
@@ -31,7 +29,6 @@ export class JobRouter {
     this.#server = server;
     const queue = new JobQueue(server);
     this.#queue = queue;
-    this.#earlier = new EarlierLeader(server, (job) => this.#send(job));
     if (!link) return;
     const barrier = (): Promise<unknown> => server().cache.look({ level: 'linearizable' }, () => undefined);
     const sent = new SentJobs({ link, barrier, clock });
@@ -44,7 +41,6 @@ export class JobRouter {
     link.onBreak = () => {
       sent.broken();
       queue.releaseParked();
-      this.#earlier.wakeAll();
     };
     this.#peers = { link, sent };
   }
@@ -59,8 +55,7 @@ export class JobRouter {
       const leader = this.#peers?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;
       if (leader === 'other') result = await this.#send(job);
-      else if (leader === 'earlier') result = await this.#earlier.run(job);
-      if (leader === 'self' || (leader === 'earlier' && !hasRun(result))) result = await this.#queue.run(job);
+      else if (leader === 'self') result = await this.#queue.run(job);
       if (result instanceof DcacheError) throw result;
       if (hasRun(result)) return result;
       if (job.stop && clock.monotonicMs() - startMs > parkedMs) sinceMs = clock.monotonicMs();

@@ -33,7 +33,6 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
       maxBytes,
       isAlone: endTracking !== undefined,
       hasTexts,
-      isEarlier: false,
       fits: (bytes) => bytes <= maxBytes || first.openRoom().fits(bytes),
     };
     let result: JobResult | undefined;

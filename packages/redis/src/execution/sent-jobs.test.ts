@@ -40,7 +40,7 @@ function make() {
         const steps = text
           .split(' ')
           .map((name) => ({ kind: 'single' as const, commands: [{ database: 0, args: [utf8(name)] }], watched: [] }));
-        const flags = { isAlone: false, hasTexts: false, isEarlier: false };
+        const flags = { isAlone: false, hasTexts: false };
         void sent.run({ steps, version: 2, maxBytes: 1, fits: () => true, stop, ...flags }).then((result) => {
           const plain = (one: unknown): unknown => (one instanceof DcacheError ? one.code : one);
           results[at] = result instanceof DcacheError ? result.code : result.outcomes.map(plain);

@@ -91,7 +91,7 @@ export class SentJobs {
     const request = nonce === this.#nonce ? this.#requests.get(number) : undefined;
     if (!request) return;
     // Copied, because the memory of the frame is reused.
-    const { results, isEnd } = decodeJobResults(new Uint8Array(payload), (at) => request.all[at]?.job);
+    const { results, isEnd } = decodeJobResults(new Uint8Array(payload));
     for (const [at, result] of results) if (request.open.delete(at)) request.all[at]!.settle(result);
     request.isEnded ||= isEnd;
     if (request.open.size === 0) this.#requests.delete(number);

@@ -82,7 +82,7 @@ async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boo
     const maxBytes = command.kind === 'read' ? freeBytes : Number.MAX_SAFE_INTEGER;
     const job: Job = {
       steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], remember }],
-      ...{ version: writer.version, maxBytes, isAlone: false, hasTexts: false, isEarlier: false, stop },
+      ...{ version: writer.version, maxBytes, isAlone: false, hasTexts: false, stop },
       fits: (bytes) => bytes <= maxBytes,
     };
     const { outcomes, revision = 0 } = await server.jobs.run(job);

@@ -1,3 +1,4 @@
+import { assert } from '@dcache/base';
 import {
   atomically,
   type Command,
@@ -131,7 +132,8 @@ export class WriteRun implements WriteReceiver {
       const { results = [] } = reply;
       try {
         checkRefused(reply);
-        if (reply.type !== ReplyType.ok) throw markerError();
+        // A run has no checks, so only a refusal can stop it.
+        assert(reply.type === ReplyType.ok, 'a run has an unexpected reply');
         if (this.#steps.length === 1 && !evictsAll(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
       } catch (error) {
         return this.reject(error);
@@ -154,12 +156,6 @@ export class WriteRun implements WriteReceiver {
 /** Whether a write always finds room, so that no transaction is refused as a whole. */
 export function evictsAll({ owner }: Step): boolean {
   return !canBeFull(owner.client.server.cache.eviction);
-}
-
-function markerError(): RespError {
-  return new RespError(
-    'BUSY a client has written a key that version 0.2.0 uses for transactions; nothing was done. Finish the upgrade',
-  );
 }
 
 function endStep(step: Step, results: readonly Reply[]): void {

@@ -20,8 +20,8 @@ export type SendResults = (payload: Uint8Array) => Promise<void> | undefined;
 export interface JobLink {
   /** The term of the current leader, or 0. */
   readonly term: number;
-  /** Which node leads. `earlier` is another node of version 0.2.0. */
-  readonly leader: 'self' | 'other' | 'earlier' | 'none';
+  /** Which node leads. */
+  readonly leader: 'self' | 'other' | 'none';
   /** Resolves when a job that has waited since `sinceMs` should try again. Rejects when it has waited too long. */
   waitForLeader(sinceMs: number): Promise<void>;
   /** Returns false if there is no other node that leads, or if the connection to it is missing or full. */
@@ -32,7 +32,7 @@ export interface JobLink {
   onLeave: (id: number) => void;
   /** Handles results of the leader. */
   onResults: (payload: Uint8Array) => void;
-  /** Handles a receipt in the log, which has the same content. During an upgrade, a client can have chosen it. */
+  /** Handles a receipt in the log, which has the same content. A client can have chosen it, with a check of a transaction. */
   onReceipt: (content: Uint8Array) => void;
   /** There is another leader, or the connection to the leader has ended. */
   onBreak: () => void;

@@ -176,6 +176,7 @@ export class Group {
       confState: () => log.status().confState,
       levelOf: (id) => links.featureOf(id),
       isSelf: (id) => id === log.id,
+      nameOf: (id) => this.nameOf(id),
     });
     // Appends an entry without any change, after all earlier entries.
     const settle = (): Promise<Reply> => this.groupCommit.append({ type: CommandType.touch, keys: [] });
@@ -191,7 +192,6 @@ export class Group {
     const jobs = new JobLink({
       sender: links,
       log,
-      levelOf: (id) => links.featureOf(id),
       waitForLeader: (sinceMs) => router.waitForLeader(sinceMs),
       clock,
     });
@@ -207,7 +207,7 @@ export class Group {
       settled: () => log.settled(),
       maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
       isLeader: () => log.isLeader,
-      readable: (command) => gate.forMembers(command),
+      checkReadable: (command) => gate.checkMembers(command),
       delay: (command) => longWrites.delay(command),
       conflict: (command) => longWrites.conflict(command),
       admit: (command) => near.admit(command),
@@ -227,7 +227,7 @@ export class Group {
       requestTimeoutMs,
     });
     this.router = router;
-    const runner = new JobRunner({ link: jobs, groupCommit, router, log, stateMachine, time });
+    const runner = new JobRunner({ link: jobs, groupCommit, log, stateMachine });
     this.requests = new Requests(router, stateMachine, time, changes, runner, settings, options.observeRead);
   }
 

@@ -2,26 +2,20 @@ import { CommandType, NotAppendedError, ReadLevel, type Reply } from '@dcache/pr
 import type { Transact } from '@dcache/redis';
 import { type CacheStateMachine, type Find, unlessExpired } from '@dcache/state';
 import type { GroupCommit } from '../log/group-commit.js';
-import type { LogTime } from '../log/log-time.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import type { JobLink } from '../peers/job-link.js';
-import type { Router } from './router.js';
 
 export interface JobRunnerParts {
   readonly link: JobLink;
   readonly groupCommit: GroupCommit;
-  readonly router: Router;
   readonly log: Pick<RaftReplicatedLog, 'leaderTerm' | 'readBarrier' | 'announceBusy'>;
   readonly stateMachine: CacheStateMachine;
-  readonly time: LogTime;
 }
 
 /** Gives work that reads before it writes a state that no other write changes meanwhile (ADR 115). */
 export class JobRunner {
   readonly link: JobLink;
   readonly #parts: JobRunnerParts;
-  /** The last work on a follower. */
-  #last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: JobRunnerParts) {
     this.#parts = parts;
@@ -33,14 +27,7 @@ export class JobRunner {
   }
 
   /** See `RespCache.transact`. */
-  transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
-    if (this.link.leader !== 'earlier') return this.#onLeader(compute, clients);
-    const done = this.#last.then(() => this.#onFollower(compute));
-    this.#last = done.catch(() => {});
-    return done;
-  }
-
-  async #onLeader(compute: Transact, clients: () => number): Promise<Reply | undefined> {
+  async transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
     const { groupCommit, log, stateMachine } = this.#parts;
     let term = 0;
     let hasRead = false;
@@ -65,12 +52,5 @@ export class JobRunner {
     if (!reply) await log.readBarrier(ReadLevel.linearizable);
     if (!reply && log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
     return undefined;
-  }
-
-  /** A leader of version 0.2.0 runs only some jobs. For the others, the checks of the transaction notice other writes. */
-  async #onFollower(compute: Transact): Promise<Reply | undefined> {
-    const { router, time } = this.#parts;
-    const write = await router.reader.look({ level: ReadLevel.linearizable }, (find) => compute(find, time.nowMs()));
-    return typeof write === 'string' ? undefined : router.write(write);
   }
 }

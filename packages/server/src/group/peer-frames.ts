@@ -1,4 +1,4 @@
-import { ByteReader, BytesError, ByteWriter, type Logger } from '@dcache/base';
+import { BytesError, type Logger } from '@dcache/base';
 import { largeEntryBytes } from '@dcache/raft';
 import { departureResponse } from '../members/departure.js';
 import { answerForwarded, ForwardFrame } from '../peers/forwarder.js';
@@ -49,11 +49,6 @@ export function handlePeerFrame(
       return;
     case ForwardFrame.farewell:
       farewells.receive(from, payload);
-      return;
-    case ForwardFrame.lockRequest:
-      void reply(ForwardFrame.lockGranted, new ByteWriter(8).varint(new ByteReader(payload).varint()).finish());
-      return;
-    case ForwardFrame.lockEnd:
       return;
     case ForwardFrame.jobRequest:
       if (payload.length >= largeEntryBytes) log.announceBusy();

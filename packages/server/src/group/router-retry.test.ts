@@ -191,13 +191,6 @@ test('a write that names another one gets no new stamp, which would lack that co
   assert.equal(text(log.machine, 'a'), '1');
 });
 
-test('no write can be named while a member may be of an earlier version', async () => {
-  const { router } = await following();
-  const write = ordered(router, set('a', '1'));
-  await turns();
-  assert.deepEqual([write.result?.type, write.order.stamp], [ReplyType.ok, undefined]);
-});
-
 test('a read with an early barrier gets another one only if this node lacks the write before it', async () => {
   const { log, router, leader } = await following();
   await log.append(encodeLogEntry({ stampMs: 1, commands: [{ type: CommandType.raise, level: latestLevel }] }));

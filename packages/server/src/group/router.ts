@@ -1,6 +1,5 @@
 import { type Clock, collectionTypeOf } from '@dcache/base';
 import {
-  atomicLevel,
   type Command,
   type CommandHandler,
   commandBytes,
@@ -19,7 +18,7 @@ import {
 import { asValue, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
-import { replyOf, report, type WaitingWrite } from '../log/write-receiver.js';
+import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
 import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
 import { LeaderDeadline } from './leader-deadline.js';
@@ -29,7 +28,7 @@ import { WriteObservers } from './write-observers.js';
 export interface RouterOptions extends ReplicaView {
   readonly groupCommit: GroupCommit;
   readonly forwarder: Forwarder;
-  readonly gate?: Pick<FeatureGate, 'forLeader' | 'isReadBy'>;
+  readonly gate?: Pick<FeatureGate, 'refusalOf'>;
   readonly clock: Clock;
   /** Maximum time for which a request waits for a leader, in milliseconds. */
   readonly requestTimeoutMs: number;
@@ -122,12 +121,9 @@ export class Router implements CommandHandler {
     const { log, groupCommit, forwarder, gate } = this.#parts;
     if (leader === log.id) return groupCommit.add(write);
     if (leader === 0) return write.reject(new NotAppendedError('no leader is known'));
-    if (!gate || gate.isReadBy(leader, write.command)) return forwarder.add(leader, write);
-    const { bytes, session } = write;
-    const written = replyOf((receiver) =>
-      forwarder.add(leader, { command: gate.forLeader(leader, write.command), bytes, session, ...receiver }),
-    );
-    report(written, write);
+    const refusal = gate?.refusalOf(leader, write.command);
+    if (refusal) write.reject(refusal);
+    else forwarder.add(leader, write);
   }
 
   #stamped(write: PendingWrite, stamp: SessionStamp): PendingWrite {
@@ -142,7 +138,7 @@ export class Router implements CommandHandler {
   #mayBeFollowed({ order }: WriteReceiver): boolean {
     if (!order) return false;
     if (order.stamp) return true;
-    return this.#inFlightWrites <= maxFollowedWrites && this.#parts.stateMachine.level >= atomicLevel;
+    return this.#inFlightWrites <= maxFollowedWrites;
   }
 
   /** The write will not be sent with its stamp again. */

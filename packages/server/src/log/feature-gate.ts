@@ -1,5 +1,8 @@
-import { type Command, earlierForm, latestLevel, levelOf } from '@dcache/protocol/commands';
+import { type Command, DcacheError, latestLevel, levelOf } from '@dcache/protocol/commands';
 import type { ConfState } from '@dcache/raft';
+
+/** The feature level of version 0.3.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
+export const oldestLevel = 8;
 
 /** What the members of the cluster can read. */
 export interface MemberFeatures {
@@ -9,12 +12,12 @@ export interface MemberFeatures {
   /** The feature level of a member at its last connection; undefined if it has not connected. */
   readonly levelOf: (id: number) => number | undefined;
   readonly isSelf: (id: number) => boolean;
+  readonly nameOf: (id: number) => string | undefined;
 }
 
 /**
- * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an upgrade, commands
- * get the form of the earlier version until every member runs this one. A level that the log has used once stays allowed. Both
- * conversions throw a `DcacheError` for a command without such a form.
+ * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an upgrade, they are
+ * refused until every member runs this version. A level that the log has used once stays allowed.
  */
 export class FeatureGate {
   readonly #members: MemberFeatures;
@@ -23,30 +26,31 @@ export class FeatureGate {
     this.#members = members;
   }
 
-  /** The command in a form that all members can read. Call it on the leader, before it appends the command. */
-  forMembers(command: Command): Command {
-    const { appliedLevel, confState, isSelf } = this.#members;
-    if (appliedLevel() >= latestLevel) return command;
+  /** Throws a `DcacheError` unless all members can read the command. Call it on the leader, before it appends the command. */
+  checkMembers(command: Command): void {
+    if (this.#newLevelOf(command) === undefined) return;
+    const { voters, learners, votersOutgoing, learnersNext } = this.#members.confState();
+    for (const id of [...voters, ...learners, ...votersOutgoing, ...learnersNext]) {
+      const refusal = this.#members.isSelf(id) ? undefined : this.refusalOf(id, command);
+      if (refusal) throw refusal;
+    }
+  }
+
+  /** The error for a command that this member is not known to read. A follower asks this for its leader. */
+  refusalOf(id: number, command: Command): DcacheError | undefined {
+    const level = this.#newLevelOf(command);
+    if (level === undefined || (this.#members.levelOf(id) ?? 0) >= level) return undefined;
+    return new DcacheError(
+      'unsupported',
+      `this request needs version 0.4.0 on all nodes, and ${this.#members.nameOf(id) ?? id} runs an earlier one or is not connected; nothing was done, so finish the upgrade first`,
+    );
+  }
+
+  /** The level of a command, if neither the log nor the oldest possible member has reached it. */
+  #newLevelOf(command: Command): number | undefined {
+    const known = Math.max(oldestLevel, this.#members.appliedLevel());
+    if (known >= latestLevel) return undefined;
     const level = levelOf(command);
-    if (level <= appliedLevel()) return command;
-    const { voters, learners, votersOutgoing, learnersNext } = confState();
-    const members = [...voters, ...learners, ...votersOutgoing, ...learnersNext];
-    return members.every((id) => isSelf(id) || this.#reads(id, level)) ? command : earlierForm(command);
-  }
-
-  /** The command in a form that the leader can read. Call it on a follower, before it forwards the command. */
-  forLeader(leader: number, command: Command): Command {
-    return this.isReadBy(leader, command) ? command : earlierForm(command);
-  }
-
-  /** Whether a member can read the command as it is. */
-  isReadBy(id: number, command: Command): boolean {
-    if (this.#members.appliedLevel() >= latestLevel) return true;
-    const level = levelOf(command);
-    return level <= this.#members.appliedLevel() || this.#reads(id, level);
-  }
-
-  #reads(id: number, level: number): boolean {
-    return (this.#members.levelOf(id) ?? 0) >= level;
+    return level > known ? level : undefined;
   }
 }

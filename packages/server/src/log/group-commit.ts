@@ -55,8 +55,8 @@ export interface GroupCommitParts {
    */
   readonly settled?: () => Promise<void> | undefined;
   readonly isLeader?: () => boolean;
-  /** Returns a command in a form that all members can read. */
-  readonly readable?: (command: Command) => Command;
+  /** Throws a `DcacheError` if a member cannot read a command. */
+  readonly checkReadable?: (command: Command) => void;
   /** Returns a promise if a write must wait for a long update, or is one. */
   readonly delay?: (command: Command) => Promise<void> | undefined;
   /** Returns a promise if a computed write must wait for a long update. */
@@ -73,7 +73,7 @@ export interface GroupCommitParts {
 const defaultParts: Required<GroupCommitParts> = {
   settled: () => undefined,
   isLeader: () => true,
-  readable: (command) => command,
+  checkReadable: () => {},
   delay: () => undefined,
   conflict: () => undefined,
   maxBytes: () => Number.POSITIVE_INFINITY,
@@ -245,10 +245,8 @@ export class GroupCommit {
     const admission = this.#parts.admit(command);
     if (admission) admissions.push(admission);
     if (admission?.cleared) return admission.cleared;
-    this.#append([this.#parts.readable(command)], stampMs, commandBytes(command)).then(
-      ([reply]) => succeed(reply),
-      fail,
-    );
+    this.#parts.checkReadable(command);
+    this.#append([command], stampMs, commandBytes(command)).then(([reply]) => succeed(reply), fail);
     return undefined;
   }
 
@@ -263,9 +261,8 @@ export class GroupCommit {
       batch = batch.filter((one) => {
         try {
           const { command, session } = one;
-          return commands.push(
-            this.#parts.readable(session ? withSession(command as StampedCommand, session) : command),
-          );
+          this.#parts.checkReadable(command);
+          return commands.push(session ? withSession(command as StampedCommand, session) : command);
         } catch (error) {
           return void one.reject(error);
         }

@@ -11,7 +11,7 @@ import {
   type Outcome,
 } from './forward-codec.js';
 
-// Append only: these numbers are the protocol. Raft uses the kinds below 64.
+// Append only: these numbers are the protocol. Raft uses the kinds below 64, and 71 to 73 are retired.
 export const ForwardFrame = {
   request: 64,
   response: 65,
@@ -21,10 +21,6 @@ export const ForwardFrame = {
   /** Asks for the state of the node's data: see `Recovery`. */
   dataRequest: 69,
   dataResponse: 70,
-  /** A node of version 0.2.0 asks for a lock. It gets it at once, because the checks of its transaction decide. */
-  lockRequest: 71,
-  lockGranted: 72,
-  lockEnd: 73,
   /** A node gives jobs to the leader: see `job-codec.ts`. */
   jobRequest: 74,
   jobResults: 75,

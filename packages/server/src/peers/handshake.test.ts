@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
+import { oldestLevel } from '../log/feature-gate.js';
 import {
   answerHello,
   decodeHello,
@@ -9,7 +10,6 @@ import {
   encodeHello,
   encodeHelloAnswer,
   HelloStatus,
-  oldestLevel,
   peerPreface,
   takeHandshake,
 } from './handshake.js';

@@ -1,5 +1,6 @@
 import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8, utf8 } from '@dcache/base';
 import { latestLevel } from '@dcache/protocol/commands';
+import { oldestLevel } from '../log/feature-gate.js';
 
 /*
  * The start of a peer connection, before its frames. The dialing node sends first:
@@ -27,8 +28,6 @@ export const peerPreface: Uint8Array = Uint8Array.of(0xdc, 0x50, 0x45, 0x45, 0x5
 
 /** The supported versions of the peer protocol. */
 export const peerProtocol = { min: 1, max: 1 } as const;
-/** The `featureLevel` of version 0.2.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
-export const oldestLevel = 7;
 /** What this program can do if every member can: see `levels.ts` of `@dcache/protocol`. */
 export const featureLevel: number = latestLevel;
 
@@ -216,7 +215,7 @@ export function isTooOld(feature: number, level = 0): boolean {
 /** Why a node for which `isTooOld` holds is refused. */
 export function tooOldMessage(name: string, feature: number): string {
   return feature < oldestLevel
-    ? `${name} runs version 0.1.0; install version 0.2.0 on every node first, then this version`
+    ? `${name} runs a version before 0.3.0; upgrade every node to 0.3.0 first, one version at a time, and then to this version`
     : `${name} runs an earlier version, which cannot read commands that the log of this cluster contains; install the version of the other nodes there`;
 }
 

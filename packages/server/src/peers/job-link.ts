@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '@dcache/base';
-import { atomicLevel } from '@dcache/protocol/commands';
 import type { JobLink as RedisJobLink, SendResults } from '@dcache/redis';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 
@@ -16,8 +15,6 @@ const pieceMs = 2;
 export interface JobLinkParts {
   readonly sender: FrameSender;
   readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number };
-  /** The feature level of a node at its last connection. */
-  readonly levelOf: (id: number) => number | undefined;
   /** As in `RedisJobLink`. */
   readonly waitForLeader: (sinceMs: number) => Promise<void>;
   readonly clock: Clock;
@@ -52,12 +49,10 @@ export class JobLink implements RedisJobLink {
   }
 
   get leader(): RedisJobLink['leader'] {
-    const { log, levelOf } = this.#parts;
+    const { log } = this.#parts;
     const leader = log.leader();
     if (leader === 0) return 'none';
-    if (leader === log.id) return 'self';
-    const level = levelOf(leader);
-    return level === undefined ? 'none' : level < atomicLevel ? 'earlier' : 'other';
+    return leader === log.id ? 'self' : 'other';
   }
 
   send(request: Uint8Array): boolean {
@@ -78,8 +73,6 @@ export class JobLink implements RedisJobLink {
     const breaks = this.#breaks.get(from);
     const send: SendResults = (results) => {
       if (results.length <= pieceBytes && answer(ForwardFrame.jobResults, results)) return undefined;
-      // Version 0.2.0 knows no pieces.
-      if ((this.#parts.levelOf(from) ?? 0) < atomicLevel) return void answer(ForwardFrame.jobResults, results);
       return this.#sendPieces(results, answer, () => this.#breaks.get(from) !== breaks);
     };
     this.onRequest(payload, send, from);

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, test } from 'node:test';
-import { decodeHelloAnswer, encodeHello, HelloStatus, oldestLevel, takeHandshake } from './handshake.js';
+import { oldestLevel } from '../log/feature-gate.js';
+import { decodeHelloAnswer, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
 import { isProof, newNonce, prove } from './peer-proof.js';
 import { acceptPeer, dialPeer, type PeerSecurity } from './peer-socket.js';
 
@@ -150,6 +151,6 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
       [HelloStatus.otherNode, 0],
     ],
   );
-  assert.match(told[0]!.message, /^a runs version 0\.1\.0; install version 0\.2\.0 on every node first/);
+  assert.match(told[0]!.message, /^a runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/);
   assert.equal(told[1]!.message, 'this node belongs to another cluster than x');
 });

@@ -6,6 +6,7 @@ import { SeededRandom, silentLogger, systemClock, utf8 } from '@dcache/base';
 import { Mux, preface } from '@dcache/mux';
 import { type Message, MessageType, makeMessage } from '@dcache/raft';
 import { HandClock, turn, until } from '@dcache/testing';
+import { oldestLevel } from '../log/feature-gate.js';
 import {
   decodeHelloAnswer,
   encodeAnswerFields,
@@ -14,7 +15,6 @@ import {
   featureLevel,
   type HelloAnswer,
   HelloStatus,
-  oldestLevel,
   peerPreface,
   takeHandshake,
 } from './handshake.js';

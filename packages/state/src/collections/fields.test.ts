@@ -7,9 +7,9 @@ import {
   ExpireOnly,
   type Expiry,
   ExpiryType,
-  earlierForm,
   type ItemsOperation,
   ItemsOperationType,
+  levelOf,
   ReplyType,
   UpdateType,
 } from '@dcache/protocol/commands';
@@ -161,8 +161,8 @@ test('a full cache refuses new times, and takes changed ones', () => {
   );
 });
 
-test('times of fields do not enter a log that version 0.2.0 must read', () => {
+test('times of fields raise the level of the log', () => {
   const write = expire('h', ['a'], 1) as Extract<Command, { type: typeof CommandType.update }>;
   for (const command of [write, { type: CommandType.transaction, checks: [], writes: [write] }])
-    assert.throws(() => earlierForm(command), { code: 'unsupported', message: /finish the upgrade/ });
+    assert.equal(levelOf(command), 8);
 });
