@@ -20,6 +20,7 @@ import { NodeDiagnostics } from './diagnostics.js';
 import { Group } from './group/group.js';
 import { peersOf } from './group/peer-links.js';
 import { basisOf, Lifecycle } from './lifecycle.js';
+import { keySeedOf } from './log/cluster-id.js';
 import { FoundingBounds } from './members/founding-bounds.js';
 import { endFounding } from './members/founding-file.js';
 import { LocalNode } from './members/local-node.js';
@@ -69,7 +70,8 @@ export class Server implements CommandHandler {
     const { maxBytes, eviction } = settings;
     const sharing = settings.ioThreads > 0 ? new StoreSharing() : undefined;
     const takePeer = sharing && ((socket: Socket) => this.#apiServer.takePeer(socket));
-    const localNode = new LocalNode({ ...basis, onFatal, takePeer });
+    const onCluster = (cluster: string): void => this.#group.stateMachine.reseed(keySeedOf(cluster));
+    const localNode = new LocalNode({ ...basis, onFatal, onCluster, takePeer });
     this.#localNode = localNode;
     const bounds = new FoundingBounds(settings, logger);
     const group = new Group({

@@ -94,7 +94,7 @@ export class CacheContent implements Keyspace {
   stampMs = 0;
   readonly preparations: Preparations = new Preparations();
   readonly room: StoreRoom = new StoreRoom(this);
-  readonly #options: StoreOptions;
+  #options: StoreOptions;
   #onChange: ChangeListener | undefined;
   /**
    * Called with the content of each receipt: see `Atomic`. Undefined if some of the writes were refused, so that the
@@ -117,6 +117,12 @@ export class CacheContent implements Keyspace {
     this.eviction = options.eviction ?? 'sieve';
     this.store = new Store(this.#options);
     this.#listen();
+  }
+
+  /** As `Store.reseed`, also for the stores that replace this one. */
+  reseed(seed: number): void {
+    this.#options = { ...this.#options, seed };
+    this.store.reseed(seed);
   }
 
   get entries(): Store {

@@ -78,6 +78,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.store;
   }
 
+  /** See `Store.reseed`. It does not change the replicated state. */
+  reseed(seed: number): void {
+    this.#content.reseed(seed);
+  }
+
   get preparations(): Preparations {
     return this.#content.preparations;
   }

@@ -35,7 +35,7 @@ export interface StoreOptions {
   readonly maxKeyBytes?: number;
   /** Maximum size of a value, 0 to 2^31-1 bytes. Must be equal on all replicas. Default 512 MiB. */
   readonly maxValueBytes?: number;
-  /** Seed of the key hash, which prevents deliberate collisions. Never leaves the node. Default: random. */
+  /** Seed of the key hash, which prevents deliberate collisions. Stores with the same seed scan in the same order. Default: random. */
   readonly seed?: number;
   /** Replaces the key hash, for tests of collisions. Must return an integer from 0 to 2^32-1. */
   readonly hash?: KeyHash;
@@ -43,7 +43,7 @@ export interface StoreOptions {
   readonly groupOf?: GroupOf;
   /** Size of a memory segment, 4 KiB to 64 MiB. A record above a quarter of it gets its own. Not replicated. Default 1 MiB. */
   readonly segmentBytes?: number;
-  /** Lets other threads read the store. It takes about 45 bytes more for each entry. `seed` and `hash` must be undefined. */
+  /** Lets other threads read the store. It takes about 45 bytes more for each entry. `hash` must be undefined. */
   readonly sharing?: StoreSharing | undefined;
 }
 
@@ -85,11 +85,11 @@ export function resolveOptions(options: StoreOptions): ResolvedOptions {
   if (!isEvictionPolicy(eviction))
     throw new TypeError(`eviction is one of ${evictionPolicies.join(', ')}, got ${String(eviction)}`);
   const { sharing } = options;
-  if (sharing && (options.seed !== undefined || options.hash))
-    throw new TypeError('a store with sharing takes no seed and no hash: readers use those of sharing');
+  if (sharing && options.hash)
+    throw new TypeError('a store with sharing takes no hash: readers derive theirs from the seed');
   const seed = integer(
     'seed',
-    sharing?.seed ?? options.seed ?? randomInt(2 ** 48 - 1),
+    options.seed ?? randomInt(2 ** 48 - 1),
     Number.MIN_SAFE_INTEGER,
     Number.MAX_SAFE_INTEGER,
   );

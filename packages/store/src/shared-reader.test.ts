@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { CollectionType, item, SeededRandom } from '@dcache/base';
 import type { EvictionPolicy } from './options.js';
-import type { SharedReader } from './shared-reader.js';
-import { StoreSharing } from './sharing.js';
+import { SharedReader } from './shared-reader.js';
+import { type SharingMessage, StoreSharing } from './sharing.js';
 import { Store } from './store.js';
 import { applyToStore, keyOf, randomOperation, valueFor } from './testing/operation.js';
 import { readerOf } from './testing/read-shared.js';
@@ -144,8 +144,19 @@ test('reads of several keys are valid if they saw one state of the store', () =>
   );
 });
 
-test('sharing determines the seed of the hash', () => {
-  assert.throws(() => new Store({ sharing: new StoreSharing(), seed: 1 }), /takes no seed/);
+test('a reader finds the entries after the store has got another seed', () => {
+  const sharing = new StoreSharing();
+  const messages: SharingMessage[] = [];
+  const store = new Store({ sharing });
+  const start = sharing.open({ postMessage: (message) => messages.push(message) });
+  const reader = new SharedReader(start, () => messages.shift());
+  const key = Uint8Array.of(1);
+  store.set(key, key, { revision: 7 });
+  for (const seed of [1, 2]) {
+    store.reseed(seed);
+    assert.equal((reader.view(key) as { revision: number }).revision, 7);
+  }
+  assert.throws(() => new Store({ sharing, hash: () => 0 }), /takes no hash/);
 });
 
 /** Two threads read the store while it grows, evicts, compacts, expires and is cleared. */

@@ -1,6 +1,6 @@
 import { collectionTypeOf, copyBytes } from '@dcache/base';
 import { hasExpired } from './has-expired.js';
-import { seededHash } from './hash.js';
+import { type KeyHash, seededHash } from './hash.js';
 import { equalAt, RecordView } from './record.js';
 import {
   directoryPlace,
@@ -40,7 +40,8 @@ type Seen = readonly [words: Int32Array, at: number, sequence: number];
 
 /** Reads the entries of a store that another thread writes. */
 export class SharedReader {
-  readonly #hash: (bytes: Uint8Array, at: number, length: number) => number;
+  #hash: KeyHash = seededHash(0);
+  #seed = 0;
   readonly #headerWords: Int32Array;
   readonly #headerNumbers: Float64Array;
   readonly #receive: () => SharingMessage | undefined;
@@ -67,8 +68,7 @@ export class SharedReader {
   #seen: Seen[] | undefined;
 
   /** `receive` returns the next message that has arrived at the port of this reader, as `receiveMessageOnPort` does. */
-  constructor({ header, seed }: SharingStart, receive: () => SharingMessage | undefined) {
-    this.#hash = seededHash(seed);
+  constructor({ header }: SharingStart, receive: () => SharingMessage | undefined) {
     this.#headerWords = new Int32Array(header);
     this.#headerNumbers = new Float64Array(header);
     this.#receive = receive;
@@ -86,10 +86,11 @@ export class SharedReader {
 
   /** As `Store.view`. The value is a copy that is valid until the next call. */
   view(key: Uint8Array): SharedRead {
-    const hash = this.#hash(key, 0, key.length);
     for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const seed = this.#seed;
+      const hash = this.#hash(key, 0, key.length);
       const read = this.#read(key, hash);
-      if (read === 'changed') continue;
+      if (read === 'changed' || seed !== this.#seed) continue;
       if (read !== undefined && read !== 'ask') {
         this.#reads[hash & (PLACES - 1)] = hash;
         this.#hasReads = true;
@@ -128,6 +129,8 @@ export class SharedReader {
         case 'index':
           for (const { length } of this.#segments.values()) this.#droppedBytes += length;
           this.#number = message.number;
+          this.#seed = message.seed;
+          this.#hash = seededHash(message.seed);
           this.#directory = new Uint32Array(message.directory);
           this.#slabs = message.slabs.map((buffer) => new Int32Array(buffer));
           this.#segments = new Map(message.segments.map(([id, buffer]) => [id, bytesIn(buffer)]));

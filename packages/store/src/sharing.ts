@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto';
 import type { IndexListener, SharedIndex } from './shared-index.js';
 import { HEADER_BYTES, HEADER_INDEX, HEADER_NOW_MS, HEADER_SEQUENCE } from './shared-layout.js';
 
@@ -7,6 +6,8 @@ export type SharingMessage =
   | {
       readonly type: 'index';
       readonly number: number;
+      /** The seed of the key hash. */
+      readonly seed: number;
       readonly directory: SharedArrayBuffer;
       readonly slabs: readonly SharedArrayBuffer[];
       readonly segments: readonly (readonly [id: number, buffer: SharedArrayBuffer])[];
@@ -23,7 +24,6 @@ export interface SharingPort {
 /** The data that a `SharedReader` needs in addition to its port. It can be sent to another thread. */
 export interface SharingStart {
   readonly header: SharedArrayBuffer;
-  readonly seed: number;
 }
 
 /**
@@ -36,14 +36,13 @@ export class StoreSharing implements IndexListener {
   readonly #numbers = new Float64Array(this.#header);
   readonly #ports = new Set<SharingPort>();
   #index: SharedIndex | undefined;
-  /** The seed of the key hash. Stores and readers with this object share it. */
-  readonly seed: number = randomInt(2 ** 48 - 1);
+  #seed = 0;
 
   /** Starts to send messages about the memory of the store to a reader. */
   open(port: SharingPort): SharingStart {
     this.#ports.add(port);
     if (this.#index) port.postMessage(this.#whole(this.#index));
-    return { header: this.#header, seed: this.seed };
+    return { header: this.#header };
   }
 
   close(port: SharingPort): void {
@@ -51,7 +50,8 @@ export class StoreSharing implements IndexListener {
   }
 
   /** Makes readers use this index. */
-  publish(index: SharedIndex, nowMs: number): void {
+  publish(index: SharedIndex, nowMs: number, seed: number): void {
+    this.#seed = seed;
     if (this.#index) this.#index.listener = undefined;
     this.#index = index;
     index.listener = this;
@@ -101,6 +101,7 @@ export class StoreSharing implements IndexListener {
     return {
       type: 'index',
       number: this.#words[HEADER_INDEX]!,
+      seed: this.#seed,
       directory: index.directory.buffer as SharedArrayBuffer,
       slabs: index.slabs.map(({ buffer }) => buffer as SharedArrayBuffer),
       segments: [...index.segments].map(([{ buffer }, id]) => [id, buffer as SharedArrayBuffer]),

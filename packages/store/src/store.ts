@@ -4,6 +4,7 @@ import { Engine } from './engine.js';
 import { allocatedBytesOf, tidy } from './engine-memory.js';
 import { viewOf } from './engine-view.js';
 import { type FrozenEntries, frozenEntries } from './frozen-entries.js';
+import { seededHash } from './hash.js';
 import { advance, keptBytes, keptSizeOf, makeRoom, noteReads, set, setEviction, setMaxBytes } from './limits.js';
 import { type EvictionPolicy, integer, type Local, resolveOptions, type StoreOptions } from './options.js';
 import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './rewrite.js';
@@ -45,7 +46,7 @@ const noValue = new Uint8Array();
  * that the process is out of memory.
  */
 export class Store extends CollectionStore {
-  readonly #local: Local;
+  #local: Local;
   #onGone: GoneListener | undefined;
   /** Counts of the engines that `clear` and `restore` have replaced. */
   #pastEvictions = 0;
@@ -314,6 +315,17 @@ export class Store extends CollectionStore {
     return key ? keptSizeOf(this.engine, this.engine.find(key)) : keptBytes(this.engine);
   }
 
+  /** Changes the seed of the key hash, and with it the order of scans. It copies all entries, so call it while there are few. */
+  reseed(seed: number): void {
+    this.#local = { ...this.#local, seed, hash: seededHash(seed) };
+    this.#moveAll();
+  }
+
+  /** Names the order of `scanFrom`. Stores with the same number can continue each other's scans. */
+  get scanOrder(): number {
+    return this.engine.local.hash(noValue, 0, 0);
+  }
+
   /**
    * Returns a page of entries. An entry that exists during the whole scan is returned exactly once; one that is added or removed
    * meanwhile, at most once. A page visits at most 10,000 entries, so with a rare prefix it can be empty without being the last.
@@ -406,7 +418,7 @@ export class Store extends CollectionStore {
   }
 
   #publish(): void {
-    const { index, nowMs } = this.engine;
-    if (index) this.#local.sharing!.publish(index, nowMs);
+    const { index, nowMs, local } = this.engine;
+    if (index) this.#local.sharing!.publish(index, nowMs, local.seed);
   }
 }

@@ -97,3 +97,12 @@ test('a walk can stop between two ids with the same hash and continue there', ()
   );
   assert.deepEqual(seen, [4, 5, 6]);
 });
+
+test('hashes that were chosen for their equal high bits do not fill one large shard', () => {
+  const table = new Table();
+  for (let id = 1; id <= 30_000; id++) table.add(id * 0x1_0000, id);
+  let inFirst = 0;
+  table.walkShard(0, 0, () => ++inFirst > 0);
+  assert.ok(inFirst <= 4_096, `${inFirst} pairs`);
+  assert.equal(all(table).length, 30_000);
+});

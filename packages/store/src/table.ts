@@ -1,3 +1,5 @@
+import { randomInt } from 'node:crypto';
+
 /** Maximum number of slots in a shard before it is split: 32 KiB. Rehashing it takes about ten microseconds. */
 const MAX_SLOTS = 4096;
 const MIN_SLOTS = 16;
@@ -5,6 +7,10 @@ const MIN_SLOTS = 16;
 const MAX_LOAD = 0.85;
 /** Load after a rehash. Growing by a quarter keeps the average load near 0.76. Doubling would result in 0.6. */
 const FRESH_LOAD = 0.68;
+/** Up to this depth, a full shard is split even if one half gets all pairs. The directory then takes at most 512 KiB. */
+const FREE_DEPTH = 16;
+/** Secret and odd. It keeps the positions in a shard unknown to a client that knows the seed of the hash. (ADR 136) */
+const MULTIPLIER = 2 * randomInt(2 ** 31) + 1;
 
 /** Pairs of (hash, id) in open addressing with linear probing. An id of 0 marks an empty slot. */
 interface Shard {
@@ -18,7 +24,7 @@ interface Shard {
 
 /**
  * A multimap from 32-bit hashes to 32-bit ids that grows in small steps: extendible hashing (Fagin et al., TODS 1979)
- * with small shards. The high bits of the hash select the shard in a directory, and its low 16 bits the position in the
+ * with small shards. The high bits of the hash select the shard in a directory, and `home` the position in the
  * shard. A full shard is rehashed alone: it grows by a quarter or is split in two. So no operation moves more than
  * `MAX_SLOTS` pairs, and none reads a key. An id needs 9.4 to 11.8 bytes.
  *
@@ -113,18 +119,16 @@ export class Table {
    */
   walkShard(hash: number, id: number, visit: (hash: number, id: number) => boolean): number {
     const { slots, size, depth } = this.#shardOf(hash);
-    const found = new Float64Array(size);
+    const found = new Uint32Array(size);
     let count = 0;
-    for (let slot = 0; slot < size; slot++) {
-      const other = slots[slot * 2]!;
-      if (slots[slot * 2 + 1] !== 0 && other >= hash) found[count++] = other * 0x20_0000 + slot;
-    }
+    for (let at = 0; at < slots.length; at += 2)
+      if (slots[at + 1] !== 0 && slots[at]! >= hash) found[count++] = slots[at]!;
     const order = found.subarray(0, count).sort();
     for (let i = 0; i < count; ) {
-      const at = Math.floor(order[i]! / 0x20_0000);
+      const at = order[i]!;
       const ids: number[] = [];
-      for (; i < count && Math.floor(order[i]! / 0x20_0000) === at; i++)
-        ids.push(slots[(order[i]! % 0x20_0000) * 2 + 1]!);
+      for (let other = this.first(at); other !== 0; other = this.next()) ids.push(other);
+      i += ids.length;
       for (const other of ids.sort((a, b) => a - b)) if ((at !== hash || other >= id) && !visit(at, other)) return at;
     }
     const span = 2 ** (32 - depth);
@@ -150,14 +154,14 @@ export class Table {
     shard.size = size;
   }
 
-  /** Returns false if the next hash bit is equal for all pairs. This only happens with a bad hash function. */
+  /** Returns false if the next hash bit is equal for nearly all pairs. This only happens with a bad hash function, or chosen keys. */
   #split(shard: Shard): boolean {
     const shift = 31 - shard.depth;
     if (shift < 4) return false;
     let ones = 0;
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) ones += (shard.slots[i]! >>> shift) & 1;
-    if (Math.min(ones, shard.count - ones) * 16 < shard.count) return false;
+    if (shard.depth >= FREE_DEPTH && Math.min(ones, shard.count - ones) * 16 < shard.count) return false;
     if (shard.depth === this.#depth) {
       this.#directory = this.#directory.flatMap((each) => [each, each]);
       this.#depth++;
@@ -183,9 +187,9 @@ function newShard(size: number, depth: number): Shard {
   return { slots: new Uint32Array(size * 2), size, count: 0, depth };
 }
 
-/** The preferred slot for a hash: its low 16 bits, scaled to the number of slots. */
+/** The preferred slot for a hash: its product with `MULTIPLIER` in 32 bits, scaled to the number of slots. */
 function home(hash: number, size: number): number {
-  return (((hash & 0xffff) * size) / 0x1_0000) | 0;
+  return ((Math.imul(hash, MULTIPLIER) >>> 0) * size * 2 ** -32) | 0;
 }
 
 function place(slots: Uint32Array, size: number, hash: number, id: number): void {

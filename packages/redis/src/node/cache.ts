@@ -54,7 +54,7 @@ export interface RespCache extends RespData {
   readonly announceBusy?: () => void;
   readonly store: Pick<
     Store,
-    'scanFrom' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'peekMeta' | 'freeze'
+    'scanFrom' | 'scanOrder' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'peekMeta' | 'freeze'
   >;
   /** Calls `listener` for each change that this node applies. It must not call the cache. Returns a function that stops this. */
   listen(listener: ChangeListener): () => void;

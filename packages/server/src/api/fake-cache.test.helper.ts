@@ -27,6 +27,7 @@ export class FakeCache implements CommandHandler {
 
   /** For scans. All entries are in one page. */
   readonly store: ScannedCache['store'] = {
+    scanOrder: 0,
     scanFrom: () => {
       const entries = [...this.values].map(([key, found]) => ({ ...found, key: Buffer.from(key, 'latin1') }));
       return { entries, next: 0 } as unknown as ReturnType<ScannedCache['store']['scanFrom']>;

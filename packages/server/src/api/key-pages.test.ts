@@ -10,8 +10,8 @@ function cacheOf(store: Store): ScannedCache & { store: Store } {
   return { store, look: async (_, look) => look(), nowMs: () => 1_000 };
 }
 
-function filled(count: number): Store {
-  const store = new Store({ maxBytes: 100_000_000 });
+function filled(count: number, seed = 1): Store {
+  const store = new Store({ maxBytes: 100_000_000, seed });
   for (let at = 0; at < count; at++)
     store.set(utf8(`${at % 100 === 0 ? 'rare' : 'many'}:${at}`), nothing, {
       revision: at + 1,
@@ -22,7 +22,7 @@ function filled(count: number): Store {
 }
 
 test('all pages together have every key; each is close to the limit and checks a bounded number of entries', async () => {
-  const pages = new KeyPages(cacheOf(filled(30_000)), () => 'n');
+  const pages = new KeyPages(cacheOf(filled(30_000)));
   for (const [prefix, limit, count] of [
     ['', 1_024, 30_000],
     ['rare:', 10, 300],
@@ -43,14 +43,15 @@ test('all pages together have every key; each is close to the limit and checks a
   }
 });
 
-test('a cursor of another store is refused, because it would skip keys', async () => {
+test('a store with the same seed continues a scan; another one refuses the cursor, because it would skip keys', async () => {
   const cache = cacheOf(filled(5_000));
-  let names = 0;
-  const pages = new KeyPages(cache, () => `n${names++}`);
+  const pages = new KeyPages(cache);
   const { cursor } = await pages.page(nothing, '', 10, {});
-  await pages.page(nothing, cursor, 10, {});
+  const second = await pages.page(nothing, cursor, 10, {});
   cache.store = filled(5_000);
-  for (const foreign of [cursor, 'x', '1-', '99999999999-n0', `${2 ** 32}-n1`])
+  assert.deepEqual(await pages.page(nothing, cursor, 10, {}), second);
+  cache.store = filled(5_000, 2);
+  for (const foreign of [cursor, 'x', '1-', '99999999999-n0', `${2 ** 32}-${cache.store.scanOrder.toString(36)}`])
     await assert.rejects(pages.page(nothing, foreign, 10, {}), {
       code: 'bad-argument',
       message: /start without a cursor/,
@@ -63,7 +64,7 @@ test('a page tells the type and the number of items of a collection', async () =
     for (let i = 0; i < 300; i++) draft.insert(i, nothing);
     return true;
   });
-  const { keys } = await new KeyPages(cacheOf(store), () => 'n').page(nothing, '', 100, {});
+  const { keys } = await new KeyPages(cacheOf(store)).page(nothing, '', 100, {});
   const found = keys.map(({ key, collection }) => [fromUtf8(key), collection] as const);
   assert.deepEqual(
     new Map(found),

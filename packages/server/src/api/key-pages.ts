@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { collectionNames, collectionTypeOf } from '@dcache/base';
 import { DcacheError, type FoundKey, type ReadOptions } from '@dcache/protocol/commands';
 import { hasExpired, type Store } from '@dcache/store';
@@ -7,7 +6,7 @@ import { hasExpired, type Store } from '@dcache/store';
 export interface ScannedCache {
   /** As `Reader.look`. */
   look<Result>(options: ReadOptions, look: () => Result): Promise<Result>;
-  readonly store: Pick<Store, 'scanFrom'>;
+  readonly store: Pick<Store, 'scanFrom' | 'scanOrder'>;
   /** Log time. */
   nowMs(): number;
 }
@@ -28,22 +27,17 @@ const maxKeyBytes = 262_144;
 export type KeyScan = Pick<KeyPages, 'page'>;
 
 /**
- * Lists keys by prefix in pages, with bounded work for each. A cursor is a position in the hash table of one store, so
- * it stays valid after writes. It contains the name of the store, because on another store it would skip keys.
+ * Lists keys by prefix in pages, with bounded work for each. A cursor is a position in the order of the key hashes, so it stays valid
+ * after writes and on all nodes. It names that order, because in another cluster it would skip keys.
  */
 export class KeyPages {
   readonly #cache: ScannedCache;
-  readonly #newName: () => string;
-  #store: unknown;
-  #name = '';
 
-  /** `newName` must return a name that no other node has. */
-  constructor(cache: ScannedCache, newName: () => string = () => randomBytes(6).toString('base64url')) {
+  constructor(cache: ScannedCache) {
     this.#cache = cache;
-    this.#newName = newName;
   }
 
-  /** Returns about `limit` keys. Rejects with `bad-argument` if the cursor is not from this store. */
+  /** Returns about `limit` keys. Rejects with `bad-argument` if the cursor is not from this cluster. */
   async page(prefix: Uint8Array, cursor: string, limit: number, options: ReadOptions): Promise<KeyPage> {
     return this.#cache.look(options, () => {
       options.admit?.(0);
@@ -53,11 +47,8 @@ export class KeyPages {
 
   #read(prefix: Uint8Array, cursor: string, limit: number): KeyPage {
     const { store } = this.#cache;
-    if (store !== this.#store) {
-      this.#store = store;
-      this.#name = this.#newName();
-    }
-    let place = this.#placeOf(cursor);
+    const order = store.scanOrder.toString(36);
+    let place = placeOf(cursor, order);
     const nowMs = this.#cache.nowMs();
     const keys: FoundKey[] = [];
     const step = Math.ceil(limit / 4);
@@ -73,19 +64,19 @@ export class KeyPages {
       place = next;
       if (next === 0) return { keys, cursor: '' };
     }
-    return { keys, cursor: `${place}-${this.#name}` };
+    return { keys, cursor: `${place}-${order}` };
   }
+}
 
-  #placeOf(cursor: string): number {
-    if (cursor === '') return 0;
-    const [, digits, name] = /^(\d{1,10})-(.+)$/s.exec(cursor) ?? [];
-    const place = Number(digits);
-    if (name === this.#name && place < 2 ** 32) return place;
-    throw new DcacheError(
-      'bad-argument',
-      `the cursor ${JSON.stringify(cursor.slice(0, 40))} is from another server, or from before a restart; start without a cursor`,
-    );
-  }
+function placeOf(cursor: string, order: string): number {
+  if (cursor === '') return 0;
+  const [, digits, name] = /^(\d{1,10})-(.+)$/s.exec(cursor) ?? [];
+  const place = Number(digits);
+  if (name === order && place < 2 ** 32) return place;
+  throw new DcacheError(
+    'bad-argument',
+    `the cursor ${JSON.stringify(cursor.slice(0, 40))} is from another cluster or version; start without a cursor`,
+  );
 }
 
 function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {

@@ -1,4 +1,4 @@
-import { randomBytes, randomInt } from 'node:crypto';
+import { createHash, randomBytes, randomInt } from 'node:crypto';
 
 /** The id for a new cluster: 64 random bits in hexadecimal. */
 export function newClusterId(): string {
@@ -8,4 +8,9 @@ export function newClusterId(): string {
 /** The Raft id for a new node: a random integer from 1 to 2^52-1, so that it is almost certainly new. */
 export function newRaftId(): number {
   return randomInt(0, 2 ** 26) * 2 ** 26 + randomInt(1, 2 ** 26);
+}
+
+/** The seed of the key hash. All nodes of a cluster use it, so that each can continue the scan of another. (ADR 136) */
+export function keySeedOf(cluster: string): number {
+  return createHash('sha256').update(`key seed ${cluster}`).digest().readUIntBE(0, 6);
 }

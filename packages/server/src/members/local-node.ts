@@ -22,6 +22,8 @@ import { PoolMerger } from './pool-merger.js';
 export interface LocalNodeOptions extends Omit<NodeBasis, 'limits' | 'tracing' | 'metrics'> {
   /** Called if this node cannot continue: its name is taken, or it is among the nodes of another cluster. */
   readonly onFatal: (error: Error) => void;
+  /** Called when this node knows its cluster, before it applies any entry. */
+  readonly onCluster?: ((cluster: string) => void) | undefined;
   /** Accepts other nodes on the gossip port, too. Undefined if the RPC port is enough. */
   readonly takePeer?: ((socket: Socket) => void) | undefined;
 }
@@ -106,6 +108,7 @@ export class LocalNode {
         `the log is kept in ${dataDir}, the default of --data-dir: temporary folders are emptied by a restart of the machine or after some time, and this node then loses its data; set --data-dir to a permanent folder`,
       );
     this.#log = await LocalLog.open({ inMemory, dataDir, name: id, clock, logger });
+    if (this.#log.cluster !== undefined) this.#options.onCluster?.(this.#log.cluster);
     this.#watch = new ClusterWatch({
       serf: this.serf,
       log: this.#log,
@@ -255,6 +258,7 @@ export class LocalNode {
   }
 
   async #belongTo(cluster: string): Promise<void> {
+    this.#options.onCluster?.(cluster);
     await this.openLog.adopt(cluster);
     await this.serf.setTags(this.#tags());
   }

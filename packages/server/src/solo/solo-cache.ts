@@ -42,7 +42,7 @@ export class SoloCache implements RespCache, CommandHandler {
     this.servers = servers;
     this.#clock = clock;
     this.#bounds = bounds;
-    this.#machine = new CacheStateMachine(bounds);
+    this.#machine = newMachine(bounds);
     this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => this.index });
     this.#machine.onChange = this.changes.take;
     clock.every(expiryMs, () => this.#expire());
@@ -52,7 +52,7 @@ export class SoloCache implements RespCache, CommandHandler {
   reset(): void {
     this.#apply({ type: CommandType.clear });
     const { revision } = this;
-    this.#machine = new CacheStateMachine(this.#bounds);
+    this.#machine = newMachine(this.#bounds);
     this.#machine.continueAfter(revision);
     this.#apply();
     this.#machine.onChange = this.changes.take;
@@ -168,4 +168,9 @@ export class SoloCache implements RespCache, CommandHandler {
     const dueMs = this.store.nextExpiryMs();
     if (dueMs !== undefined && dueMs <= this.nowMs()) this.#apply();
   }
+}
+
+/** The seed is fixed, so that a scan can continue after a restart with a data file. */
+function newMachine(bounds: Bounds): CacheStateMachine {
+  return new CacheStateMachine({ ...bounds, seed: 0 });
 }

@@ -38,7 +38,7 @@ async function start() {
   const cache = new FakeCache();
   const admin = { diagnostics: { isReady: true } } as unknown as AdminHandler;
   const limits = { ...defaultLimits, maxValueBytes: 1_000 };
-  const pages = new KeyPages(cache, () => 'test');
+  const pages = new KeyPages(cache);
   const parts = { handler: cache, pages, admin, limits, logger: silentLogger, clock: systemClock, nowMs: () => 0 };
   const api = new GrpcApi({ ...parts, watches: new Watched().service, near: new Leader().near });
   const mux = new Mux({ routes: [{ name: 'grpc', matcher: http2, accept: (socket) => api.accept(socket) }] });

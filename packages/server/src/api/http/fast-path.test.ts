@@ -241,7 +241,7 @@ test('the fast path and node:http give the same status, headers and body for eac
   const cache = new FakeCache();
   const api = new HttpApi({
     handler: cache,
-    pages: new KeyPages(cache, () => 'test'),
+    pages: new KeyPages(cache),
     watches: new Watched().service,
     nowMs: () => 0,
     limits: { ...defaultLimits, maxValueBytes: 10_000 },

@@ -23,7 +23,7 @@ export async function start(
   const limits = more.limits ?? { ...defaultLimits, maxValueBytes: 1_000 };
   const api = new HttpApi({
     handler: cache,
-    pages: new KeyPages(cache, () => 'test'),
+    pages: new KeyPages(cache),
     watches: new Watched().service,
     nowMs: () => 0,
     limits,
