@@ -1,4 +1,5 @@
-import { type Clock, systemClock } from '@dcache/base';
+import type { Clock } from '@dcache/base';
+import { isSystemClock } from './waking-clock.js';
 
 /** Reads in one turn of the event loop that use the same cached time. */
 const readsPerTime = 16;
@@ -21,7 +22,7 @@ export type ReadTime = (deadlineMs?: number) => number;
  * because their time can advance within a turn.
  */
 export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) => void } {
-  if (clock !== systemClock) return { now: () => clock.monotonicMs(), set: () => {} };
+  if (!isSystemClock(clock)) return { now: () => clock.monotonicMs(), set: () => {} };
   let nowMs = 0;
   /** Reads for which the cached time may still be used. */
   let readsLeft = 0;

@@ -18,6 +18,7 @@ import type { Replica } from './replica.js';
 import { Reporter } from './reporter.js';
 import { inNextTurn } from './turn.js';
 import { Changes, withTimeout } from './wait.js';
+import { WakingClock } from './waking-clock.js';
 
 const tickMs = 200;
 /** How long `createCache` waits for the first answer of a peer. */
@@ -39,6 +40,7 @@ export class Driver implements ReadySource, Host {
   readonly reporter: Reporter;
   readonly network: Network;
   readonly now: (deadlineMs?: number) => number;
+  readonly #clock: WakingClock;
   readonly #setReadClock: (nowMs: number) => void;
   readonly parts: Parts;
   readonly replica: Replica;
@@ -57,8 +59,10 @@ export class Driver implements ReadySource, Host {
   #settleAnswered!: () => void;
 
   constructor(options: ResolvedOptions) {
-    const { clock, logger, bus } = options;
-    this.options = options;
+    const { logger, bus } = options;
+    const clock = new WakingClock(options.clock);
+    this.#clock = clock;
+    this.options = { ...options, clock };
     this.peerId =
       (typeof bus?.id === 'string' ? bus.id : undefined) ??
       options.peerId ??
@@ -137,10 +141,10 @@ export class Driver implements ReadySource, Host {
 
   /** Reports the time to the replica. */
   advance(): void {
-    const { clock } = this.options;
+    const clock = this.#clock;
     const nowMs = clock.monotonicMs();
     this.#setReadClock(nowMs);
-    this.replica.advance(clock.wallMs(), nowMs);
+    this.replica.advance(clock.wallMs(), nowMs, clock.suspendedMs);
   }
 
   /** A change is complete. Calls its listeners, and sends it at the end of the turn with all others. */

@@ -101,9 +101,9 @@ export class Replica {
   }
 
   /** Reports the time. Call it before anything else that happens at that time. */
-  advance(wallMs: number, monotonicMs: number): void {
+  advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
     this.#monotonicMs = monotonicMs;
-    this.replicator.advance(wallMs, monotonicMs);
+    this.replicator.advance(wallMs, monotonicMs, suspendedMs);
   }
 
   tick(): void {

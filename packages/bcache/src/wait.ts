@@ -1,11 +1,12 @@
-import { type Clock, systemClock } from '@dcache/base';
+import type { Clock } from '@dcache/base';
+import { isSystemClock } from './waking-clock.js';
 
 /**
  * Calls `run` once after `delayMs`. The returned function cancels it. Use it if a caller waits for `run`: unlike the
  * timers of `systemClock`, this one keeps the process alive.
  */
 export function afterWait(clock: Clock, delayMs: number, run: () => void): () => void {
-  if (clock !== systemClock) return clock.after(delayMs, run);
+  if (!isSystemClock(clock)) return clock.after(delayMs, run);
   const timer = setTimeout(run, delayMs);
   return () => clearTimeout(timer);
 }
@@ -63,7 +64,7 @@ export class KeepAlive {
 
   /** With a clock other than the system's, its owner decides how long the process lives. */
   constructor(clock: Clock) {
-    this.#isNeeded = clock === systemClock;
+    this.#isNeeded = isSystemClock(clock);
   }
 
   begin(): void {

@@ -33,7 +33,7 @@ export const latestStamp: number = stampOf(3_723_753_600_000);
 const latestStartMs = 3_471_292_800_000;
 
 /** If the wall clock moves by this much more or less than the monotonic clock, it was set. */
-const settingMs = 250;
+export const settingMs = 250;
 
 /** A larger difference between two nodes is an error of a clock. A smaller one can be a delay of the network. */
 export const clockErrorMs = 500;

@@ -67,12 +67,15 @@ export class Replicator extends ReplicatorState {
     return this.positions.size;
   }
 
-  /** Reports the time. Call it before anything else that happens at that time. */
-  advance(wallMs: number, monotonicMs: number): void {
+  /**
+   * Reports the time. Call it before anything else that happens at that time. `suspendedMs` is the part of `monotonicMs` that may be
+   * an error of this node's clock. It does not advance the time of the cluster.
+   */
+  advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
     // A long pause of the process is an absence too.
     const isPaused = this.monotonicMs >= 0 && monotonicMs - this.monotonicMs > this.deletionDelayMs;
     this.monotonicMs = monotonicMs;
-    this.time.advance(wallMs, monotonicMs);
+    this.time.advance(wallMs, monotonicMs - suspendedMs);
     if (isPaused) this.#becomeStale();
   }
 
