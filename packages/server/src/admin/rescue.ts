@@ -23,7 +23,7 @@ export function withRescue(error: Error, store: Store, dataDir: string): Error {
 
 /** Synchronous, because the process ends next. Only the owner can read the folder. */
 function save(store: Store, dataDir: string): string {
-  mkdirSync(dataDir, { recursive: true });
+  mkdirSync(dataDir, { recursive: true, mode: 0o700 });
   const folder = mkdtempSync(join(dataDir, 'rescue-'));
   const path = join(folder, 'data.dcache');
   const file = openSync(path, 'wx', 0o600);

@@ -1,4 +1,4 @@
-import { access, constants, readFile, rename, writeFile } from 'node:fs/promises';
+import { access, constants, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Clock, concatBytes } from '@dcache/base';
 import { SnapshotFileReader, writeSnapshotFile } from '../admin/snapshot-file.js';
@@ -8,7 +8,7 @@ import type { SoloCache } from './solo-cache.js';
 /** Interval at which changes are saved, in milliseconds. */
 const saveMs = 1_000;
 
-/** Keeps the data of a server in a file of the format that `dcache-client snapshot-restore` reads. */
+/** Keeps the data of a server in a file of the format that `dcache-client snapshot-restore` reads. Only its owner can read it. */
 export class DataFile {
   readonly #path: string;
   readonly #cache: SoloCache;
@@ -55,7 +55,10 @@ export class DataFile {
         const stored = store.snapshot();
         try {
           const part = `${this.#path}.part`;
-          await writeFile(part, concatBytes([...writeSnapshotFile(stored.chunks())]));
+          const bytes = concatBytes([...writeSnapshotFile(stored.chunks())]);
+          // A file that is left from an interrupted save would keep its mode.
+          await rm(part, { force: true });
+          await writeFile(part, bytes, { flag: 'wx', mode: 0o600 });
           await rename(part, this.#path);
         } catch (error) {
           throw new Error(`the data cannot be saved to ${this.#path}: ${(error as Error).message}`, { cause: error });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
@@ -154,10 +154,12 @@ test('the data is in the file after a restart, with all types and times to live'
   const folder = await mkdtemp(join(tmpdir(), 'dcache-dev-'));
   cleanups.push(() => rm(folder, { recursive: true }));
   const file = join(folder, 'data.dcache');
+  await writeFile(`${file}.part`, 'of an interrupted save', { mode: 0o644 });
   const first = await start({ file });
   await first.client.set('a', '1', 'EX', 100);
   await first.client.zadd('z', 1, 'one', 2, 'two');
   await first.redis.stop();
+  assert.equal((await stat(file)).mode & 0o077, 0, 'others cannot read the file');
   const { client } = await start({ file });
   assert.equal(await client.get('a'), '1');
   assert.ok((await client.ttl('a')) > 90);
