@@ -138,4 +138,21 @@ describe('each command with keys', () => {
       wire.close();
     }
   });
+
+  test('a read token redirects invalidations only to a connection with the same token that asks for them', async () => {
+    const [reader, own, writer] = [await connect(readerToken), await connect(readerToken), await connect(writerToken)];
+    const redirect = async (target: RespWire): Promise<string> =>
+      reader.send('CLIENT', 'TRACKING', 'ON', 'BCAST', 'REDIRECT', (await target.send('CLIENT', 'ID')).slice(1, -2));
+    for (const wire of [reader, own, writer]) await wire.send('HELLO', '3');
+    assert.match(await redirect(own), /^-NOPERM/);
+    for (const wire of [own, writer]) await wire.send('SUBSCRIBE', '__redis__:invalidate');
+    assert.match(await redirect(writer), /^-NOPERM/);
+    assert.equal(await redirect(own), '+OK\r\n');
+    await other.send('SET', 'redirected', '1');
+    assert.match(await own.next(), /invalidate.*redirected/s);
+    await own.send('AUTH', writerToken);
+    await other.send('SET', 'redirected', '2');
+    assert.match(await reader.next(), /tracking-redir-broken/);
+    await reader.send('CLIENT', 'TRACKING', 'OFF');
+  });
 });

@@ -131,12 +131,17 @@ export function keepSettings(server: RespServer): () => void {
   };
 }
 
+/** Limit for all patterns of one CONFIG GET. The names of all settings of Redis fit several times. */
+const maxPatternsBytes = 16_384;
+
 export function config(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   switch (word(args[1])) {
     case 'GET': {
+      if (args.reduce((bytes, one) => bytes + one.length + 1, 0) > maxPatternsBytes)
+        throw new RespError(`ERR the patterns of CONFIG GET have more than ${maxPatternsBytes} bytes; use fewer, or *`);
       const patterns = args.slice(2).map((one) => Buffer.from(textOf(one).toLowerCase()));
-      const known = Object.entries(configuration(client));
-      return new RespMap(known.filter(([name]) => patterns.some((one) => matches(one, Buffer.from(name)))));
+      const isWanted = (name: Uint8Array): boolean => patterns.some((one) => matches(one, name));
+      return new RespMap(Object.entries(configuration(client)).filter(([name]) => isWanted(Buffer.from(name))));
     }
     case 'RESETSTAT':
       client.server.commands = 0;

@@ -6,7 +6,7 @@ import { type Definition, define } from '../command/define.js';
 import { switchChannel } from '../shared/master-watch.js';
 import { checkChannel, type SubscriptionKind } from '../shared/subscriptions.js';
 import { textOf, word } from '../syntax/arguments.js';
-import { checkPattern, matches } from '../syntax/glob.js';
+import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { misused } from '../syntax/subcommands.js';
 
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
@@ -131,7 +131,7 @@ function inquiryOf(args: Arguments): Inquiry {
     case 'SHARDCHANNELS': {
       if (args.length > 3) throw misused(args);
       if (args[2]) checkPattern(args[2]);
-      const isWanted = (name: Uint8Array): boolean => !args[2] || matches(args[2], name);
+      const isWanted = args[2] ? limitedMatcher(args[2], 'use a shorter pattern') : () => true;
       return { question: [kind], toReply: (answers) => [...namesIn(answers)].map(bytesOf).filter(isWanted) };
     }
     case 'NUMSUB':

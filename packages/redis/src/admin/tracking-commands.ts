@@ -1,11 +1,12 @@
 import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient } from '../command/command.js';
-import type { TrackingOptions } from '../shared/tracking.js';
+import { mayRedirect, type TrackingOptions } from '../shared/tracking.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
 
-/** Maximum number of prefixes of a client. Each is compared with all others, and with each changed key. */
+/** Maximum number of prefixes of a client. Each is compared with all others. */
 const maxPrefixes = 1_000;
+const maxPrefixesBytes = 131_072;
 
 /** `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]` */
 export function track(args: Arguments, client: RespClient): RespReply {
@@ -17,7 +18,12 @@ export function track(args: Arguments, client: RespClient): RespReply {
     const option = word(args[at]);
     if (option === 'REDIRECT' && at + 1 < args.length) {
       redirect = count(args[++at]);
-      if (!server.clients.has(redirect)) throw new RespError('ERR The client ID you want redirect to does not exist');
+      const target = server.clients.get(redirect);
+      if (!target) throw new RespError('ERR The client ID you want redirect to does not exist');
+      if (!mayRedirect(client, target))
+        throw new RespError(
+          'NOPERM a read token can only redirect to a connection with the same token that subscribes to __redis__:invalidate',
+        );
     } else if (option === 'PREFIX' && at + 1 < args.length) prefixes.push(nameOf(args[++at]!));
     else if (['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(option)) words.add(option);
     else throw syntaxError();
@@ -50,7 +56,7 @@ export function track(args: Arguments, client: RespClient): RespReply {
     isNoLoop: words.has('NOLOOP'),
     reads,
     redirect,
-    prefixes: [...new Set([...held, ...prefixes])],
+    prefixes: [...new Set([...held, ...prefixes])].sort(),
   };
   server.tracking.start(client, options);
   return ok;
@@ -59,6 +65,8 @@ export function track(args: Arguments, client: RespClient): RespReply {
 function checkPrefixes(prefixes: readonly string[], held: readonly string[]): void {
   if (prefixes.length + held.length > maxPrefixes)
     throw new RespError(`ERR a client can track at most ${maxPrefixes} prefixes`);
+  if ([...held, ...prefixes].reduce((bytes, one) => bytes + one.length, 0) > maxPrefixesBytes)
+    throw new RespError(`ERR the prefixes of a client can have at most ${maxPrefixesBytes} bytes together`);
   const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
   const refuse = (one: string, what: string, other: string): never => {
     throw new RespError(

@@ -172,7 +172,11 @@ export class EventFormat implements Format {
   readonly encoding = 'latin1';
   text = '';
   error: string | undefined;
-  #elements: string[] = [];
+  readonly takesStatusParts = true;
+  /** Whether `text` ends within an event. */
+  isInEvent = false;
+  /** The last byte of the present element, or 0. */
+  #last = 0;
 
   get isDone(): boolean {
     return this.error !== undefined;
@@ -180,20 +184,45 @@ export class EventFormat implements Format {
 
   open(kind: string, line: string): void {
     if (kind === '-') this.error = decodeUtf8(line);
-    else if (kind === '$') this.#elements.push('');
-    else if (kind !== '*') this.#elements.push(line === 'OK' ? '"OK"' : line);
+    if (kind === '-' || kind === '*') return;
+    this.text += this.isInEvent ? ',' : 'data: ';
+    this.isInEvent = true;
+    this.#last = 0;
+    if (kind !== '$') this.text += line === 'OK' ? '"OK"' : line;
   }
 
+  /**
+   * Upstash's client takes each line that begins with `data: ` for a message. Further lines of a message lack the space, so that
+   * a publisher cannot forge one. Browsers join the lines, and remove one space from each.
+   */
   part(bytes: Buffer): void {
-    this.#elements[this.#elements.length - 1] += bytes.toString('latin1');
+    let last = this.#last;
+    this.#last = bytes.at(-1) ?? last;
+    if (!isBreak(last) && !bytes.includes(0x0a) && !bytes.includes(0x0d)) {
+      this.text += bytes.toString('latin1');
+      return;
+    }
+    const lines = Buffer.allocUnsafe(nextLine.length * bytes.length);
+    let end = 0;
+    for (let at = 0; at < bytes.length; last = bytes[at++]!) {
+      const byte = bytes[at]!;
+      if (!isBreak(byte)) {
+        if (byte === 0x20 && isBreak(last)) lines[end++] = byte;
+        lines[end++] = byte;
+      } else if (byte === 0x0d || last !== 0x0d) for (let i = 0; i < nextLine.length; i++) lines[end++] = nextLine[i]!;
+    }
+    this.text += lines.toString('latin1', 0, end);
   }
 
   close(depth: number): void {
-    if (depth > 0) return;
-    // Upstash's client takes each line that begins with `data: ` for a message. Further lines of a message lack the space, so that
-    // a publisher cannot forge one. Browsers join the lines, and remove one space from each.
-    const lines = this.#elements.join().replace(/(?:\r\n|\r|\n)( ?)/g, '\ndata:$1$1');
-    this.text += `data: ${lines}\n\n`;
-    this.#elements = [];
+    if (depth > 0 || !this.isInEvent) return;
+    this.text += '\n\n';
+    this.isInEvent = false;
   }
+}
+
+const nextLine = Buffer.from('\ndata:');
+
+function isBreak(byte: number): boolean {
+  return byte === 0x0a || byte === 0x0d;
 }

@@ -38,10 +38,48 @@ function tooMany(maxCount: number, what: string): DcacheError {
   return new DcacheError('too-large', `the request has more than ${maxCount} ${what}; nothing was done: divide it`);
 }
 
-/** Bytes that are not UTF-8 stay as they are, unless the same string has an escape of a character beyond ASCII. */
-function unescaped(word: string): string {
-  if (!/\\u(?!00[0-7])/.test(word)) return JSON.parse(`"${word}"`) as string;
-  return Buffer.from(JSON.parse(`"${Buffer.from(word, 'latin1')}"`) as string).toString('latin1');
+/** The bytes for which the short escapes stand, by the character after the backslash. */
+const shortEscapes = new Uint8Array(256);
+for (const [at, sign] of [...'"\\/bfnrt'].entries()) shortEscapes[sign.charCodeAt(0)] = '"\\/\b\f\n\r\t'.charCodeAt(at);
+const hexDigits = Int8Array.from({ length: 256 }, (_, code) =>
+  '0123456789abcdef'.indexOf(String.fromCharCode(code).toLowerCase()),
+);
+
+/** The number in an escape such as `\u00e9`, or a negative number. */
+function codeUnitAt(bytes: Uint8Array, at: number): number {
+  let unit = bytes[at] === 0x5c && bytes[at + 1] === 0x75 ? 0 : -1;
+  for (let i = 2; i < 6; i++) unit = (unit << 4) | hexDigits[bytes[at + i] ?? 0]!;
+  return unit;
+}
+
+/** Writes a character in UTF-8, and returns its end. Half a surrogate pair becomes U+FFFD. */
+function putCharacter(bytes: Uint8Array, at: number, code: number): number {
+  if (code >= 0xd800 && code < 0xe000) code = 0xfffd;
+  const more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
+  bytes[at++] = more === 0 ? code : (0xff80 >> more) | (code >> (6 * more));
+  for (let shift = 6 * (more - 1); shift >= 0; shift -= 6) bytes[at++] = 0x80 | ((code >> shift) & 0x3f);
+  return at;
+}
+
+/** Replaces the escapes, and keeps all other bytes, even if they are not UTF-8. Undefined if an escape is invalid. */
+function unescaped(word: string): string | undefined {
+  const bytes = Buffer.from(word, 'latin1');
+  let end = 0;
+  for (let at = 0; at < bytes.length; ) {
+    if (bytes[at] !== 0x5c) bytes[end++] = bytes[at++]!;
+    else if (shortEscapes[bytes[at + 1]!] !== 0) {
+      bytes[end++] = shortEscapes[bytes[at + 1]!]!;
+      at += 2;
+    } else {
+      const unit = codeUnitAt(bytes, at);
+      if (unit < 0) return undefined;
+      const low = unit >> 10 === 0x36 ? codeUnitAt(bytes, at + 6) : -1;
+      const isPair = low >> 10 === 0x37;
+      end = putCharacter(bytes, end, isPair ? 0x1_0000 + ((unit & 0x3ff) << 10) + (low & 0x3ff) : unit);
+      at += isPair ? 12 : 6;
+    }
+  }
+  return bytes.toString('latin1', 0, end);
 }
 
 /** A position in JSON that has one character for each byte. */
@@ -86,18 +124,14 @@ class JsonText {
     const text = this.#text;
     let isEscaped = false;
     let end = this.at;
-    for (; text[end] !== '"'; end++) {
+    for (; text.charCodeAt(end) !== 0x22; end++) {
       if (end >= text.length) throw this.#expected('a string that ends');
-      if (text[end] !== '\\') continue;
+      if (text.charCodeAt(end) !== 0x5c) continue;
       isEscaped = true;
       end++;
     }
-    let word = text.slice(this.at, end);
-    try {
-      if (isEscaped) word = unescaped(word);
-    } catch {
-      throw this.#expected('a string with valid escapes');
-    }
+    const word = isEscaped ? unescaped(text.slice(this.at, end)) : text.slice(this.at, end);
+    if (word === undefined) throw this.#expected('a string with valid escapes');
     this.at = end + 1;
     return word;
   }

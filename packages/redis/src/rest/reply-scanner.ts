@@ -4,9 +4,13 @@ export interface ReplyVisitor {
   open(kind: string, line: string, depth: number): void;
   /** The next bytes of a bulk string. */
   part(bytes: Buffer): void;
+  /** Whether a long status goes to `part`, like a bulk string. Those of MONITOR can be very long. */
+  readonly takesStatusParts?: boolean;
   /** The element that was opened last, of those that are still open, has ended. */
   close(depth: number): void;
 }
+
+const longLine = 1_024;
 
 /** Reads RESP2 from chunks of any size. It keeps only an incomplete line, so a reply of any size needs little memory. */
 export class ReplyScanner {
@@ -16,13 +20,25 @@ export class ReplyScanner {
   #line = '';
   /** The rest of a bulk string, including its line break. */
   #bulkBytes = 0;
+  #isInStatus = false;
 
   constructor(visitor: ReplyVisitor) {
     this.#visitor = visitor;
   }
 
   push(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) at = this.#bulkBytes > 0 ? this.#bulk(chunk, at) : this.#head(chunk, at);
+    for (let at = 0; at < chunk.length; )
+      if (this.#isInStatus) at = this.#status(chunk, at);
+      else at = this.#bulkBytes > 0 ? this.#bulk(chunk, at) : this.#head(chunk, at);
+  }
+
+  #status(chunk: Buffer, at: number): number {
+    const end = chunk.indexOf(0x0d, at);
+    this.#visitor.part(chunk.subarray(at, end === -1 ? chunk.length : end));
+    if (end === -1) return chunk.length;
+    this.#isInStatus = false;
+    this.#bulkBytes = 2;
+    return end;
   }
 
   #bulk(chunk: Buffer, at: number): number {
@@ -37,7 +53,15 @@ export class ReplyScanner {
   #head(chunk: Buffer, at: number): number {
     const end = chunk.indexOf(0x0a, at);
     this.#line += chunk.toString('latin1', at, end === -1 ? chunk.length : end);
-    if (end === -1) return chunk.length;
+    if (end === -1) {
+      if (this.#visitor.takesStatusParts && this.#line.length > longLine && this.#line[0] === '+') {
+        const begun = Buffer.from(this.#line, 'latin1');
+        [this.#line, this.#isInStatus] = ['', true];
+        this.#visitor.open('$', '', this.#missing.length);
+        this.push(begun.subarray(1));
+      }
+      return chunk.length;
+    }
     const [kind, line] = [this.#line[0]!, this.#line.slice(1, -1)];
     this.#line = '';
     this.#visitor.open(kind, line, this.#missing.length);

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
-import { type RespReply, RespSimple } from '@dcache/protocol/commands';
-import { nameOf } from '@dcache/state';
+import { RespEncoded, type RespReply } from '@dcache/protocol/commands';
 import { word } from '../syntax/arguments.js';
+import { quotedLine } from '../syntax/quoted.js';
 import { subcommandFlags } from '../syntax/subcommand-flags.js';
 
 type Arguments = readonly Uint8Array[];
@@ -18,16 +18,6 @@ interface Monitored {
 const hidden: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync', 'replconf']);
 
 const redacted = Buffer.from('(redacted)');
-const escapes: Readonly<Record<string, string>> = {
-  '\n': '\\n',
-  '\r': '\\r',
-  '\t': '\\t',
-  '\x07': '\\a',
-  '\b': '\\b',
-  '"': '\\"',
-  '\\': '\\\\',
-};
-
 /** The clients that have sent MONITOR. They see the commands of all clients of this node. */
 export class Monitors {
   readonly #clients = new Set<Monitored>();
@@ -70,7 +60,7 @@ export class Monitors {
 
   #send(args: Arguments, origin: string, wallMs: number): void {
     const seconds = (wallMs / 1_000).toFixed(6);
-    const line = new RespSimple(`${seconds} [${origin}] ${withoutSecrets(args).map(quoted).join(' ')}`);
+    const line = new RespEncoded([quotedLine(`+${seconds} [${origin}]`, withoutSecrets(args))]);
     for (const client of this.#clients) client.push(line);
   }
 }
@@ -79,19 +69,18 @@ function isHidden(name: string, args: Arguments): boolean {
   return hidden.has(name) || subcommandFlags(name, word(args[1]).toLowerCase()).includes('admin');
 }
 
+/** A malformed HELLO can have its token anywhere, so only the words that are certainly no token remain. */
 function withoutSecrets(args: Arguments): Arguments {
   const name = word(args[0]);
   if (name === 'AUTH') return [args[0]!, redacted];
-  const login = name === 'HELLO' ? args.findIndex((one) => word(one) === 'AUTH') : -1;
-  return login === -1 ? args : args.map((one, at) => (at === login + 1 || at === login + 2 ? redacted : one));
-}
-
-/** All bytes that are not printable ASCII characters are escaped. */
-export function quoted(argument: Uint8Array): string {
-  const text = nameOf(argument);
-  const escaped = text.replaceAll(
-    /[^ !#-[\]-~]/g,
-    (one) => escapes[one] ?? `\\x${one.charCodeAt(0).toString(16).padStart(2, '0')}`,
-  );
-  return `"${escaped}"`;
+  if (name !== 'HELLO') return args;
+  const shown = args.map((one, at) => (at === 0 || (at === 1 && one.length === 1) ? one : redacted));
+  for (let at = 2; at < args.length; ) {
+    const option = word(args[at]);
+    if (option !== 'AUTH' && option !== 'SETNAME') break;
+    shown[at] = args[at]!;
+    if (option === 'SETNAME' && at + 1 < args.length) shown[at + 1] = args[at + 1]!;
+    at += option === 'AUTH' ? 3 : 2;
+  }
+  return shown;
 }

@@ -5,6 +5,7 @@ import { type Subscriber, Subscriptions } from './subscriptions.js';
 const client = (): Subscriber => ({
   subscriptions: { channel: new Set(), pattern: new Set(), shard: new Set() },
   push: () => true,
+  end: () => {},
 });
 
 test('a refused SUBSCRIBE has no effect, and no client can use up the memory for subscriptions', () => {
@@ -42,4 +43,24 @@ test('a client that subscribes to the same channel as another one waits for the 
   await Promise.all([first, second]);
   assert.deepEqual(order, ['first', 'second']);
   assert.equal(subscriptions.add('channel', 'news', client()), undefined, 'nothing to wait for any more');
+});
+
+test('a client whose patterns would block the node is disconnected, and the others get the message', () => {
+  const subscriptions = new Subscriptions();
+  const events: string[] = [];
+  const subscribe = (name: string, patterns: readonly string[]): void => {
+    const push = (reply: unknown): boolean =>
+      events.push(`${name} ${reply instanceof Error ? reply.message : 'message'}`) > 0;
+    const subscriber = { ...client(), push, end: () => void events.push(`${name} ends`) };
+    subscriptions.reserve('pattern', new Set(patterns), subscriber);
+    for (const pattern of patterns) subscriptions.add('pattern', pattern, subscriber);
+  };
+  subscribe(
+    'costly',
+    Array.from({ length: 5_000 }, (_, n) => `*${'?'.repeat(500)}[${n}]`),
+  );
+  subscribe('modest', ['*']);
+  assert.equal(subscriptions.deliver('channel', Buffer.alloc(10_000, 'a'), Buffer.of(1)), 1);
+  assert.match(events.join('|'), /^modest message\|costly ERR matching your patterns[^|]*\|costly ends$/);
+  assert.deepEqual(subscriptions.names('pattern'), ['*']);
 });

@@ -1,7 +1,8 @@
 import { FairLimit } from '@dcache/base';
 import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { matches } from '../syntax/glob.js';
+import { matches, type Work } from '../syntax/glob.js';
+import { PatternIndex } from './pattern-index.js';
 import type { RespRole } from './roles.js';
 
 /** Channels, patterns of channels, and the separate channels of SPUBLISH. */
@@ -14,6 +15,8 @@ export interface Subscriber {
   readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>>;
   /** Sends a message that is not a reply; false if the client has gone. */
   readonly push: (message: RespReply) => boolean;
+  /** Closes the connection after its replies. */
+  readonly end: () => void;
 }
 
 /** Memory for the names to which clients of this node have subscribed, in bytes. */
@@ -21,6 +24,10 @@ const maxNameBytes = 67_108_864;
 const nameOverheadBytes = 200;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
 const maxChannelBytes = 131_072;
+
+/** The steps for matching one message with all patterns, and those that each pattern costs in addition to its bytes. */
+const messageSteps = 30_000_000;
+const patternSteps = 64;
 
 /** Throws a `RespError` for a name that is too long. */
 export function checkChannel(name: Uint8Array): void {
@@ -35,6 +42,7 @@ export class Subscriptions {
     pattern: new Map(),
     shard: new Map(),
   };
+  readonly #patterns = new PatternIndex();
   /** A pending change of a name, for which later subscribers wait, too. */
   readonly #pending = new Map<string, Promise<void>>();
   readonly #limit = new FairLimit(maxNameBytes);
@@ -66,6 +74,7 @@ export class Subscriptions {
       return this.#pending.get(`${kind} ${name}`);
     }
     this.#clients[kind].set(name, new Set([client]));
+    if (kind === 'pattern') this.#patterns.add(name);
     const heard = this.onInterest?.(kind, name, true);
     if (!heard) return undefined;
     const what = `${kind} ${name}`;
@@ -83,6 +92,7 @@ export class Subscriptions {
     clients.delete(client);
     if (clients.size > 0) return;
     this.#clients[kind].delete(name);
+    if (kind === 'pattern') this.#patterns.delete(name);
     // No client receives the messages that still arrive.
     this.onInterest?.(kind, name, false).catch(() => {});
   }
@@ -96,11 +106,40 @@ export class Subscriptions {
   deliver(kind: 'channel' | 'shard', channel: Uint8Array, message: Uint8Array, role?: RespRole): number {
     const name = nameOf(channel);
     let count = this.deliverTo(kind, name, channel, message, role);
-    if (kind === 'shard') return count;
-    for (const pattern of this.#clients.pattern.keys())
-      if (matches(Buffer.from(pattern, 'latin1'), channel))
-        count += this.deliverTo('pattern', pattern, channel, message, role);
+    if (kind === 'shard' || this.#clients.pattern.size === 0) return count;
+    const { matching, untested } = this.#match(name, channel);
+    for (const pattern of matching) count += this.deliverTo('pattern', pattern, channel, message, role);
+    for (const pattern of untested)
+      for (const client of this.#clients.pattern.get(pattern) ?? []) this.#dismiss(client);
     return count;
+  }
+
+  /** If not all patterns can be tested in time, those of the clients with the fewest bytes of patterns come first. (ADR 138) */
+  #match(name: string, channel: Uint8Array): Matched {
+    const candidates = this.#patterns.candidates(name);
+    const first = matchInTime(candidates, channel);
+    if (first.untested.length === 0) return first;
+    const bytes = new Map<Subscriber, number>();
+    const clientsOf = (pattern: string): Subscriber[] => [...this.#clients.pattern.get(pattern)!];
+    for (const pattern of candidates)
+      for (const client of clientsOf(pattern)) bytes.set(client, (bytes.get(client) ?? 0) + pattern.length);
+    const weighted = candidates.map((pattern) => ({
+      pattern,
+      weight: clientsOf(pattern).reduce((least, client) => Math.min(least, bytes.get(client)!), Infinity),
+    }));
+    return matchInTime(
+      weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern),
+      channel,
+    );
+  }
+
+  /** The client may have missed a message, so it must not stay connected. */
+  #dismiss(client: Subscriber): void {
+    this.deleteAll(client);
+    client.push(
+      new RespError('ERR matching your patterns would block the node; subscribe to fewer or simpler patterns'),
+    );
+    client.end();
   }
 
   /** Delivers a message to the subscribers of exactly this name. */
@@ -127,13 +166,31 @@ export class Subscriptions {
 
   /** The number of subscriptions that `deliver` would reach. */
   receivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
-    let count = this.count(kind, nameOf(channel));
-    for (const [pattern, clients] of kind === 'shard' ? [] : this.#clients.pattern)
-      if (matches(Buffer.from(pattern, 'latin1'), channel)) count += clients.size;
+    const name = nameOf(channel);
+    let count = this.count(kind, name);
+    if (kind === 'channel')
+      for (const pattern of this.#match(name, channel).matching) count += this.count('pattern', pattern);
     return count;
   }
 
   names(kind: SubscriptionKind): readonly string[] {
     return [...this.#clients[kind].keys()];
   }
+}
+
+interface Matched {
+  readonly matching: readonly string[];
+  readonly untested: readonly string[];
+}
+
+function matchInTime(patterns: readonly string[], channel: Uint8Array): Matched {
+  const work: Work = { left: messageSteps };
+  const matching: string[] = [];
+  for (const [at, pattern] of patterns.entries()) {
+    work.left -= patternSteps + (pattern.length >> 2);
+    const isMatch = matches(Buffer.from(pattern, 'latin1'), channel, work);
+    if (work.left < 0) return { matching, untested: patterns.slice(at) };
+    if (isMatch) matching.push(pattern);
+  }
+  return { matching, untested: [] };
 }

@@ -28,7 +28,7 @@ export interface TrackingOptions {
   readonly reads: 'all' | 'optin' | 'optout';
   /** The id of the client that receives the messages instead, or 0. */
   readonly redirect: number;
-  /** Prefixes of keys for `isBroadcast`, with one character for each byte. The empty one stands for all keys. */
+  /** Prefixes of keys for `isBroadcast`, with one character for each byte. The empty one stands for all keys. They are sorted. */
   readonly prefixes: readonly string[];
 }
 
@@ -57,6 +57,8 @@ export interface ClientTracking extends TrackingOptions {
 /** A client that can use CLIENT TRACKING. */
 export interface TrackedClient extends Subscriber {
   readonly id: number;
+  readonly access: string | undefined;
+  readonly authorization: string | undefined;
   /** Only `Tracking` sets it. */
   tracking: ClientTracking | undefined;
   readonly writer: { readonly version: RespVersion };
@@ -197,8 +199,7 @@ export class Tracking {
     this.#invalidate({ name, revision });
     for (const client of this.#trackers) {
       const { isBroadcast, prefixes } = client.tracking!;
-      // Prefixes do not overlap, so a key has only one.
-      const prefix = prefixes.find((one) => ofClient.startsWith(one));
+      const prefix = prefixOf(ofClient, prefixes);
       // As in Redis, a key of several databases is named once.
       if (isBroadcast && prefix !== undefined) this.#tell(client, { name: ofClient, revision, prefix });
     }
@@ -244,12 +245,33 @@ export class Tracking {
     const target = redirect === 0 ? client : this.#clients.get(redirect);
     // As in Redis, the message does not contain the database.
     const keys: RespReply = names?.map((name) => keyWithoutDatabase(Buffer.from(name, 'latin1')));
-    if (!target) {
+    if (!target || !mayRedirect(client, target)) {
       if (client.writer.version === 3) client.push(new RespPush(['tracking-redir-broken', redirect]));
     } else if (target.writer.version === 3) target.push(new RespPush(['invalidate', keys]));
     else if (redirect !== 0 && target.subscriptions.channel.has(channel))
       target.push(new RespPush(['message', channel, keys]));
   }
+}
+
+/**
+ * Without the right to write, a client can only send its invalidations to a connection with its own token that has asked for them.
+ * In RESP2, only subscribers of the channel get them anyway.
+ */
+export function mayRedirect(client: TrackedClient, target: TrackedClient): boolean {
+  if (client.access === 'write' || target === client) return true;
+  const hasAsked = target.writer.version === 2 || target.subscriptions.channel.has(channel);
+  return hasAsked && target.authorization === client.authorization;
+}
+
+/** Prefixes do not overlap, so only the last one that is not after the key can be its prefix. */
+function prefixOf(key: string, sorted: readonly string[]): string | undefined {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (sorted[middle]! <= key) low = middle + 1;
+    else high = middle;
+  }
+  return low > 0 && key.startsWith(sorted[low - 1]!) ? sorted[low - 1] : undefined;
 }
 
 /** Each change has its own revision. Those of one command are consecutive. */

@@ -9,9 +9,13 @@ export const wrongArity = (name: string): RespError =>
   new RespError(`ERR wrong number of arguments for '${name}' command`);
 const notInteger = 'ERR value is not an integer or out of range';
 
-/** An argument in upper case, for the names of options. */
+/** No name of an option is as long. */
+const maxWordBytes = 256;
+
+/** The beginning of an argument in upper case, for the names of options. */
 export function word(argument: Uint8Array | undefined): string {
-  return argument === undefined ? '' : textOf(argument).toUpperCase();
+  if (argument === undefined) return '';
+  return textOf(argument.length > maxWordBytes ? argument.subarray(0, maxWordBytes) : argument).toUpperCase();
 }
 
 export function textOf(bytes: Uint8Array): string {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { checkPattern, matches } from './glob.js';
+import { checkPattern, limitedMatcher, matches } from './glob.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
@@ -31,4 +31,11 @@ test('the longest pattern and a text of ten times the longest key are compared i
   for (let i = 0; i < 5; i++) assert.equal(matches(pattern, text), false);
   assert.equal(matches(pattern, bytes(`${'a'.repeat(655_360)}b`)), true);
   assert.throws(() => checkPattern(bytes('a'.repeat(1_025))), /the pattern has 1025 bytes; at most 1024/);
+});
+
+test('a command cannot match without a limit, but a final star costs nothing', () => {
+  const text = bytes('a'.repeat(8 * 1_048_576));
+  const begins = limitedMatcher(bytes('aa*'), 'advice');
+  for (let i = 0; i < 100; i++) assert.ok(begins(text));
+  assert.throws(() => limitedMatcher(bytes(`*${'a'.repeat(1_000)}b`), 'advice')(text), /would block the node; advice$/);
 });

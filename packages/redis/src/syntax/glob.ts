@@ -19,41 +19,82 @@ export function checkPattern(pattern: Uint8Array): void {
     throw new RespError(`ERR the pattern has ${pattern.length} bytes; at most ${maxPatternBytes} are allowed`);
 }
 
+/** The steps of matching that a request may still take. A step takes a few nanoseconds. */
+export interface Work {
+  /** Negative if the limit was reached. Results of `matches` are then meaningless. */
+  left: number;
+}
+
+/** The steps for the pattern of one command. */
+const commandSteps = 60_000_000;
+
+/** Returns a test for the texts of one command. It throws a `RespError` with the advice when all of them together take too long. */
+export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uint8Array) => boolean {
+  const work: Work = { left: commandSteps };
+  return (bytes) => {
+    const isMatch = matches(pattern, bytes, work);
+    if (work.left < 0) throw new RespError(`ERR matching the pattern would block the node; ${advice}`);
+    return isMatch;
+  };
+}
+
 /**
  * Whether bytes match a pattern with `*`, `?`, `[abc]`, `[^a-c]`, and `\` to escape them. For a long text, it uses an
  * automaton that needs one pass.
  */
-export function matches(pattern: Uint8Array, bytes: Uint8Array): boolean {
-  if (pattern.length * bytes.length <= simpleSteps) return matchesSimply(pattern, bytes);
+export function matches(
+  pattern: Uint8Array,
+  bytes: Uint8Array,
+  work: Work = { left: Number.POSITIVE_INFINITY },
+): boolean {
+  if (pattern.length * bytes.length <= simpleSteps) return matchesSimply(pattern, bytes, work);
   let automaton = automata.get(pattern);
   if (!automaton) {
     automaton = new Automaton(pattern);
     automata.set(pattern, automaton);
+    work.left -= 512 * pattern.length;
   }
-  return automaton.matches(bytes);
+  return automaton.matches(bytes, work);
+}
+
+/** The runs of plain bytes in a pattern, with one character for each byte. A text that matches contains all of them. */
+export function literalsOf(pattern: Uint8Array): readonly string[] {
+  const runs = [''];
+  for (let at = 0; at < pattern.length; ) {
+    const sign = pattern[at]!;
+    const end = Math.abs(matchOne(pattern, at, 0));
+    if (sign !== star && sign !== question && sign !== open)
+      runs[runs.length - 1] += String.fromCharCode(pattern[end - 1]!);
+    else runs.push('');
+    at = end;
+  }
+  return runs.filter((run) => run !== '');
 }
 
 /** Costs at most the product of both lengths, because it only retries the last star. */
-function matchesSimply(pattern: Uint8Array, bytes: Uint8Array): boolean {
-  let [at, place] = [0, 0];
+function matchesSimply(pattern: Uint8Array, bytes: Uint8Array, work: Work): boolean {
+  let [at, place, steps] = [0, 0, 0];
   let [starAt, starPlace] = [-1, 0];
-  while (place < bytes.length) {
+  while (place < bytes.length && starAt !== pattern.length) {
     if (pattern[at] === star) {
       starAt = ++at;
       starPlace = place;
+      steps++;
       continue;
     }
-    const next = at < pattern.length ? matchOne(pattern, at, bytes[place]!) : -1;
-    if (next !== -1) {
+    const next = at < pattern.length ? matchOne(pattern, at, bytes[place]!) : -at - 1;
+    steps += Math.abs(next) - at + 1;
+    if (next > 0) {
       at = next;
       place++;
     } else if (starAt !== -1) {
       at = starAt;
       place = ++starPlace;
-    } else return false;
+    } else break;
   }
-  while (pattern[at] === star) at++;
-  return at >= pattern.length;
+  for (; pattern[at] === star; at++) steps++;
+  work.left -= steps;
+  return at >= pattern.length && (place === bytes.length || starAt === at);
 }
 
 const automata = new WeakMap<Uint8Array, Automaton>();
@@ -86,7 +127,7 @@ class Automaton {
       let next = at;
       for (let byte = 0; byte < 256; byte++) {
         const end = matchOne(pattern, at, byte);
-        if (end === -1) continue;
+        if (end < 0) continue;
         this.#accepts[byte * this.#words + (state >> 5)]! |= bit;
         next = end;
       }
@@ -101,11 +142,17 @@ class Automaton {
     this.#last = state;
   }
 
-  matches(bytes: Uint8Array): boolean {
+  matches(bytes: Uint8Array, work: Work): boolean {
     const [words, accepts, keeps] = [this.#words, this.#accepts, this.#keeps];
     const states = new Uint32Array(words);
     states[0] = 1;
-    for (const byte of bytes) {
+    const [lastWord, lastBit] = [this.#last >> 5, 1 << (this.#last & 31)];
+    // If the pattern ends with a star, the rest of the text does not matter.
+    const finalBit = keeps[lastWord]! & lastBit;
+    const end = Math.min(bytes.length, Math.max(0, Math.floor(work.left / (words + 1))) + 1);
+    let place = 0;
+    while (place < end && (states[lastWord]! & finalBit) === 0) {
+      const byte = bytes[place++]!;
       let carry = 0;
       let isAlive = 0;
       for (let word = 0, at = byte * words; word < words; word++, at++) {
@@ -115,19 +162,20 @@ class Automaton {
         carry = moved >>> 31;
         isAlive |= states[word]!;
       }
-      if (isAlive === 0) return false;
+      if (isAlive === 0) break;
     }
-    return (states[this.#last >> 5]! & (1 << (this.#last & 31))) !== 0;
+    work.left -= place * (words + 1);
+    return (states[lastWord]! & lastBit) !== 0;
   }
 }
 
-/** The position after the element that matches this byte, or -1. */
+/** The position after the element. It is negated if the element does not match this byte. */
 function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   const sign = pattern[at]!;
   if (sign === question) return at + 1;
   if (sign === open) return matchClass(pattern, at + 1, byte);
-  if (sign === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -1;
-  return sign === byte ? at + 1 : -1;
+  if (sign === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -at - 2;
+  return sign === byte ? at + 1 : -at - 1;
 }
 
 function matchClass(pattern: Uint8Array, from: number, byte: number): number {
@@ -143,5 +191,5 @@ function matchClass(pattern: Uint8Array, from: number, byte: number): number {
     } else isIn ||= pattern[at] === byte;
     at++;
   }
-  return isIn !== isNegated ? Math.min(at + 1, pattern.length) : -1;
+  return Math.min(at + 1, pattern.length) * (isIn !== isNegated ? 1 : -1);
 }

@@ -2,13 +2,14 @@ import { type Collection, CollectionType, type Item } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
 import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { checkPattern, matches } from './glob.js';
+import { checkPattern, limitedMatcher } from './glob.js';
 
 /** The most that a page of SCAN and its relatives reads. */
 const maxScanned = 10_000;
 
 export interface ScanOptions {
-  readonly pattern: Uint8Array | undefined;
+  /** Tests the pattern, if there is one. Throws a `RespError` if the page takes too long. */
+  readonly isMatch: ((name: Uint8Array) => boolean) | undefined;
   readonly count: number;
   /** In lower case. */
   readonly type: string | undefined;
@@ -48,7 +49,8 @@ export function scanOptions(args: Arguments, from: number, own?: 'TYPE' | 'NOVAL
       if (count < 1) throw syntaxError();
     }
   }
-  return { pattern, count: Math.min(count, maxScanned), type, omitsValues };
+  const isMatch = pattern && limitedMatcher(pattern, 'use a smaller COUNT or a shorter pattern');
+  return { isMatch, count: Math.min(count, maxScanned), type, omitsValues };
 }
 
 /** HSCAN, SSCAN and ZSCAN. `toReplies` returns the elements of the reply for an item. */
@@ -60,12 +62,12 @@ export function scanItems(
   const place = cursorOf(args[2]!);
   const collection = find(args[1]!);
   if (!collection) return ['0', []];
-  const { pattern, count, omitsValues } = scanOptions(
+  const { isMatch, count, omitsValues } = scanOptions(
     args,
     3,
     collection.type === CollectionType.hash ? 'NOVALUES' : undefined,
   );
   const { items, next } = collection.scan(place, count);
-  const found = pattern ? items.filter(({ member }) => matches(pattern, member)) : items;
+  const found = isMatch ? items.filter(({ member }) => isMatch(member)) : items;
   return [String(next), omitsValues ? found.map(({ member }) => member) : found.flatMap(toReplies)];
 }

@@ -30,6 +30,9 @@ const maxKeys = 1_000_000;
 /** A page of SCAN ends when its keys have this many bytes. */
 const maxScannedBytes = 1_048_576;
 
+/** KEYS serves other clients after each key whose length, times that of the pattern, is above this. */
+const longMatch = 16_384;
+
 /** Keys from which RANDOMKEY chooses one. */
 const maxPicked = 64;
 
@@ -149,7 +152,7 @@ function renaming(name: string, flags: string, summary: string, onlyNew: boolean
 /** `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`. */
 function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number): RespReply {
   const place = cursorOf(args[1]!);
-  const { pattern, count: limit, type } = scanOptions(args, 2, 'TYPE');
+  const { isMatch, count: limit, type } = scanOptions(args, 2, 'TYPE');
   const keys: Uint8Array[] = [];
   let [next, left, bytes] = [place, limit, 0];
   // The first part shows the length of the keys. Each part has a fixed cost, so there are few parts.
@@ -158,7 +161,7 @@ function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number)
     for (const { key, flags } of page.entries) {
       bytes += key.length;
       const name = keyWithoutDatabase(key);
-      if ((type === undefined || type === typeName(flags)) && (!pattern || matches(pattern, name))) keys.push(name);
+      if ((type === undefined || type === typeName(flags)) && (!isMatch || isMatch(name))) keys.push(name);
     }
     next = page.next;
     left -= count;
@@ -176,8 +179,10 @@ function* keysLike(pattern: Uint8Array, entries: Pick<Entries, 'scan' | 'sizeOf'
   let place = 0;
   do {
     const page = entries.scan(place, 1_000, database);
-    for (const key of page.entries.map((entry) => keyWithoutDatabase(entry.key)))
+    for (const key of page.entries.map((entry) => keyWithoutDatabase(entry.key))) {
       if (matches(pattern, key)) found.push(key);
+      if (key.length * pattern.length > longMatch) yield;
+    }
     place = page.next;
     yield;
   } while (place !== 0);

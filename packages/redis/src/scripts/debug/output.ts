@@ -1,7 +1,7 @@
 import { RespError, type RespReply, RespReplyWriter, RespSimple, type RespVersion } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments } from '../../command/command.js';
-import { quoted } from '../../shared/monitors.js';
+import { quoted } from '../../syntax/quoted.js';
 
 /** Limit for the lines of one reply, in bytes. */
 export const maxOutputBytes = 1_048_576;

@@ -4,8 +4,8 @@ import { keyWithoutDatabase, RespError, type RespReply, writeCommand } from '@dc
 import { nameOf } from '@dcache/state';
 import type { Arguments, Entries } from '../../command/command.js';
 import { writeReply, writeTypedReply } from '../../shared/lua-values.js';
-import { quoted } from '../../shared/monitors.js';
 import { failureOf } from '../../syntax/errors.js';
+import { quoted } from '../../syntax/quoted.js';
 import { mayCall } from '../acl-check.js';
 import { answer, call, type Evaluated, type Table } from '../evaluate.js';
 import { inspector } from './inspector.js';

@@ -48,7 +48,10 @@ export class RestAnswer {
       const stream = this.#exchange.stream(200, { ...headersOf(format.contentType), 'x-accel-buffering': 'no' });
       this.#stream = stream;
       if (isEvents)
-        this.#stopKeepAlive = systemClock.every(keepAliveMs, () => stream.writableNeedDrain || stream.write(':\n\n'));
+        this.#stopKeepAlive = systemClock.every(
+          keepAliveMs,
+          () => stream.writableNeedDrain || format.isInEvent || stream.write(':\n\n'),
+        );
     }
     const hasRoom = this.#stream.write(format.text, format.encoding);
     format.text = '';

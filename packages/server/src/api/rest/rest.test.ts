@@ -4,7 +4,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import type { Words } from '@dcache/redis';
-import { JsonFormat, ReplyScanner, readCommands } from '@dcache/redis';
+import { EventFormat, JsonFormat, ReplyScanner, readCommands } from '@dcache/redis';
 import { eventually } from '@dcache/testing';
 import { startRedis, type TestRedis } from '../../solo/testing.js';
 import { ClientResources } from '../client-resources.js';
@@ -223,4 +223,32 @@ test('a large value becomes JSON in parts, and the next part waits until the cli
   await written;
   assert.deepEqual(sizes, Array(8).fill(2 ** 20));
   socket.destroy();
+});
+
+test('events do not depend on the chunks of a message or of a long line of MONITOR', () => {
+  const [message, line] = ['a\r\n b\r\r\n\n  c\r', 'x'.repeat(3_000)];
+  const replies = Buffer.from(
+    `*3\r\n$7\r\nmessage\r\n$1\r\n\r\r\n$${message.length}\r\n${message}\r\n+${line}\r\n+OK\r\n`,
+  );
+  const expected = `data: message,\ndata:,a\ndata:  b\ndata:\ndata:\ndata:   c\ndata:\n\ndata: ${line}\n\ndata: "OK"\n\n`;
+  for (const size of [1, 2, 3, 7, 1_100, replies.length - 7, replies.length - 6, replies.length]) {
+    const format = new EventFormat();
+    const scanner = new ReplyScanner(format);
+    for (let at = 0; at < replies.length; at += size) scanner.push(replies.subarray(at, at + size));
+    assert.equal(format.text, expected, `chunks of ${size}`);
+  }
+});
+
+test('escapes mean what they do in JSON, and bytes that are not UTF-8 stay beside them', () => {
+  const read = (word: string): string | undefined => {
+    let found: Words = [];
+    for (const _ of readCommands(Buffer.from(`["${word}"]`, 'latin1'), false, (words) => (found = words)));
+    return found[0];
+  };
+  for (const word of [
+    String.raw`\"\\\/\b\f\n\r\t`,
+    String.raw`\u0000\u007F\u00e9\u07ff\u20AC\ud83d\ude00\ud83dx\ude00\ud83d\u0041`,
+  ])
+    assert.equal(read(`\xff${word}\xc3`), `\xff${Buffer.from(JSON.parse(`"${word}"`)).toString('latin1')}\xc3`);
+  for (const word of ['\\x', '\\u12', '\\u12g4', '\\\xff']) assert.throws(() => read(word), /valid escapes/, word);
 });
