@@ -6,7 +6,8 @@ import { Connection, ConnectionError, type Reply } from './connection.js';
 import { Finding } from './finding.js';
 import { requestsOf } from './modes.js';
 import { Peer } from './peer.js';
-import { WatchedNode } from './watched-node.js';
+import { maxValueBytes } from './values.js';
+import { type NodeLimits, WatchedNode } from './watched-node.js';
 import { type Resized, type Words, wordsOf } from './words.js';
 
 /** Why cases cannot run on this machine, or false. */
@@ -37,6 +38,7 @@ export interface Outcome {
 
 /** A node with more memory is replaced before the next case, so that the growth of a step stays visible. */
 const renewedAboveBytes = 400 * 1_048_576;
+const limits: NodeLimits = { maxValueBytes, maxStepCpuMs: 20_000, maxMemoryBytes: 1_024 * 1_048_576 };
 const otherKey = 'key of the other client';
 
 /** A node and a Redis, on which cases run one after the other. */
@@ -53,7 +55,7 @@ export class Arena {
   /** Runs a case with all checks. With `resized`, it only runs on the node, to measure it. */
   async run({ version, steps }: Case, resized?: Resized): Promise<Outcome> {
     if (this.#node && this.#node.memoryBytes > renewedAboveBytes) await this.#stopNode();
-    this.#node ??= await WatchedNode.start(this.#options.program);
+    this.#node ??= await WatchedNode.start(this.#options.program, limits);
     this.#redis ??= await RedisEngine.start(1);
     const node = this.#node;
     const [ours, theirs] = [new Peer(node.port), new Peer(this.#redis.nodes[0]!.port)];

@@ -1,5 +1,5 @@
 import { type Random, SeededRandom } from '@dcache/base';
-import { definitions } from 'dcache/simulation';
+import { definitions, type RespCommand } from 'dcache/simulation';
 import { CommandGenerator, dataCommands, fillCommands } from './generator.js';
 import { isNewer } from './newer.js';
 import { longShapes } from './values.js';
@@ -26,7 +26,9 @@ export const databases: readonly number[] = [0, 1, 2, 15];
 const stepsPerCase = 40;
 /** The session commands whose replies depend only on their arguments. */
 const plainCommands = definitions.filter(({ name }) => ['select', 'ping', 'echo'].includes(name));
-const sessionCommands = definitions.filter((one) => one.kind === 'session' && !isNewer(one));
+export const sessionCommands: readonly RespCommand[] = definitions.filter(
+  (one) => one.kind === 'session' && !isNewer(one),
+);
 
 /**
  * The case of a seed. Most cases use only the commands of two or three groups, so that these meet more often (Groce et al., "Swarm

@@ -6,6 +6,7 @@ export type Check =
   | 'other client'
   | 'snapshot'
   | 'time'
+  | 'block'
   | 'memory'
   | 'reply';
 

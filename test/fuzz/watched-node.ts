@@ -1,14 +1,19 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Client } from '@dcache/client';
 import { Store } from '@dcache/store';
 import { eventually } from '@dcache/testing';
 import { Node } from '../integration/harness.js';
 import { Finding } from './finding.js';
-import { maxValueBytes } from './values.js';
 
-/** The node is ended if one step takes more CPU time or the process more memory than this. */
-const maxStepCpuMs = 20_000;
-const maxMemoryBytes = 1_024 * 1_048_576;
+export interface NodeLimits {
+  readonly maxValueBytes: number;
+  /** The node is ended if one step takes more CPU time, or the process more memory, than this. */
+  readonly maxStepCpuMs: number;
+  readonly maxMemoryBytes: number;
+}
+
 /** A node that neither answers nor works for this time has lost a request. It is long enough for a busy machine. */
 const maxSilenceMs = 300_000;
 /** The bytes of a saved snapshot before those of the store. */
@@ -18,29 +23,39 @@ const snapshotHeaderBytes = 8;
 export class WatchedNode {
   readonly #node: Node;
   readonly #client: Client;
+  readonly #limits: NodeLimits;
+  /** The folder for the reports of `block-probe.ts`. */
+  readonly #folder: string;
   readonly #timer = setInterval(() => this.#watch(), 50);
   #stepStart = { cpuMs: 0, watches: 0 };
   #verdict: Finding | undefined;
 
-  private constructor(node: Node) {
+  private constructor(node: Node, limits: NodeLimits, folder: string) {
     this.#node = node;
+    this.#limits = limits;
+    this.#folder = folder;
     this.#client = new Client({ address: `127.0.0.1:${node.rpcPort}`, timeoutMs: maxSilenceMs });
   }
 
   /** `program` is the file of the command `dcache`. */
-  static async start(program: string | undefined): Promise<WatchedNode> {
+  static async start(program: string | undefined, limits: NodeLimits): Promise<WatchedNode> {
     const flags = ['--resp', '--standalone', '--request-timeout', '10m', '--log-level', 'error'];
-    flags.push('--max-value-bytes', String(maxValueBytes));
+    flags.push('--max-value-bytes', String(limits.maxValueBytes));
     const node = await Node.create('fuzzed', [...flags, '--trailing-entries', '100']);
     node.bin = program ?? node.bin;
+    const folder = mkdtempSync(join(tmpdir(), 'dcache-fuzz-'));
+    const probe = new URL('./block-probe.js', import.meta.url);
+    probe.searchParams.set('file', join(folder, 'blocks'));
+    node.execArgv = ['--import', probe.href];
     node.start();
     try {
       await eventually('the node is ready', async () => (await node.status()).isReady);
     } catch (error) {
       await node.kill();
+      rmSync(folder, { recursive: true });
       throw error;
     }
-    return new WatchedNode(node);
+    return new WatchedNode(node, limits, folder);
   }
 
   get port(): number {
@@ -59,6 +74,23 @@ export class WatchedNode {
   /** The highest `memoryBytes` since `resetPeak`. */
   get peakBytes(): number {
     return this.#statusBytes('VmHWM');
+  }
+
+  /** The CPU time of the longest turn of the event loop since the last call. Short turns count as 0. */
+  takeLongestBlockMs(): number {
+    const file = join(this.#folder, 'blocks');
+    const lines = readFileSync(file, { encoding: 'latin1', flag: 'a+' }).split('\n');
+    writeFileSync(file, '');
+    return Math.max(...lines.map(Number));
+  }
+
+  /** Resolves when the node has ended, or has served two requests with nearly no work between them. */
+  async idle(): Promise<void> {
+    const ask = (): Promise<unknown> => this.#client.admin.status().catch(() => {});
+    for (let beforeMs = Number.NEGATIVE_INFINITY; this.#node.isRunning && this.cpuMs - beforeMs > 15; await ask()) {
+      beforeMs = this.cpuMs;
+      await new Promise((resolve) => setTimeout(resolve, 60));
+    }
   }
 
   resetPeak(): void {
@@ -110,9 +142,11 @@ export class WatchedNode {
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     await Promise.all([this.#node.kill(), this.#client.close()]);
+    rmSync(this.#folder, { recursive: true, force: true });
   }
 
   #watch(): void {
+    const { maxMemoryBytes, maxStepCpuMs } = this.#limits;
     if (this.memoryBytes > maxMemoryBytes) this.#end('memory', `the node takes more than ${maxMemoryBytes} bytes`);
     if (this.cpuMs - this.#stepStart.cpuMs > maxStepCpuMs)
       this.#end('time', `more than ${maxStepCpuMs} ms of CPU time`);

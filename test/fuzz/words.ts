@@ -34,8 +34,11 @@ export function longWord(before: string, unit: string, after: string, size: Size
 export function repeated(words: Words, size: Size): Large {
   return {
     size,
-    toWords: (times) =>
-      Array.from({ length: times }, (_, at) => words.map((word) => word.replace('{n}', `${at + 1}`))).flat(),
+    toWords: (times) => {
+      const all: string[] = [];
+      for (let n = 1; n <= times; n++) for (const word of words) all.push(word.replace('{n}', `${n}`));
+      return all;
+    },
     describe: (times) => `(${words.map(quoted).join(' ')})*${times}`,
   };
 }

@@ -98,6 +98,8 @@ export class Node {
   bin: string = dcacheBin;
   /** The maximum number of open files, from the next start on. Undefined: the same as for this process. */
   openFiles: number | undefined;
+  /** Flags of Node.js, from the next start on. */
+  execArgv: readonly string[] = [];
 
   constructor(name: string, rpcPort: number, serfPort: number, flags: readonly string[]) {
     this.name = name;
@@ -132,7 +134,7 @@ export class Node {
     const child = spawn(
       'sh',
       [
-        ...['-c', `${limit}exec "$@"`, 'dcache', process.execPath],
+        ...['-c', `${limit}exec "$@"`, 'dcache', process.execPath, ...this.execArgv],
         ...[this.bin, '--id', this.name, '--addr', this.serfAddress, '--rpc-port', String(this.rpcPort)],
         ...['--http', '--grpc', ...flags],
       ],

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { Arena, whyNotFuzzed } from '../fuzz/arena.js';
+import { BlockSearch } from '../fuzz/blocks.js';
 import { caseOf, describeCase } from '../fuzz/cases.js';
 import { CommandGenerator, dataCommands, fillCommands } from '../fuzz/generator.js';
+import { observers } from '../fuzz/observers.js';
 import { examine, runSeed } from '../fuzz/search.js';
 import { engine } from './harness.js';
 
@@ -76,4 +78,13 @@ test('random commands with boundary values pass all checks', { skip }, async (t)
   for (let seed = 1; seed <= seeds; seed++) assert.ifError(await runSeed(arena, seed, 20_000));
   const { commands, compared } = arena.counts;
   assert.ok(compared > commands / 2, `only ${compared} replies to ${commands} commands were compared`);
+});
+
+test('the probe sees a script that blocks the node while observers are connected', { skip }, async () => {
+  const search = new BlockSearch();
+  const script = 'local sum = 0 for i = 1, 3e7 do sum = sum + i end';
+  const requests = [{ door: 'JSON', draft: ['EVAL', script, '0'], isBulkWrite: true }] as const;
+  const few = Object.keys(observers).filter((name) => !/patterns|longest/.test(name));
+  assert.ifError(await search.run({ observers: few, requests }, 'a script'));
+  assert.ok(search.longestBulkMs >= 20, `${search.longestBulkMs} ms`);
 });

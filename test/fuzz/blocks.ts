@@ -1,0 +1,93 @@
+// Looks for requests that block the event loop of a node for so long that its followers would elect another leader.
+
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { defaultLimits } from '@dcache/protocol';
+import { Finding } from './finding.js';
+import { fillCommands } from './generator.js';
+import { describeRequest, type LargeCase, type LargeRequest, textOf } from './large-cases.js';
+import { observe, resp } from './observers.js';
+import { type NodeLimits, WatchedNode } from './watched-node.js';
+
+/** The shortest election timeout. */
+const maxBlockMs = 1_000;
+const limits: NodeLimits = { ...defaultLimits, maxStepCpuMs: 60_000, maxMemoryBytes: 3_072 * 1_048_576 };
+
+/** Runs large cases, each on a new node with the default limits. */
+export class BlockSearch {
+  readonly #program: string | undefined;
+  requests = 0;
+  /** The longest block of each request, in milliseconds of CPU time. Only the five highest are kept. */
+  longest: readonly { readonly ms: number; readonly what: string }[] = [];
+  /** The longest block of a bulk write, which is no finding. */
+  longestBulkMs = 0;
+
+  constructor(program?: string) {
+    this.#program = program;
+  }
+
+  /** Returns a report if a check fails. A block must occur in two runs, because a collection of garbage can prolong one. */
+  async run(tested: LargeCase, name: string): Promise<string | undefined> {
+    const first = await this.#attempt(tested, name);
+    const finding = first?.check === 'block' ? await this.#attempt(tested, name) : first;
+    if (!finding) return undefined;
+    const requests = tested.requests.slice(0, (finding.step ?? -1) + 1).map(describeRequest);
+    const lines = [`observers: ${tested.observers.join('; ') || 'none'}`, ...requests];
+    return `${name} fails the check "${finding.check}": ${finding.message}\n\n${lines.join('\n')}\n`;
+  }
+
+  async #attempt({ observers, requests }: LargeCase, name: string): Promise<Finding | undefined> {
+    const node = await WatchedNode.start(this.#program, limits);
+    const sockets: Socket[] = [];
+    let step: number | undefined;
+    const measure = async (what: string, act: () => Promise<unknown>, isBulkWrite = false): Promise<void> => {
+      node.beginStep();
+      await act();
+      await node.idle();
+      node.check();
+      const ms = Math.round(node.takeLongestBlockMs());
+      if (isBulkWrite) {
+        this.longestBulkMs = Math.max(this.longestBulkMs, ms);
+        return;
+      }
+      const all = [...this.longest, { ms, what: `${name}: ${what.slice(0, 120)}` }];
+      this.longest = all.sort((one, other) => other.ms - one.ms).slice(0, 5);
+      if (ms >= maxBlockMs) throw new Finding('block', `${ms} ms of CPU time in one turn of the event loop`);
+    };
+    try {
+      await send(node.port, fillCommands.map(resp).join(''), 'RESP');
+      // The start is no request.
+      await node.idle();
+      node.takeLongestBlockMs();
+      await measure('observers begin', async () => {
+        for (const one of observers) sockets.push(await observe(node.port, one));
+      });
+      for (const [at, request] of requests.entries()) {
+        step = at;
+        this.requests++;
+        await measure(
+          describeRequest(request),
+          () => send(node.port, textOf(request), request.door),
+          request.isBulkWrite,
+        );
+      }
+      await measure('observers end', async () => sockets.map((socket) => socket.destroy()));
+      return undefined;
+    } catch (error) {
+      if (error instanceof Finding) return Object.assign(error, { step });
+      throw error;
+    } finally {
+      for (const socket of sockets) socket.destroy();
+      await node.stop();
+    }
+  }
+}
+
+/** Resolves when the node has closed the connection. The end of its input also ends a command that waits. */
+async function send(port: number, text: string, door: LargeRequest['door']): Promise<void> {
+  const socket = connect(port, '127.0.0.1').resume();
+  socket.write(text, 'latin1');
+  if (door === 'RESP') socket.end();
+  // The node resets the connection of a request that is too large.
+  await once(socket, 'close').catch(() => {});
+}
