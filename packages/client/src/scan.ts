@@ -21,7 +21,7 @@ export async function* scan(
 }
 
 /**
- * Reads the pages of a scan. A cursor is only valid on the server that created it, so one server returns all pages. If
+ * Reads the pages of a scan. Up to 0.3.0, a cursor is only valid on its own server, so one server returns all pages. If
  * it fails, the scan starts again on another one. Keys may then be returned twice, but none is missing.
  */
 export async function* scanPages(

@@ -572,8 +572,8 @@ export type ScanRequest = Message<"dcache.v1.ScanRequest"> & {
   prefix: Uint8Array;
 
   /**
-   * Empty for the first page, then the cursor of the previous page. It is valid only on the same server until its
-   * restart. Other servers return INVALID_ARGUMENT.
+   * Empty for the first page, then the cursor of the previous page. It is valid on all servers of a cluster. Other
+   * servers return INVALID_ARGUMENT.
    *
    * @generated from field: string cursor = 2;
    */
