@@ -6,7 +6,7 @@ import { silentLogger, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { peerPreface } from '../peers/handshake.js';
 import { InputGuard } from '../security/input-guard.js';
-import { makePort, OwnCount } from './port.js';
+import { clientLimit, makePort, OwnCount } from './port.js';
 
 const guard = new InputGuard(silentLogger, systemClock);
 
@@ -156,4 +156,34 @@ test('connections that send nothing, or do not prove that they are nodes, do not
     mux.close();
     mux.destroyConnections();
   }
+});
+
+test('a probe is accepted at the limit for clients, also if earlier ones keep their connections', async (t) => {
+  const lines: string[] = [];
+  const http = (socket: Socket): void => {
+    socket.on('error', () => {}).on('data', (bytes) => lines.push(String(bytes).split(' ')[1]!));
+    socket.resume();
+  };
+  const maxConnections = 80;
+  const counts = { all: new OwnCount(), clients: new OwnCount() };
+  counts.all.total = counts.clients.total = clientLimit(maxConnections);
+  const rest = { tls: undefined, guard, maxKeyBytes: 100, logger: silentLogger };
+  const mux = makePort({ ...rest, peers: () => {}, http, maxConnections, counts });
+  const { port } = await mux.listen('127.0.0.1', 0);
+  t.after(() => {
+    mux.close();
+    mux.destroyConnections();
+  });
+  const get = (path: string): Socket => {
+    const socket = connect(port, '127.0.0.1').on('error', () => {});
+    socket.write(`GET ${path} HTTP/1.1\r\n\r\n`);
+    return socket.resume();
+  };
+  assert.match(String(await once(get('/-/lively'), 'data')), /^HTTP\/1\.1 503/);
+  const probes = ['/-/live', '/-/ready', '/-/metrics?a', '/-/live', '/-/live', '/-/live'];
+  for (const [at, path] of probes.entries()) {
+    get(path);
+    await until(`${path} arrives`, () => lines.length > at);
+  }
+  assert.deepEqual(lines, probes);
 });

@@ -78,8 +78,11 @@ export async function listenOnAll(clients: ClientPort, hosts: readonly string[],
 /** The response to a plaintext request on a TLS port. */
 const speaksTls = (): string => refusal(400, 'bad-argument', 'this port speaks TLS: use https://');
 
-/** The share of connections that is reserved for other nodes, which use the same port. */
+/** The share of connections that is reserved for other nodes and for probes, which use the same port. */
 const peerShare = 0.05;
+/** Maximum number of connections of probes above the limit for clients. They get half of the reserve at most. */
+const maxProbes = 16;
+const probeLine = /^(GET|HEAD) \/-\/(live|ready|metrics)[ ?]/;
 
 /** How many of the connections clients can have. */
 export function clientLimit(maxConnections: number): number {
@@ -100,18 +103,25 @@ export class OwnCount implements SharedCount {
   }
 }
 
-/** Accepts clients as long as connections remain for the other nodes. Other clients get an error that they can read. */
+/**
+ * Accepts clients as long as connections remain for the other nodes. Other clients get an error that they can read. Probes are always
+ * accepted, because a supervisor would otherwise kill a node for a client that leaks connections.
+ */
 class ClientShare {
   readonly #max: number;
   readonly #logger: Logger;
   readonly #guard: InputGuard;
   readonly #count: SharedCount;
+  /** The connections of probes above the limit, the oldest first. */
+  readonly #probes = new Set<Socket>();
+  readonly #maxProbes: number;
   #hasSaid = false;
 
   constructor(maxConnections: number, { counts, guard, logger }: Pick<PortOptions, 'counts' | 'guard' | 'logger'>) {
     this.#count = counts?.clients ?? new OwnCount();
     this.#guard = guard;
     this.#max = clientLimit(maxConnections);
+    this.#maxProbes = Math.min(maxProbes, Math.floor((maxConnections - this.#max) / 2));
     this.#logger = logger;
   }
 
@@ -124,7 +134,9 @@ class ClientShare {
         if (!this.#hasSaid)
           this.#logger.warn({ open: this.#count.total }, 'the limit for connections of clients is reached');
         this.#hasSaid = true;
-        return refuse(socket, refusal());
+        if (this.#maxProbes === 0 || !isProbe(socket)) return refuse(socket, refusal());
+        this.#addProbe(socket);
+        return accept(this.#guard.socket(socket));
       }
       socket.once('close', () => {
         this.#count.change(-1);
@@ -134,6 +146,24 @@ class ClientShare {
       accept(this.#guard.socket(socket));
     };
   }
+
+  /** Closes the oldest one if there is no room, so that connections which stay open cannot keep a probe out. */
+  #addProbe(socket: Socket): void {
+    this.#probes.add(socket);
+    socket.once('close', () => this.#probes.delete(socket));
+    if (this.#probes.size <= this.#maxProbes) return;
+    const [oldest = socket] = this.#probes;
+    this.#probes.delete(oldest);
+    oldest.destroy();
+  }
+}
+
+/** Looks at the bytes by which the protocol was selected, and leaves them in the socket. */
+function isProbe(socket: Socket): boolean {
+  const bytes = socket.read() as Buffer | null;
+  if (bytes === null) return false;
+  socket.unshift(bytes);
+  return probeLine.test(bytes.toString('latin1', 0, 32));
 }
 
 /** For the options of a port that has none of the protocols of the main one. */
