@@ -45,6 +45,8 @@ export interface NodeKind {
   startUp(): Promise<void>;
   /** Gives the duties of the node to others, because it is about to stop. It still serves its clients. */
   resign(): Promise<void> | void;
+  /** After the drain: resolves when the others can do without the node, or at the signal. Default: at once. */
+  linger?(signal: AbortSignal): Promise<void>;
   /** The node stops. Ends what `startUp` waits for. */
   interrupt(): void;
   /** Tells others that the node goes. No requests are pending. */
@@ -102,12 +104,14 @@ export class Lifecycle {
   async drain(): Promise<void> {
     const { settings, clock, logger } = this.#basis;
     const { id, drainMs } = settings;
-    if (!this.#isStarted || drainMs === 0) return;
+    if (!this.#isStarted) return;
+    if (drainMs === 0) return this.#kind.linger?.(this.#endDrain.signal);
     this.#isLeaving = true;
     logger.info({ id, ms: drainMs }, 'still serves clients, until load balancers have noticed that it stops');
     const drained = pause(clock, drainMs, this.#endDrain.signal);
     await this.#kind.resign();
     await drained;
+    await this.#kind.linger?.(this.#endDrain.signal);
   }
 
   stop(): Promise<void> {

@@ -17,6 +17,8 @@ export interface ServerContext {
   readonly onFatal?: (error: Error) => void;
   /** Called when a cluster in memory has lost its majority and begins again, empty. Also while a new node catches up with that. */
   readonly onDataLost?: () => void;
+  /** Whether the node stops if its cluster meets an older one. `onFatal` then gets the code `superseded`. Default false. */
+  readonly yieldsToOlderCluster?: boolean;
   /** A token that clients must send and that allows everything, instead of those of `authTokenFile`. Not with `ioThreads`. */
   readonly token?: string;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */

@@ -14,7 +14,7 @@ import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
 import { CacheStateMachine, renewedBy } from '@dcache/state';
 import { StoreSharing } from '@dcache/store';
 import { Admin } from './admin/admin.js';
-import { withRescue } from './admin/rescue.js';
+import { withRescue, withSavedData } from './admin/rescue.js';
 import { ApiServer } from './api/api-server.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Group } from './group/group.js';
@@ -24,6 +24,9 @@ import { keySeedOf } from './log/cluster-id.js';
 import { FoundingBounds } from './members/founding-bounds.js';
 import { endFounding } from './members/founding-file.js';
 import { LocalNode } from './members/local-node.js';
+import { applyMaxBytes } from './members/max-bytes.js';
+import { SupersededError } from './members/seniority.js';
+import { waitUntilSpared } from './members/stop-wait.js';
 import type { NodeBasis } from './node-basis.js';
 import { readinessOf, reportOf } from './observe/group-report.js';
 import type { Overview } from './observe/overview.js';
@@ -71,7 +74,13 @@ export class Server implements CommandHandler {
     const sharing = settings.ioThreads > 0 ? new StoreSharing() : undefined;
     const takePeer = sharing && ((socket: Socket) => this.#apiServer.takePeer(socket));
     const onCluster = (cluster: string): void => this.#group.stateMachine.reseed(keySeedOf(cluster));
-    const localNode = new LocalNode({ ...basis, onFatal, onCluster, takePeer });
+    const localNode = new LocalNode({
+      ...basis,
+      onFatal: (error) => (error instanceof SupersededError ? void this.#yield(error) : onFatal(error)),
+      onCluster,
+      yieldsToOlderCluster: context.yieldsToOlderCluster,
+      takePeer,
+    });
     this.#localNode = localNode;
     const bounds = new FoundingBounds(settings, logger);
     const group = new Group({
@@ -91,7 +100,7 @@ export class Server implements CommandHandler {
     if (context.onDataLost) onRenewal(group, context.onDataLost);
 
     const diagnostics = new NodeDiagnostics(basis, context, {
-      isReady: readinessOf(group, () => this.#lifecycle.isServing),
+      isReady: readinessOf(group, () => this.#lifecycle.isServing, clock),
       servers: () => group.requests.servers(),
       report: () => reportOf(group, localNode),
       apiServer: () => this.#apiServer,
@@ -124,6 +133,10 @@ export class Server implements CommandHandler {
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
       canServe: () => group.hasLeader,
+      takeOver: async () => {
+        requests.check();
+        await group.takeOver();
+      },
       ...(sharing && {
         makePort: async (port, apis) => {
           const { threadPort } = await import('./io/thread-port.js');
@@ -142,6 +155,7 @@ export class Server implements CommandHandler {
         // A node that still waits for others must not found a cluster now.
         return group.status() ? group.departure.handOver() : localNode.stop();
       },
+      linger: (signal) => waitUntilSpared(basis, group, localNode, signal),
       interrupt: () => {
         this.#readiness.stop();
         localNode.stop();
@@ -178,7 +192,7 @@ export class Server implements CommandHandler {
   /**
    * Call it before `stop` if load balancers send clients here. The node is not ready from now on and hands over
    * leadership, but accepts connections and requests for `drainMs`, so that load balancers can find out. Resolves after
-   * that time, or when `stop` is called. Returns at once if the node has not started.
+   * that time and the wait of `stopWaitMs`, or when `stop` is called. Returns at once if the node has not started.
    */
   drain(): Promise<void> {
     return this.#lifecycle.drain();
@@ -270,6 +284,13 @@ export class Server implements CommandHandler {
     const founds = await localNode.settle();
     lifecycle.checkStarting();
     await group.start(founds, () => this.#configure());
+    group.log.onLeaderChange(() => localNode.setLeading(group.log.isLeader));
+    localNode.setLeading(group.log.isLeader);
+    if (this.#basis.settings.applyMaxBytes)
+      void applyMaxBytes(this.#basis, group, localNode, {
+        isReady: () => this.isReady,
+        isOver: () => lifecycle.isLeaving,
+      });
     if (this.#basis.settings.bootstrapExpect) await endFounding(localNode.openLog);
     lifecycle.checkStarting();
     // Also on a founder: an address that it could not reach may belong to a cluster, and the gossip pool must learn of
@@ -280,6 +301,16 @@ export class Server implements CommandHandler {
       { id, rpc: this.rpcAddr, serf: formatAddress(serfAddress.host, serfAddress.port) },
       founds ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
     );
+  }
+
+  /** Takes no more requests, and saves the result of the earlier ones. */
+  async #yield(error: SupersededError): Promise<void> {
+    const { settings, clock } = this.#basis;
+    const { requests, stateMachine } = this.#group;
+    requests.close();
+    await requests.drain(clock);
+    const hasData = settings.inMemory && stateMachine.keyCount > 0;
+    this.#onFatal(hasData ? withSavedData(error, stateMachine.store, settings.dataDir) : error);
   }
 
   /** Binds both ports. Returns the address at which other nodes reach the RPC port. */

@@ -9,6 +9,7 @@ import { slotCount, slotOf } from '../syntax/slot.js';
 import { type Asker, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
+const selfManaged = 'ERR the nodes of this cluster manage their members themselves; see dcache-client --help';
 
 /** One shard has all slots. No node ever redirects a client. */
 function cluster(args: Arguments, asker: Asker): RespReply {
@@ -47,9 +48,18 @@ function cluster(args: Arguments, asker: Asker): RespReply {
     case 'COUNT-FAILURE-REPORTS':
       return 0;
     default:
-      throw new RespError('ERR the nodes of this cluster manage their members themselves; see dcache-client --help');
+      throw new RespError(selfManaged);
   }
 }
+
+/** Only an operator's last resort is supported, and not in scripts. */
+function clusterSession(args: Arguments, asker: Asker): RespReply | Promise<RespReply> {
+  const { takeOver } = asker.server;
+  if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !takeOver) return cluster(args, asker);
+  return takeOver().then(() => ok);
+}
+
+const isFailover = (args: Arguments): boolean => word(args[1]) === 'FAILOVER';
 
 function shardNode({ id, host, port }: Place, isMaster: boolean): RespMap {
   return new RespMap([
@@ -102,6 +112,7 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
     syntax: 'cluster',
     subcommands: {
       'count-failure-reports': 'node-id',
+      failover: '[TAKEOVER]',
       info: '',
       keyslot: 'key',
       myid: '',
@@ -113,8 +124,8 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
       slots: '',
     },
     summary: 'Returns the nodes, as Redis Cluster does. One shard has all slots.',
-    right: 'read',
-    session: cluster,
+    right: (args) => (isFailover(args) ? 'write' : 'read'),
+    session: clusterSession,
     runInScript: cluster,
   },
   { ...accepted, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because no node redirects clients.' },

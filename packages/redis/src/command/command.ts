@@ -395,6 +395,8 @@ export interface RespServer extends Topology {
   readonly maxClients?: number | undefined;
   /** How many connections of all protocols were refused because of a limit. */
   readonly refusedClients?: (() => number) | undefined;
+  /** Lets the remaining nodes continue after a majority is gone for good. Undefined on a node without a log. */
+  readonly takeOver?: (() => Promise<void>) | undefined;
   /** Settings for `OBJECT ENCODING`. */
   readonly encodingLimits: EncodingLimits;
   /** Connections and commands since the start. */

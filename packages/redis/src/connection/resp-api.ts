@@ -46,6 +46,7 @@ export interface RespApiOptions
       | 'clock'
       | 'metrics'
       | 'refusedClients'
+      | 'takeOver'
     >,
     Partial<
       Pick<

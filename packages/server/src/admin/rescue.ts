@@ -10,15 +10,23 @@ import { writeSnapshotFile } from './snapshot-file.js';
  */
 export function withRescue(error: Error, store: Store, dataDir: string): Error {
   if (!(error instanceof RaftError && error.code === 'state-machine')) return error;
-  let outcome: string;
-  try {
-    outcome = `its data is saved in ${save(store, resolve(dataDir))}, which dcache-client snapshot-restore reads`;
-  } catch (fault) {
-    outcome = `its data could not be saved: ${(fault as Error).message}`;
-  }
-  return new RaftError(error.code, `${error.message}. This node has no log on disk; ${outcome}`, {
+  return new RaftError(error.code, `${error.message}. This node has no log on disk; ${rescue(store, dataDir)}`, {
     cause: error.cause,
   });
+}
+
+/** For a node in memory whose cluster has met an older one. Its clients may have written what that one lacks. */
+export function withSavedData(error: Error, store: Store, dataDir: string): Error {
+  error.message += `. This node has no log on disk; ${rescue(store, dataDir)}`;
+  return error;
+}
+
+function rescue(store: Store, dataDir: string): string {
+  try {
+    return `its data is saved in ${save(store, resolve(dataDir))}, which dcache-client snapshot-restore reads`;
+  } catch (fault) {
+    return `its data could not be saved: ${(fault as Error).message}`;
+  }
 }
 
 /** Synchronous, because the process ends next. Only the owner can read the folder. */

@@ -55,6 +55,8 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly portOf?: (name: string, role: RedisRole) => number | undefined;
   /** Whether the node has a leader, or reaches its engine. */
   readonly canServe: () => boolean;
+  /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
+  readonly takeOver?: () => Promise<void>;
   /** Creates the port. Default: one in this thread. */
   readonly makePort?: (options: PortOptions, apis: Apis) => Promise<ClientPort>;
 }
@@ -114,7 +116,7 @@ export class ApiServer {
     };
 
     const openFiles = openFileLimit();
-    const maxConnections = connectionLimit(openFiles, settings.ioThreads);
+    const maxConnections = connectionLimit(openFiles, settings.ioThreads, settings.maxConnections);
     const openRedis = async (): Promise<RespApi> => {
       const { RespApi, definitions } = await import('@dcache/redis');
       options.metrics.addRedisCommands(definitions);
@@ -132,6 +134,7 @@ export class ApiServer {
         role: settings.resp ? 'mixed' : settings.redisPort === undefined ? 'cluster' : 'standalone',
         portOf: (name, role) => (name === settings.id ? (this.#roles.bound[role] ?? 0) : options.portOf?.(name, role)),
         canServe: options.canServe,
+        takeOver: options.takeOver,
         version,
         guard,
         clock,
@@ -159,7 +162,7 @@ export class ApiServer {
       const { GrpcApi } = await import('./grpc/grpc.js');
       this.#grpc = new GrpcApi({ ...api, near: options.near, admin, clock });
     }
-    const warning = openFilesWarning(openFiles, settings.ioThreads);
+    const warning = openFilesWarning(openFiles, settings.ioThreads, settings.maxConnections);
     if (warning !== undefined) logger.warn({ openFiles }, warning);
     const port: PortOptions = {
       peers: (socket, onProven, isRelayed) => peers.accept(socket, onProven, isRelayed),

@@ -16,6 +16,7 @@ import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
 import { Recovery } from '../members/recovery.js';
+import { takeOver } from '../members/takeover.js';
 import { NearCaches } from '../near/near-caches.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
@@ -57,6 +58,8 @@ export class Group {
   readonly departure: Departure;
   readonly farewells: Farewells;
   readonly recovery: Recovery;
+  /** See `takeover.ts`. */
+  readonly takeOver: () => Promise<void>;
   readonly quorum: QuorumWatch;
   readonly nearbyLog: NearbyLog;
   readonly near: NearCaches;
@@ -130,7 +133,8 @@ export class Group {
       ensureConnected: (id, name, rpcAddr) => links.ensureConnected(id, name, rpcAddr),
       canRead: (id) => !isTooOld(links.featureOf(id) ?? 0, stateMachine.level),
       hasStopped: (id) => farewells.known.has(id),
-      appendProbe: settings.inMemory ? undefined : () => this.groupCommit.appendTime(),
+      appendProbe: () => this.groupCommit.appendTime(),
+      isDurable: !settings.inMemory,
     });
     this.membership = membership;
     this.departure = new Departure(log, links, clock, membership);
@@ -152,6 +156,7 @@ export class Group {
       logger,
     });
     this.recovery = recovery;
+    this.takeOver = () => takeOver({ log, recovery, members, clock });
     this.quorum = new QuorumWatch({
       look: () => {
         farewells.spread();

@@ -42,7 +42,7 @@ export function handlePeerFrame(
       relay.receive(payload, reply);
       return;
     case ForwardFrame.dataRequest:
-      void reply(ForwardFrame.dataResponse, recovery.answer());
+      void reply(ForwardFrame.dataResponse, recovery.answer(payload));
       return;
     case ForwardFrame.dataResponse:
       recovery.receive(from, payload);

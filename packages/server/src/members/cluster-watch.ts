@@ -1,7 +1,8 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
-import { memberTags } from './membership.js';
+import { memberTags } from './member-tags.js';
+import { isOlder, SupersededError, seniorOf } from './seniority.js';
 
 export interface ClusterWatchOptions {
   readonly serf: Pick<Serf, 'members'>;
@@ -14,6 +15,8 @@ export interface ClusterWatchOptions {
   readonly isStandalone: boolean;
   /** Whether this node has acknowledged a write of a client, and so has data to lose. */
   readonly isWrittenTo: () => boolean;
+  /** Whether this node stops when its cluster meets an older one: see `seniority.ts`. */
+  readonly yields?: boolean;
   readonly adopt: (cluster: string) => Promise<void>;
   readonly onFatal: (error: Error) => void;
   readonly clock: Clock;
@@ -33,6 +36,8 @@ export const sayAgainMs = 300_000;
  * if no data is lost and it is certainly the one in the wrong place. That is the case if it founded the smaller cluster
  * and has no writes of clients, or if it was told to join the others with the data directory of another cluster. Gossip
  * is not authenticated, so it must never cause a loss of data.
+ *
+ * An embedded node has no operator, and its gossip has a key. It stops whenever its cluster meets an older one.
  *
  * A standalone node adds no member, so no node adopts its cluster. Other nodes never make it stop.
  */
@@ -134,7 +139,18 @@ export class ClusterWatch {
     if (own !== undefined && pool.has(own)) this.#hasSeenOwn = true;
     const foreign = [...pool].filter(([cluster]) => cluster !== own).sort(([, a], [, b]) => b - a)[0];
     if (!foreign || (own === undefined && pool.size < 2)) return;
-    const { log, clock, joins, isStandalone, isWrittenTo } = this.#options;
+    const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
+    if (yields && own !== undefined) {
+      const senior = seniorOf(own, this.#others());
+      if (senior !== undefined) {
+        this.#end(new SupersededError(own, senior));
+        return;
+      }
+      if (isOlder(own, foreign[0]) && this.#isLed(own)) {
+        this.#sayYounger(foreign[0]);
+        return;
+      }
+    }
     const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
     this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort().join(', '), keeps);
     if (own === undefined || this.#hasSeenOwn) return;
@@ -145,7 +161,9 @@ export class ClusterWatch {
       // always stops.
       if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
       this.#end(
-        `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; they share no data. Start it without --bootstrap and with --join, or with both, and it joins the other`,
+        new Error(
+          `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; they share no data. Start it without --bootstrap and with --join, or with both, and it joins the other`,
+        ),
       );
     } else if (log.isDurable && joins) {
       this.#aloneSinceMs ??= clock.monotonicMs();
@@ -154,7 +172,9 @@ export class ClusterWatch {
         this.#cancelLook = clock.after(strangersMs, () => void this.look());
       } else
         this.#end(
-          `--data-dir ${log.dataDir} belongs to cluster ${own}, but --join leads to cluster ${cluster} of ${nodes}; nothing was changed. Give another --data-dir, or the addresses of its own cluster`,
+          new Error(
+            `--data-dir ${log.dataDir} belongs to cluster ${own}, but --join leads to cluster ${cluster} of ${nodes}; nothing was changed. Give another --data-dir, or the addresses of its own cluster`,
+          ),
         );
     }
   }
@@ -166,10 +186,25 @@ export class ClusterWatch {
       .some(({ tags }) => tags.get(memberTags.cluster) === cluster && tags.get(memberTags.founder) === 'founded');
   }
 
-  #end(message: string): void {
+  #end(error: Error): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#options.onFatal(new Error(message));
+    this.#options.onFatal(error);
+  }
+
+  #isLed(cluster: string): boolean {
+    const leads = ({ status, tags }: Member): boolean =>
+      status === 'alive' && tags.get(memberTags.cluster) === cluster && tags.get(memberTags.leads) === 'yes';
+    return this.#options.serf.members().some(leads);
+  }
+
+  #sayYounger(seen: string): void {
+    if (!this.#isDue(`younger ${seen}`)) return;
+    const { log, logger } = this.#options;
+    logger.error(
+      { cluster: log.cluster, seen },
+      `cluster ${seen} was bootstrapped while it could not reach this older one, and has other data; its nodes stop by themselves, except those of version 0.3.0`,
+    );
   }
 
   #sayForeign(seen: string, keeps: boolean): void {

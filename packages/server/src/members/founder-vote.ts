@@ -1,4 +1,4 @@
-import { memberTags } from './membership.js';
+import { memberTags } from './member-tags.js';
 
 /** A member of the gossip pool, as far as the vote needs it. */
 export interface PoolMember {

@@ -2,16 +2,18 @@ import type { Logger } from '@dcache/base';
 import type { Bounds } from '@dcache/state';
 import type { ResolvedOptions } from '../settings/options.js';
 
+type Options = Pick<ResolvedOptions, 'id' | 'asked'> & Partial<Pick<ResolvedOptions, 'applyMaxBytes'>>;
+
 /**
  * Warns if this node was started with other limits than the cluster has. The limits are replicated state, because all
  * nodes must evict the same entries. So only those of the founder have an effect.
  */
 export class FoundingBounds {
-  readonly #options: Pick<ResolvedOptions, 'id' | 'asked'>;
+  readonly #options: Options;
   readonly #logger: Logger;
   #said = '';
 
-  constructor(options: Pick<ResolvedOptions, 'id' | 'asked'>, logger: Logger) {
+  constructor(options: Options, logger: Logger) {
     this.#options = options;
     this.#logger = logger;
   }
@@ -21,9 +23,9 @@ export class FoundingBounds {
    * limits.
    */
   are({ maxBytes, eviction }: Bounds): void {
-    const { id, asked } = this.#options;
+    const { id, asked, applyMaxBytes } = this.#options;
     const others: [flag: string, founded: string | number, own: string | number | undefined][] = [
-      ['--max-bytes', maxBytes, asked.maxBytes],
+      ['--max-bytes', maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
       ['--eviction', eviction, asked.eviction],
     ];
     const differing = others.filter(([, founded, own]) => own !== undefined && own !== founded);

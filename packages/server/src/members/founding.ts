@@ -1,6 +1,6 @@
 import { type Clock, type Logger, pause } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
-import { memberTags } from './membership.js';
+import { memberTags } from './member-tags.js';
 
 /** A node that may found the cluster, and what it can learn from the gossip pool. */
 export interface FoundingNode {

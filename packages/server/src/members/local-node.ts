@@ -15,15 +15,18 @@ import { isMet, isToFound } from './founding.js';
 import { beginFounding, isFoundingUnfinished } from './founding-file.js';
 import { makeGossip } from './gossip.js';
 import { Joiner } from './joiner.js';
-import { memberTags } from './membership.js';
+import { memberTags } from './member-tags.js';
 import { mayHaveNeighbours } from './neighbours.js';
 import { PoolMerger } from './pool-merger.js';
+import { datedClusterId } from './seniority.js';
 
 export interface LocalNodeOptions extends Omit<NodeBasis, 'limits' | 'tracing' | 'metrics'> {
   /** Called if this node cannot continue: its name is taken, or it is among the nodes of another cluster. */
   readonly onFatal: (error: Error) => void;
   /** Called when this node knows its cluster, before it applies any entry. */
   readonly onCluster?: ((cluster: string) => void) | undefined;
+  /** As in `ServerContext`. */
+  readonly yieldsToOlderCluster?: boolean | undefined;
   /** Accepts other nodes on the gossip port, too. Undefined if the RPC port is enough. */
   readonly takePeer?: ((socket: Socket) => void) | undefined;
 }
@@ -41,6 +44,8 @@ export class LocalNode {
   #rpcAddr = '';
   #redisPorts: RedisPorts = {};
   #quorumIsLost = false;
+  #leads = false;
+  #waitsToStop = false;
   #requiresProofs = false;
   #isStopped = false;
 
@@ -116,6 +121,7 @@ export class LocalNode {
       joins: this.joiner.addresses.length > 0,
       isStandalone: settings.standalone,
       isWrittenTo,
+      yields: this.#options.yieldsToOlderCluster ?? false,
       onFatal,
       clock,
       logger,
@@ -151,7 +157,7 @@ export class LocalNode {
       : bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
     if (!founds || this.#isStopped) return false;
     this.#watch?.founded();
-    const cluster = log.cluster ?? newClusterId();
+    const cluster = log.cluster ?? this.#newClusterId();
     if (this.#vote) await beginFounding(log, cluster);
     await this.#belongTo(cluster);
     return true;
@@ -161,6 +167,19 @@ export class LocalNode {
   setQuorumLost(isLost: boolean): void {
     this.#quorumIsLost = isLost;
     this.#announce('the state of the quorum');
+  }
+
+  /** Announces whether this node leads, so that a younger cluster knows whether this one serves. */
+  setLeading(leads: boolean): void {
+    if (leads === this.#leads || !this.#options.yieldsToOlderCluster || this.#isStopped) return;
+    this.#leads = leads;
+    this.#announce('the leadership');
+  }
+
+  /** Announces that this node waits for the moment to stop, so that others do not count on it. */
+  announceStop(): void {
+    this.#waitsToStop = true;
+    this.#announce('the stop');
   }
 
   /** Whether this node founded its cluster since it started. */
@@ -251,6 +270,11 @@ export class LocalNode {
     });
   }
 
+  #newClusterId(): string {
+    const { yieldsToOlderCluster, clock } = this.#options;
+    return yieldsToOlderCluster ? datedClusterId(newClusterId(), clock.wallMs()) : newClusterId();
+  }
+
   #announce(what: string): void {
     this.serf.setTags(this.#tags()).catch((error: unknown) => {
       this.#options.logger.warn({ err: error }, `${what} could not be announced`);
@@ -265,7 +289,7 @@ export class LocalNode {
 
   #tags(): Record<string, string> {
     const { raftId, cluster } = this.openLog;
-    const { voters, voter, zone, standalone } = this.#options.settings;
+    const { voters, voter, zone, standalone, applyMaxBytes, maxBytes } = this.#options.settings;
     // A new cluster requires proofs from the start, so its name is never announced without this.
     const requiresProofs = this.#requiresProofs || (this.hasFounded && this.#options.security.provesPeersByToken);
     return {
@@ -280,6 +304,9 @@ export class LocalNode {
       ...(cluster === undefined ? this.#vote?.tags : { [memberTags.cluster]: cluster }),
       ...(this.#watch?.hasFounded ? { [memberTags.founder]: 'founded' } : {}),
       ...(this.#quorumIsLost ? { [memberTags.quorum]: 'lost' } : {}),
+      ...(this.#options.yieldsToOlderCluster ? { [memberTags.leads]: this.#leads ? 'yes' : 'no' } : {}),
+      ...(this.#waitsToStop ? { [memberTags.stops]: 'yes' } : {}),
+      ...(applyMaxBytes ? { [memberTags.maxBytes]: String(maxBytes) } : {}),
       ...(requiresProofs ? { [memberTags.proof]: 'required' } : {}),
     };
   }

@@ -18,6 +18,8 @@ export interface GossipMember {
   readonly mayVote: boolean;
   /** The value of `--voters`. Undefined if its gossip lacks it. */
   readonly voterLimit: number | undefined;
+  /** Whether it waits for the moment to stop: see `--stop-wait`. */
+  readonly isStopping?: boolean;
 }
 
 /** All data for the decision. */
@@ -51,10 +53,12 @@ export interface MembershipView {
    */
   readonly leaving: ReadonlySet<number>;
   /**
-   * With a log on disk: the members that have stored an entry since the latest of these requests. Unlike `active`, it contains none
-   * that has failed a moment before. Undefined in memory.
+   * The members that have stored an entry since the latest of these requests. Unlike `active`, it contains none that has failed a
+   * moment before.
    */
-  readonly confirmed: ReadonlySet<number> | undefined;
+  readonly confirmed: ReadonlySet<number>;
+  /** Whether the log is on disk, so that a member that stops can return. */
+  readonly isDurable: boolean;
   /** The maximum number of voters. */
   readonly voterLimit: number;
   readonly nowMs: number;

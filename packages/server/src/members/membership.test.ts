@@ -7,7 +7,8 @@ import type { Member } from '@dcache/serf';
 import { Directory, readIdentity, writeIdentity } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import { Membership, memberTags } from './membership.js';
+import { memberTags } from './member-tags.js';
+import { Membership } from './membership.js';
 
 const member = (
   name: string,
@@ -94,6 +95,9 @@ function make(members: Member[], logger: Logger = silentLogger, appendProbe?: ()
   const tooOld = new Set<number>();
   const connectedTo = new Set<number>();
   const soughtAt: string[] = [];
+  const storeEverywhere = async (): Promise<void> => {
+    log.lastIndex += 257;
+  };
   const membership = new Membership({
     log: log as unknown as ReplicatedLog,
     serf: { members: () => state.members },
@@ -107,7 +111,8 @@ function make(members: Member[], logger: Logger = silentLogger, appendProbe?: ()
     },
     canRead: (id) => !tooOld.has(id),
     hasStopped: () => false,
-    appendProbe,
+    appendProbe: appendProbe ?? storeEverywhere,
+    isDurable: appendProbe !== undefined,
     clock,
     logger,
     removeFailedAfterMs: 30_000,

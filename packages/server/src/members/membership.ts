@@ -7,35 +7,11 @@ import type { ReplicatedLog } from '../log/replicated-log.js';
 import { ChangeBackoff } from './change-backoff.js';
 import { LeaveRequests } from './leave-requests.js';
 import { intervalMs, MemberHealth } from './member-health.js';
+import { memberTags } from './member-tags.js';
 import type { GossipMember, MembershipChange } from './membership-view.js';
 import { nextChange } from './reconcile.js';
+import type { Standing } from './standing.js';
 import { settledMs, voterCount } from './voters.js';
-
-/**
- * The Serf tags of dcache nodes. `rpc_addr` is that of the original. `founder` exists only in the run in which a node
- * founds its cluster: `asks` while it searches for another one, `founds` when it has found none, then `founded`.
- * `quorum` is `lost` on a remaining member of a cluster whose majority restarted without its data. `proof` is
- * `required` on a node that accepts only nodes with a token of the cluster. `voters` is the value of `--voters`, `vote` is
- * `no` with `--voter=false`, and `zone` is the value of `--zone`. `peers` is `gossip` on a node that accepts its peers on the gossip
- * port, too. `standalone` is `yes` with `--standalone`. `expect`, `claim` and `backs` exist only until a node with
- * `--bootstrap-expect` has a cluster (`founder-vote.ts`).
- */
-export const memberTags = {
-  rpcAddr: 'rpc_addr',
-  raftId: 'raft_id',
-  cluster: 'cluster',
-  founder: 'founder',
-  quorum: 'quorum',
-  proof: 'proof',
-  voters: 'voters',
-  vote: 'vote',
-  zone: 'zone',
-  peers: 'peers',
-  standalone: 'standalone',
-  expect: 'expect',
-  claim: 'claim',
-  backs: 'backs',
-} as const;
 
 export interface MembershipOptions {
   readonly log: ReplicatedLog;
@@ -53,8 +29,10 @@ export interface MembershipOptions {
   readonly canRead: (id: number) => boolean;
   /** Whether the node with this Raft id has said farewell. */
   readonly hasStopped: (id: number) => boolean;
-  /** Set if the log is on disk. Appends an entry that changes nothing, and resolves when it is committed. */
-  readonly appendProbe?: (() => Promise<void>) | undefined;
+  /** Appends an entry that changes nothing, and resolves when it is committed. */
+  readonly appendProbe: () => Promise<void>;
+  /** Whether the log is on disk. */
+  readonly isDurable: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly removeFailedAfterMs: number;
@@ -174,6 +152,7 @@ export class Membership {
         zone: member.tags.get(memberTags.zone) ?? '',
         mayVote: member.tags.get(memberTags.vote) !== 'no',
         voterLimit: Number(member.tags.get(memberTags.voters)) || undefined,
+        isStopping: member.tags.has(memberTags.stops),
       });
     }
     if (this.#since.size > 2 * members.length + 16) this.#forgetStrangers(members);
@@ -218,15 +197,15 @@ export class Membership {
    * dead one. Rejects if this node is not the leader.
    */
   remove(id: number, asker: 'member' | 'client' = 'member'): Promise<void> {
-    const { log, appendProbe, clock } = this.#options;
-    if (appendProbe && log.leader() === log.id && !this.#leaveRequests.isUnanswered(id)) {
+    const { log, appendProbe, isDurable, clock } = this.#options;
+    if (log.leader() === log.id && !this.#leaveRequests.isUnanswered(id)) {
       this.#probeIndex = log.status().lastIndex + 1;
       appendProbe().then(
         () => this.look(),
         (error: unknown) => this.#leaveRequests.failed(id, error),
       );
     }
-    const validMs = appendProbe && asker === 'member' ? leaveRequestMs : Number.POSITIVE_INFINITY;
+    const validMs = isDurable && asker === 'member' ? leaveRequestMs : Number.POSITIVE_INFINITY;
     const removal = this.#leaveRequests.add(id, clock.monotonicMs() + validMs);
     this.look();
     return removal;
@@ -301,6 +280,13 @@ export class Membership {
     return self?.mayVote !== false && log.status().confState.voters.length < voterCount(limit);
   }
 
+  get standing(): Standing {
+    const { log, ensureConnected } = this.#options;
+    const isConnected = ({ raftId, name }: GossipMember): boolean => ensureConnected(raftId, name);
+    const { confState } = log.status();
+    return { selfId: log.id, leader: log.leader(), confState, gossip: this.gossip(), isConnected };
+  }
+
   /**
    * Connects to the members while this node is none: the leader adds only nodes that have proved their identity. If
    * they refuse this node, it can log the reason itself.
@@ -341,12 +327,12 @@ export class Membership {
     const silent = new Set<number>();
     const unfit = new Set<number>();
     const caughtUp = new Set<number>();
-    const confirmed = this.#options.appendProbe && new Set<number>();
+    const confirmed = new Set<number>();
     for (const { id, isActive, matchIndex } of status.progress) {
       if (hasStopped(id)) continue;
       if (isActive) active.add(id);
       else if (this.#health.isSilent(id)) silent.add(id);
-      if (matchIndex >= this.#probeIndex) confirmed?.add(id);
+      if (matchIndex >= this.#probeIndex) confirmed.add(id);
       if (this.#health.isUnfit(id)) unfit.add(id);
       // A node that has acknowledged nothing may be unreachable, however short the log is.
       const hasEntries = matchIndex > 0 && matchIndex + caughtUpEntries >= status.lastIndex;
@@ -370,6 +356,7 @@ export class Membership {
       unchangedMs: this.#health.unchangedMs,
       leaving: new Set([...this.#leaveRequests.ids, ...(this.#isLeaving ? [log.id] : [])]),
       confirmed,
+      isDurable: this.#options.isDurable,
       voterLimit: voters,
       nowMs: clock.monotonicMs(),
       missedSinceMs: (id) => this.#sinceMs(id, 'missed'),

@@ -41,7 +41,8 @@ function view(change: Partial<MembershipView> & { voters?: number[]; learners?: 
     unfit: new Set(),
     unchangedMs: 60_000,
     leaving: new Set(),
-    confirmed: undefined,
+    confirmed: new Set([1, 2, 3, 4, 5, 6, 7]),
+    isDurable: false,
     hasStopped: () => false,
     voterLimit: 5,
     nowMs: 1000,
@@ -171,16 +172,15 @@ test('the new address of a member is written to the log', () => {
 });
 
 test('a voter with a disk leaves only if a majority of the others has stored an entry since its request', () => {
-  const next = (voters: number[], leaving: number[], confirmed?: number[], learners: number[] = []) => {
+  const next = (voters: number[], leaving: number[], confirmed: number[], learners: number[] = []) => {
     const gossip = [...voters, ...learners].map((id) => member(id));
-    const asked = { leaving: new Set(leaving), confirmed: confirmed && new Set(confirmed) };
+    const asked = { leaving: new Set(leaving), confirmed: new Set(confirmed), isDurable: true };
     const change = nextChange(view({ voters, learners, gossip, caughtUp: new Set(confirmed), ...asked }));
     return change && `${change.type} ${change.id}`;
   };
   assert.equal(next([1, 2], [2], []), 'remove 2');
   assert.equal(next([1, 2, 3], [2], [3]), 'remove 2');
   assert.equal(next([1, 2, 3], [2], [2]), undefined, 'although node 3 still counts as active');
-  assert.equal(next([1, 2, 3], [2]), 'remove 2', 'a node in memory cannot return');
   assert.equal(next([1, 2, 3, 4, 5], [2, 3, 4], [2, 3, 4]), 'remove 2');
   assert.equal(next([1, 3, 4, 5], [3, 4], [3, 4]), 'remove 3');
   assert.equal(next([1, 4, 5], [4], [4]), undefined);
@@ -188,4 +188,15 @@ test('a voter with a disk leaves only if a majority of the others has stored an 
   assert.equal(next([1, 2, 3], [2], [2, 4], [4]), 'promote 4');
   assert.equal(next([1, 2, 3, 4, 5, 6], [6], []), undefined, 'although there are too many voters');
   assert.equal(next([1, 2, 3], [2, 4], [2], [4]), 'remove 4');
+});
+
+test('a voter in memory leaves only when the silent voters that would prevent a majority have lost their vote', () => {
+  const next = (isDurable: boolean, silent: number[]) => {
+    const asked = { leaving: new Set([2]), confirmed: new Set([2]), silent: new Set(silent), isDurable };
+    const change = nextChange(view({ voters: [1, 2, 3], gossip: [1, 2, 3].map((id) => member(id)), ...asked }));
+    return change && `${change.type} ${change.id}`;
+  };
+  assert.equal(next(false, []), undefined, 'node 3 may only be late');
+  assert.equal(next(false, [3]), 'demote 3');
+  assert.equal(next(true, [3]), undefined);
 });

@@ -51,6 +51,8 @@ export interface RecoveryView {
   /** The current reports of the nodes that have proved their names. */
   readonly reports: ReadonlyMap<NodeId, DataReport>;
   readonly farewells: ReadonlyMap<NodeId, Farewell>;
+  /** Whether an operator has declared that all nodes outside `gossip` are gone for good. The data stays then, even if it is stale. */
+  readonly isForced?: boolean;
 }
 
 export type RecoveryPlan =
@@ -74,7 +76,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
     id === selfId || (!farewells.has(id) && gossip.some((seen) => seen.raftId === id && seen.status === 'alive'));
   const lost = voters.filter((id) => !runs(id));
   const unknown = lost.find((id) => !farewells.has(id) && !isRestarted(view, id));
-  if (unknown !== undefined) return { obstacle: silent(identityOf(unknown)?.name ?? unknown) };
+  if (unknown !== undefined && !view.isForced) return { obstacle: silent(identityOf(unknown)?.name ?? unknown) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
   // An acknowledged write is on a majority. So among half of the voters, the newest log contains all of them.
@@ -85,6 +87,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (!competes(selfId)) return { obstacle: 'the remaining voters elect a leader' };
   const obstacle = findObstacle(view, competes);
   if (obstacle !== undefined) return { obstacle };
+  if (view.isForced) return { lost, keepsData: true };
 
   // A farewell counts like a vote for each log that is as new. This needs that no lost member has led without a majority.
   const isCovered = (id: NodeId): boolean => runs(id) || compare(farewells.get(id) ?? endless, view.own) <= 0;
@@ -108,7 +111,7 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
     const report = reports.get(raftId);
     if (!report) return silent(name);
     if (report.hasLeader) return `${name} knows a leader`;
-    if (!report.isInMemory) return `${name} keeps its log on disk`;
+    if (!report.isInMemory && !view.isForced) return `${name} keeps its log on disk`;
     if (!competes(raftId)) continue;
     // With the same log, a node that knows more of it to be committed can have other voters.
     const order = compare(report, own) || report.commitIndex - own.commitIndex;

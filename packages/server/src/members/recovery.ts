@@ -57,8 +57,7 @@ export class Recovery {
   attempt(): string | undefined {
     const { log, mayRenew, isInMemory, time, logger, directory, members, farewells } = this.#options;
     if (!isInMemory) return 'this node keeps its log on disk';
-    const gossip = members();
-    const plan = this.#plan(gossip);
+    const plan = this.#plan(members(), false);
     if ('obstacle' in plan) return plan.obstacle;
     const lost = plan.lost.map((id) => directory().get(id)?.name ?? String(id)).sort();
     if (!plan.keepsData && !mayRenew) return '--lost-majority=wait keeps the old data until an operator decides';
@@ -80,8 +79,56 @@ export class Recovery {
     return undefined;
   }
 
-  /** The answer to the question of another node about the data of this one. */
-  answer(): Uint8Array {
+  /**
+   * The same for an operator who has declared that only these nodes are left (`takeover.ts`). Returns what prevents this node from
+   * leading them.
+   */
+  force(remaining: ReadonlySet<number>): string | undefined {
+    const { log, members, directory, logger } = this.#options;
+    if (log.leader() !== 0) return undefined;
+    const gossip = members().filter(({ raftId }) => remaining.has(raftId));
+    const plan = this.#plan(gossip, true);
+    if ('obstacle' in plan) return plan.obstacle;
+    if (plan.lost.every((id) => log.status().forsaken.has(id))) return undefined;
+    this.#hasRecovered = true;
+    const lost = plan.lost.map((id) => directory().get(id)?.name ?? String(id)).sort();
+    logger.warn(
+      { lost },
+      `an operator has given up ${lost.join(', ')}; the remaining members continue with their data, which may lack the last acknowledged writes`,
+    );
+    log.forsakeVoters(plan.lost);
+    return undefined;
+  }
+
+  /**
+   * Asks these members for the state of their data. Returns the recent answers. With `remaining`, each of them calls `force`.
+   *
+   *     request  { remaining:u64 }*
+   */
+  survey(gossip: readonly GossipMember[], remaining: Iterable<number> = []): ReadonlyMap<number, DataReport> {
+    const { log, links, farewells, clock } = this.#options;
+    const reports = new Map<number, DataReport>();
+    const nowMs = clock.monotonicMs();
+    for (const [id, { report, atMs }] of this.#reports) {
+      if (nowMs - atMs >= reportMs) this.#reports.delete(id);
+      else reports.set(id, report);
+    }
+    const request = new ByteWriter();
+    for (const id of remaining) request.u64(id);
+    for (const { raftId, name, status } of gossip) {
+      if (raftId === log.id || status !== 'alive' || farewells.has(raftId)) continue;
+      // Only a node that has proved its name counts.
+      if (links.ensureConnected(raftId, name)) links.sendFrame(raftId, ForwardFrame.dataRequest, request.copy());
+      else reports.delete(raftId);
+    }
+    return reports;
+  }
+
+  /** The answer to the request of another node. Throws a `BytesError` if that cannot be read. */
+  answer(request: Uint8Array): Uint8Array {
+    const remaining = new Set<number>();
+    for (const reader = new ByteReader(request); reader.remaining > 0; ) remaining.add(reader.u64());
+    if (remaining.has(this.#options.log.id)) this.force(remaining);
     const { log, isInMemory } = this.#options;
     const { lastTerm, lastIndex, commitIndex } = log.status();
     return new ByteWriter(25)
@@ -103,20 +150,9 @@ export class Recovery {
     });
   }
 
-  #plan(gossip: readonly GossipMember[]): RecoveryPlan {
-    const { log, links, directory, farewells, clock } = this.#options;
-    const reports = new Map<number, DataReport>();
-    const nowMs = clock.monotonicMs();
-    for (const [id, { report, atMs }] of this.#reports) {
-      if (nowMs - atMs >= reportMs) this.#reports.delete(id);
-      else reports.set(id, report);
-    }
-    for (const { raftId, name, status } of gossip) {
-      if (raftId === log.id || status !== 'alive' || farewells.has(raftId)) continue;
-      // Only a node that has proved its name counts.
-      if (links.ensureConnected(raftId, name)) links.sendFrame(raftId, ForwardFrame.dataRequest, new Uint8Array());
-      else reports.delete(raftId);
-    }
+  #plan(gossip: readonly GossipMember[], isForced: boolean): RecoveryPlan {
+    const { log, directory, farewells } = this.#options;
+    const reports = this.survey(gossip);
     const status = log.status();
     if (status.appliedIndex < status.commitIndex) return { obstacle: 'this node still applies its log' };
     return planRecovery({
@@ -128,6 +164,7 @@ export class Recovery {
       gossip,
       reports,
       farewells,
+      isForced,
     });
   }
 }

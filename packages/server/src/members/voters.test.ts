@@ -62,7 +62,8 @@ function viewOf({
     unfit: failed,
     unchangedMs,
     leaving: new Set(isLeaving ? [self] : []),
-    confirmed: undefined,
+    confirmed: well,
+    isDurable: false,
     hasStopped: () => false,
     voterLimit: limit,
     nowMs: 1_000,
@@ -157,4 +158,13 @@ test('the voters settle: the same members never cause changes without end', () =
     }
     assert.ok(voters.size <= voterCount(view.voterLimit), `seed ${seed}: ${[...voters]}`);
   }
+});
+
+test('a silent voter loses its vote at once if the others survive more failures without it', () => {
+  const soon = (options: Options) => nextChange({ ...viewOf(options), unfit: new Set() })?.type;
+  assert.equal(soon({ voters: 'a a a!', learners: 'a' }), 'demote');
+  assert.equal(soon({ voters: 'a a a! a' }), 'demote');
+  assert.equal(soon({ voters: 'a a a a! a!' }), 'demote');
+  assert.equal(soon({ voters: 'a a a!' }), undefined);
+  assert.equal(soon({ voters: 'a a a a a!', learners: 'a' }), undefined, 'it may only restart');
 });

@@ -32,17 +32,37 @@ export function voterCount(limit: number): number {
  * a majority by then. Each change brings this one step nearer. Promotions and removals alternate, so that the cluster tolerates
  * failures meanwhile.
  *
- * A voter with a disk stays if the others have no majority without it. Then the cluster serves again when it returns. After its
- * removal, there would be no leader to add it again.
+ * A voter is only removed if a majority of the others has confirmed an entry since its request. If silent voters prevent this, they
+ * lose their vote first, because a node in memory stops anyway. A voter with a disk stays instead, and the cluster serves again when
+ * it returns.
  */
 export function leavingVoter(view: MembershipView): MembershipChange | undefined {
   const { selfId, confState, leaving, confirmed, voterLimit } = view;
   const ids = [...leaving].filter((one) => one !== selfId && confState.voters.includes(one));
   if (ids.length === 0) return undefined;
-  const ready = confState.voters.length < voterCount(voterLimit) ? readyLearners(view) : [];
-  if (ready.length > 0) return { type: 'promote', id: choose(view, ready) };
-  const id = ids.find((one) => !confirmed || keepsQuorum(view, one, confirmed));
-  return id === undefined ? undefined : { type: 'remove', id, why: 'it leaves' };
+  const ready = readyLearners(view);
+  if (ready.length > 0 && confState.voters.length < voterCount(voterLimit))
+    return { type: 'promote', id: choose(view, ready) };
+  const id = ids.find((one) => keepsQuorum(view, one, confirmed));
+  if (id !== undefined) return { type: 'remove', id, why: 'it leaves' };
+  if (view.isDurable && ready.length === 0) return undefined;
+  return demotion(view, view.silent, 'it is silent, and the voters that stay would have no majority');
+}
+
+/**
+ * Whether other voters would let the cluster survive more failures. `running` is the number of voters that respond, and `spare` that
+ * of the learners that could vote. For example, three running voters of four survive no failure, but three of three survive one.
+ */
+export function canSurviveMore(voters: number, running: number, spare: number, limit: number): boolean {
+  const survived = (all: number, up: number): number => up - Math.floor(all / 2) - 1;
+  const best = Math.min(running + spare, voterCount(limit));
+  return running < voters && survived(best, best) > survived(voters, running);
+}
+
+/** Takes the vote from one of these members. */
+function demotion(view: MembershipView, ids: ReadonlySet<number>, why: string): MembershipChange | undefined {
+  const id = view.confState.voters.find((one) => one !== view.selfId && ids.has(one) && keepsQuorum(view, one));
+  return id === undefined ? undefined : { type: 'demote', id, why };
 }
 
 /** The next change that gives the cluster the voters that it needs to tolerate failures. */
@@ -50,12 +70,11 @@ export function neededVoter(view: MembershipView): MembershipChange | undefined 
   const { selfId, confState, caughtUp } = view;
   const ready = readyLearners(view);
   const willing = confState.voters.filter((id) => mayVote(view, id));
-  if (ready.length > 0) {
-    // The failed voter first, because fewer voters have a smaller majority.
-    const failed = confState.voters.find((id) => id !== selfId && view.unfit.has(id) && keepsQuorum(view, id));
-    if (failed !== undefined) return { type: 'demote', id: failed, why: 'it has failed, and another member can vote' };
-    if (willing.length < voterCount(view.voterLimit)) return { type: 'promote', id: choose(view, ready) };
-  }
+  // The failed voter first, because fewer voters have a smaller majority.
+  const failed = failedVoter(view, ready.length);
+  if (failed) return failed;
+  if (ready.length > 0 && willing.length < voterCount(view.voterLimit))
+    return { type: 'promote', id: choose(view, ready) };
   const unwilling = confState.voters.filter((id) => !mayVote(view, id));
   const successor = willing.find((id) => id !== selfId && view.active.has(id) && caughtUp.has(id));
   if (unwilling.includes(selfId) && successor !== undefined)
@@ -64,6 +83,19 @@ export function neededVoter(view: MembershipView): MembershipChange | undefined 
   const staying = unwilling.filter((id) => id !== selfId && !view.leaving.has(id));
   const excluded = staying.find((id) => willing.length > 0 && keepsQuorum(view, id));
   return excluded === undefined ? undefined : { type: 'demote', id: excluded, why: 'it runs with --voter=false' };
+}
+
+/** Demotes a voter that has failed, if a learner can take its place or the others survive more failures without it. */
+function failedVoter(view: MembershipView, spare: number): MembershipChange | undefined {
+  const { confState, silent, unfit, voterLimit } = view;
+  const { voters } = confState;
+  const replaced = spare > 0 ? demotion(view, unfit, 'it has failed, and another member can vote') : undefined;
+  if (replaced) return replaced;
+  // While all places are taken, a voter that restarts keeps its vote. Otherwise it gets it back when it returns.
+  const usable = voters.length < voterCount(voterLimit) ? spare : 0;
+  const running = voters.filter((id) => !silent.has(id)).length;
+  if (2 * running <= voters.length || !canSurviveMore(voters.length, running, usable, voterLimit)) return undefined;
+  return demotion(view, silent, 'it is silent, and the others survive more failures without its vote');
 }
 
 /** The next change that removes surplus voters, or spreads the voters over the zones. */

@@ -1,15 +1,28 @@
+import type { Clock } from '@dcache/base';
 import type { NodeReport } from '../diagnostics.js';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
+import { hasDeadVoter } from '../members/standing.js';
 import { isReady } from './status.js';
 
-/** Returns a function that tells whether the node is ready. It remembers whether the node was ready before. */
-export function readinessOf(group: Group, isServing: () => boolean): () => boolean {
+/**
+ * How long a new member waits until a dead voter has lost its vote, in milliseconds. A leader needs ten seconds at most, but it may
+ * reach a voter that this node does not.
+ */
+const deadVoterMs = 15_000;
+
+/**
+ * Returns a function that tells whether the node is ready. It remembers whether the node was ready before. A replacement becomes
+ * ready when the cluster survives the next failure, because a deployment goes on then. (ADR 140)
+ */
+export function readinessOf(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
+  let sinceMs: number | undefined;
   return () => {
-    const isReadyNow = isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter);
-    wasReady ||= isReadyNow;
-    return isReadyNow;
+    if (!isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter)) return false;
+    sinceMs ??= clock.monotonicMs();
+    wasReady ||= clock.monotonicMs() - sinceMs >= deadVoterMs || !hasDeadVoter(group.membership.standing);
+    return wasReady;
   };
 }
 

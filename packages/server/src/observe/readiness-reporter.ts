@@ -1,19 +1,20 @@
-import type { Clock, Logger } from '@dcache/base';
+import { type Clock, type Logger, parseAddress } from '@dcache/base';
 import type { Member, Serf } from '@dcache/serf';
 import type { Group } from '../group/group.js';
 import type { LocalLog } from '../log/local-log.js';
 import type { Joiner } from '../members/joiner.js';
-import { memberTags } from '../members/membership.js';
+import { memberTags } from '../members/member-tags.js';
 import type { QuorumWatch } from '../members/quorum-watch.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 export interface ReadinessReporterOptions {
   readonly settings: Pick<ResolvedOptions, 'id' | 'bootstrap' | 'inMemory' | 'dataDir'> &
-    Partial<Pick<ResolvedOptions, 'bootstrapExpect'>>;
+    Partial<Pick<ResolvedOptions, 'bootstrapExpect' | 'resp'>>;
   readonly localNode: {
     readonly serf: Pick<Serf, 'members' | 'address'>;
     readonly joiner: Pick<Joiner, 'addresses' | 'fault'>;
     readonly log: Pick<LocalLog, 'cluster'> | undefined;
+    readonly rpcAddr?: string;
   };
   readonly group: Pick<Group, 'isMember' | 'hasLeader'> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
   readonly isReady: () => boolean;
@@ -87,13 +88,21 @@ export class ReadinessReporter {
     if (own === undefined) return `it belongs to no cluster; ${this.#seen()}${this.#advice()}`;
     if (group.hasLeader) return undefined;
     const { fault } = group.quorum;
-    if (fault !== undefined) return fault;
+    if (fault !== undefined) return `${fault}${this.#lastResort()}`;
     const survivors = this.#survivors(own);
     if (survivors.length > 0)
       return `cluster ${own} cannot take it in, because half of its members or more were started again without their data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them with its --data-dir. Where it is gone: save what ${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in docs/operations.md`;
     if (group.isMember)
-      return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}`;
+      return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}${this.#lastResort()}`;
     return `no leader has taken it into cluster ${own}; ${this.#seen()}. The logs here and there say why: often one cannot reach the other, or its certificate or key is another`;
+  }
+
+  /** The address is part of the advice, because an embedded node has a random port. */
+  #lastResort(): string {
+    const { settings, localNode } = this.#options;
+    const address = settings.resp ? parseAddress(localNode.rpcAddr ?? '') : undefined;
+    if (address === undefined) return '';
+    return `. Only if the missing members are gone for good, this lets the others continue with their data: redis-cli -h ${address.host} -p ${address.port} CLUSTER FAILOVER TAKEOVER`;
   }
 
   /** Members that announce that the cluster has lost its majority for good. */

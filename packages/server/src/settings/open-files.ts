@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 
-/** Maximum number of connections of the port, if enough files can be opened. */
-const maxConnections = 10_000;
+/** The default of `--max-connections`. */
+const usual = 10_000;
 /** Files for everything else: the log, connections to other nodes, gossip and certificates. */
 const ownFiles = 128;
 /** Files for each I/O thread: its event loop, its messages, and a socket for each address of the port. */
@@ -18,15 +18,19 @@ export function openFileLimit(): number | undefined {
 }
 
 /** The maximum number of connections of the port. It leaves files for the node itself and its I/O threads. */
-export function connectionLimit(openFiles: number | undefined, ioThreads = 0): number {
+export function connectionLimit(openFiles: number | undefined, ioThreads = 0, maxConnections: number = usual): number {
   if (openFiles === undefined) return maxConnections;
   const files = openFiles - ioThreads * threadFiles;
   return Math.max(2, Math.min(maxConnections, files - Math.min(ownFiles, Math.ceil(files / 2))));
 }
 
-/** The warning at the start if the limit is lower than usual. */
-export function openFilesWarning(openFiles: number | undefined, ioThreads = 0): string | undefined {
-  const connections = connectionLimit(openFiles, ioThreads);
+/** The warning at the start if the limit is lower than `maxConnections`. */
+export function openFilesWarning(
+  openFiles: number | undefined,
+  ioThreads = 0,
+  maxConnections: number = usual,
+): string | undefined {
+  const connections = connectionLimit(openFiles, ioThreads, maxConnections);
   if (connections === maxConnections) return undefined;
   return `this process may open ${openFiles} files, so the port takes ${connections} connections at once; for ${maxConnections} allow ${maxConnections + ownFiles + ioThreads * threadFiles} files (ulimit -n, LimitNOFILE=)`;
 }

@@ -69,6 +69,12 @@ export interface ServerOptions {
   readonly scriptTimeoutMs?: number;
   /** Time for which `drain` continues to serve, in milliseconds. Default 3,000. */
   readonly drainMs?: number;
+  /** How much longer `drain` waits while the cluster has no majority without this durable node, in milliseconds. Default 0. */
+  readonly stopWaitMs?: number;
+  /** Sets the limit of a running cluster to `maxBytes`: a lower one at once, a higher one if all nodes have it. Default false. */
+  readonly applyMaxBytes?: boolean;
+  /** Limit for open connections, of which 5% are kept for other nodes and for probes. Default 10,000. */
+  readonly maxConnections?: number;
   /** Requests that take at least this long are logged, in milliseconds. 0 for none. Default 100. */
   readonly slowRequestMs?: number;
   /**

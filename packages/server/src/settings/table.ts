@@ -149,6 +149,27 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
         'after SIGTERM, go on serving for this time while load balancers find out that the node is not ready; 0 for none',
     },
     {
+      name: 'stop-wait',
+      kind: 'duration',
+      range: [0, maxDurationMs],
+      byDefault: '0',
+      description:
+        'after --drain, a durable node keeps running for up to this time while a voter is down and the cluster has no majority without this node',
+    },
+    {
+      name: 'apply-max-bytes',
+      kind: 'boolean',
+      description:
+        'at the start, give a running cluster the memory limit of this node: a lower one at once, a higher one if all nodes have it and this flag',
+    },
+    {
+      name: 'max-connections',
+      kind: 'count',
+      range: [200, 1_000_000],
+      byDefault: '10000',
+      description: 'limit for open connections; 5% of them are kept for other nodes and for probes',
+    },
+    {
       name: 'http-idle-timeout',
       kind: 'duration',
       range: [1_000, 86_400_000],

@@ -1,0 +1,29 @@
+/**
+ * The Serf tags of dcache nodes. `rpc_addr` is that of the original. `founder` exists only in the run in which a node
+ * founds its cluster: `asks` while it searches for another one, `founds` when it has found none, then `founded`.
+ * `quorum` is `lost` on a remaining member of a cluster whose majority restarted without its data. `proof` is
+ * `required` on a node that accepts only nodes with a token of the cluster. `voters` is the value of `--voters`, `vote` is
+ * `no` with `--voter=false`, and `zone` is the value of `--zone`. `peers` is `gossip` on a node that accepts its peers on the gossip
+ * port, too. `standalone` is `yes` with `--standalone`. `expect`, `claim` and `backs` exist only until a node with
+ * `--bootstrap-expect` has a cluster (`founder-vote.ts`). `leads` is `yes` or `no` on an embedded node (`seniority.ts`). `stops` is
+ * `yes` during `--stop-wait`. `max_bytes` is the value of `--max-bytes` on a node with `--apply-max-bytes`.
+ */
+export const memberTags = {
+  rpcAddr: 'rpc_addr',
+  raftId: 'raft_id',
+  cluster: 'cluster',
+  founder: 'founder',
+  quorum: 'quorum',
+  proof: 'proof',
+  voters: 'voters',
+  vote: 'vote',
+  zone: 'zone',
+  peers: 'peers',
+  standalone: 'standalone',
+  expect: 'expect',
+  claim: 'claim',
+  backs: 'backs',
+  leads: 'leads',
+  stops: 'stops',
+  maxBytes: 'max_bytes',
+} as const;

@@ -1,0 +1,48 @@
+import type { PoolMember } from './founder-vote.js';
+import { memberTags } from './member-tags.js';
+
+/*
+ * Which of two embedded clusters goes on when they meet. The id of such a cluster contains the time of its start, so every member
+ * knows it without a leader, and members of version 0.3.0 keep it, too. (ADR 141)
+ *
+ *     id  dca0 | seconds since 1970: 8 hexadecimal digits | 4 random digits
+ */
+const mark = 'dca0';
+
+/** Replaces the beginning of a random id. */
+export function datedClusterId(randomId: string, wallMs: number): string {
+  const seconds = (Math.floor(wallMs / 1_000) >>> 0).toString(16).padStart(8, '0');
+  return `${mark}${seconds}${randomId.slice(-4)}`;
+}
+
+/** A cluster without a time is older than all that have one. Of two without a time, neither is older. */
+export function isOlder(cluster: string, than: string): boolean {
+  return than.startsWith(mark) && (!cluster.startsWith(mark) || cluster < than);
+}
+
+/**
+ * An older cluster that serves, among these live members. The remains of one that has lost its majority must not stop its successor.
+ * Nodes of version 0.3.0 do not tell whether they lead, so two of them count as a cluster that serves.
+ */
+export function seniorOf(own: string, alive: readonly PoolMember[]): string | undefined {
+  const clusterOf = ({ tags }: PoolMember): string => tags.get(memberTags.cluster) ?? own;
+  const older = alive.filter((member) => isOlder(clusterOf(member), own));
+  const serves = (cluster: string): boolean => {
+    const tags = older.filter((member) => clusterOf(member) === cluster).map((member) => member.tags);
+    if (tags.some((one) => one.get(memberTags.leads) === 'yes')) return true;
+    const mayLead = tags.some((one) => !one.has(memberTags.leads));
+    return mayLead && tags.length > 1 && !tags.some((one) => one.has(memberTags.quorum));
+  };
+  return older.map(clusterOf).find(serves);
+}
+
+/** The node has stopped, because its cluster has met an older one. */
+export class SupersededError extends Error {
+  readonly code = 'superseded';
+
+  constructor(own: string, senior: string) {
+    super(
+      `this node stops, because its cluster ${own} has met the older cluster ${senior}; they share no data. The younger one was bootstrapped while it could not reach the older one`,
+    );
+  }
+}

@@ -1,0 +1,47 @@
+import { type Clock, pause } from '@dcache/base';
+import { DcacheError } from '@dcache/protocol/commands';
+import type { ReplicatedLog } from '../log/replicated-log.js';
+import type { GossipMember } from './membership-view.js';
+import type { Recovery } from './recovery.js';
+
+export interface TakeoverParts {
+  readonly log: Pick<ReplicatedLog, 'id' | 'leader' | 'status'>;
+  readonly recovery: Pick<Recovery, 'survey' | 'force'>;
+  /** The members of this cluster in gossip. */
+  readonly members: () => readonly GossipMember[];
+  readonly clock: Clock;
+}
+
+/** How long the members have to answer, and then to elect a leader, and the interval of the requests. In milliseconds. */
+const surveyMs = 3_000;
+const electMs = 15_000;
+const againMs = 250;
+
+/**
+ * Lets the nodes that answer continue with their data, because an operator knows that the others are gone for good. The one with the
+ * newest log leads. Resolves when it has removed the lost voters. Rejects with a `DcacheError`. (ADR 142)
+ */
+export async function takeOver({ log, recovery, members, clock }: TakeoverParts): Promise<void> {
+  const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
+  const remaining = new Set([log.id]);
+  for (const endMs = clock.monotonicMs() + surveyMs; clock.monotonicMs() < endMs; await pause(clock, againMs)) {
+    if (log.leader() !== 0) throw refuse('the cluster has a leader, so it has not lost its majority');
+    const gossip = members();
+    const reports = recovery.survey(gossip);
+    const led = gossip.find(({ raftId }) => reports.get(raftId)?.hasLeader);
+    if (led) throw refuse(`${led.name} knows a leader, so the cluster has not lost its majority`);
+    for (const id of reports.keys()) remaining.add(id);
+  }
+  const { voters } = log.status().confState;
+  const lost = voters.filter((id) => !remaining.has(id));
+  const isMajorityLost = 2 * lost.length >= voters.length;
+  let obstacle: string | undefined;
+  for (const endMs = clock.monotonicMs() + electMs; clock.monotonicMs() < endMs; await pause(clock, againMs)) {
+    const isPending = isMajorityLost && log.status().confState.voters.some((id) => lost.includes(id));
+    if (log.leader() !== 0 && !isPending) return;
+    recovery.survey(members(), remaining);
+    obstacle = recovery.force(remaining);
+  }
+  const why = voters.length === 0 ? 'this node has no data; ask one that has' : obstacle || 'try again';
+  throw new DcacheError('no-leader', `the ${remaining.size} remaining nodes have elected no leader: ${why}`);
+}
