@@ -2,8 +2,9 @@ import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, silentLogger } from '@dcache/base';
+import { beforeEnd } from './last-wish.js';
 import type { EmbeddedOptions, EmbeddedRedis } from './options.js';
-import { planOf, type Report } from './plan.js';
+import { type Order, planOf, type Report } from './plan.js';
 import { startThread } from './start-thread.js';
 
 const toConsole = (level: 'warn' | 'error') => (fields: object, message: string) => {
@@ -14,6 +15,9 @@ const consoleLogger: Logger = { ...silentLogger, warn: toConsole('warn'), error:
 
 /** Without a limit, the young objects of a busy thread take 48 MiB or more. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12 };
+
+/** Time limit for a node that leaves while its process ends, in milliseconds. It needs a second or two if the others respond. */
+const leaveMs = 20_000;
 
 /** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
 class Embedded extends EventEmitter implements EmbeddedRedis {
@@ -36,6 +40,12 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
     // The thread does not need the flags of the process, and some would break it.
     const thread = startThread({ name: 'dcache', workerData: plan, execArgv: [], resourceLimits });
     this.#thread = thread;
+    // A node without `listen` has no other members.
+    if (plan.listen !== undefined)
+      thread.once(
+        'exit',
+        beforeEnd(() => this.#leaveNow(plan.hasEnded)),
+      );
     let failure: Error | undefined;
     thread.on('error', (error: Error) => {
       failure ??= error;
@@ -72,10 +82,17 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
   async stop(): Promise<void> {
     this.#isStopping = true;
     const hasEnded = this.#thread.threadId === -1;
-    this.#thread.postMessage('stop');
+    this.#thread.postMessage('stop' satisfies Order);
     const error = await this.#ended;
     // An earlier error was reported by its event.
     if (error && !hasEnded) throw error;
+  }
+
+  /** The thread leaves the cluster while the application is blocked, so that none of its code runs after the signal. */
+  #leaveNow(hasEnded: Int32Array): () => void {
+    this.#isStopping = true;
+    this.#thread.postMessage('leave-now' satisfies Order);
+    return () => void Atomics.wait(hasEnded, 0, 0, leaveMs);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -11,7 +11,8 @@
  * await redis.stop();
  * ```
  *
- * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`.
+ * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`,
+ * `last-wish.ts`.
  */
 export { embedRedis } from './embed.js';
 export type { EmbeddedEvents, EmbeddedOptions, EmbeddedRedis } from './options.js';

@@ -2,12 +2,14 @@ import { createHmac } from 'node:crypto';
 import { hostname } from 'node:os';
 import { type Logger, pause, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
+import { SupersededError } from '../members/seniority.js';
 import { Server } from '../server.js';
 import { idAt, type WrittenOptions } from '../settings/program-options.js';
 import { ClientDoor } from './client-door.js';
 import { linkTo } from './owner-link.js';
 import type { Plan, Report } from './plan.js';
 import { SharedFolder } from './shared-folder.js';
+import { checkNotSuperseded, markSuperseded } from './superseded-folder.js';
 
 /** Intervals at which a process looks whether its node is ready, and whether the node of another one is. In milliseconds. */
 const readyMs = 10;
@@ -44,8 +46,8 @@ export class Instance {
   }
 
   /** The clients are served until they have disconnected, also by a node that this process takes over meanwhile. */
-  stop(): void {
-    void this.#door.drain(this.#plan.drainMs).then(() => this.#ending.abort());
+  stop(drainMs: number): void {
+    void this.#door.drain(drainMs).then(() => this.#ending.abort());
   }
 
   async #share(folder: SharedFolder): Promise<void> {
@@ -81,9 +83,11 @@ export class Instance {
   async #runNode(folder: SharedFolder | undefined): Promise<void> {
     const { listen, secret } = this.#plan;
     const { signal } = this.#ending;
+    if (folder) await checkNotSuperseded(folder.path);
     const server = new Server(await serverOptions(this.#plan, folder), {
       logger: this.#logger,
       namesFlags: true,
+      yieldsToOlderCluster: true,
       ...(secret === undefined ? {} : { token: secret }),
       onDataLost: () => this.#hasServed && this.#report({ kind: 'data-lost' }),
       onFatal: (error) => {
@@ -109,6 +113,7 @@ export class Instance {
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
+      if (folder && this.#failure instanceof SupersededError) await markSuperseded(folder.path, this.#failure);
       await end();
     }
   }

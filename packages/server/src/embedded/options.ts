@@ -35,7 +35,10 @@ export interface EmbeddedOptions {
 export interface EmbeddedEvents {
   /** Most instances have lost their memory at the same time, so the cluster has begun again without any key. */
   readonly 'data-lost': () => void;
-  /** The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. */
+  /**
+   * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
+   * cluster has met an older one.
+   */
   readonly error: (error: Error) => void;
 }
 

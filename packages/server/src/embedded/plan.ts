@@ -8,7 +8,12 @@ export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers
   /** Whether this process is one of several workers of `node:cluster` or PM2. */
   readonly hasSiblings: boolean;
   readonly logsDetails: boolean;
+  /** Shared memory, which the thread sets to 1 when it ends. The application may be unable to receive messages then. */
+  readonly hasEnded: Int32Array;
 }
+
+/** What the application tells the worker thread. With `leave-now`, it does not wait for clients. */
+export type Order = 'stop' | 'leave-now';
 
 /** What the worker thread tells the application. */
 export type Report =
@@ -65,7 +70,7 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
   const logsDetails = options.logger !== undefined;
   const own = { dataDir, listen, advertise, secret, peers, drainMs, hasSiblings, logsDetails };
-  return { ...own, expect, streamPort, maxBytes, eviction, http };
+  return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
 }
 
 function peersOf(peers: string | readonly string[], port: number | undefined): string[] {

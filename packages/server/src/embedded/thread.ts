@@ -3,7 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import type { Logger } from '@dcache/base';
 import { inOptionNames } from '../settings/program-options.js';
 import { Instance } from './instance.js';
-import type { LogLevel, Plan, Report } from './plan.js';
+import type { LogLevel, Order, Plan, Report } from './plan.js';
 
 const plan = workerData as Plan;
 const report = (message: Report): void => parentPort!.postMessage(message);
@@ -29,7 +29,11 @@ const logger: Logger = {
 };
 
 const instance = new Instance(plan, logger, report);
-parentPort!.on('message', () => instance.stop());
+parentPort!.on('message', (order: Order) => instance.stop(order === 'stop' ? plan.drainMs : 0));
+process.on('exit', () => {
+  Atomics.store(plan.hasEnded, 0, 1);
+  Atomics.notify(plan.hasEnded, 0);
+});
 // As in `main.ts`: a rejected promise is the result of one operation.
 process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation failed'));
 instance
