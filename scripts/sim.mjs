@@ -10,6 +10,7 @@
 //   --size N        number of nodes, with --driver (default: each seed chooses 3 to 7)
 //   --losses KIND   with --driver: clusters in memory lose their majority, by `restarts` or by an `exodus`
 //   --pipelines     with --driver: short runs with many faults, in which callers share Redis connections
+//   --deployments   generate deployments of an application with an embedded cluster: starts, stops, signals and kills
 //   --html FILE     write a page that plays the run of a single seed
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,6 +27,7 @@ const {
   Recording,
   renderPlayer,
   simulate,
+  simulateDeployment,
   simulateDriver,
 } = await import('../packages/sim/dist/index.js').catch((error) => {
   if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
@@ -34,7 +36,7 @@ const {
 });
 
 const usage =
-  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines]] [--mutation NAME] [--html FILE]\n' +
+  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines]] [--deployments] [--mutation NAME] [--html FILE]\n' +
   `mutations: ${mutations.join(', ')}; with --driver: ${driverMutations.join(', ')}`;
 
 const lossKinds = { restarts: lossFaults, exodus: ['exodus'] };
@@ -51,6 +53,7 @@ function readOptions() {
       size: { type: 'string' },
       losses: { type: 'string' },
       pipelines: { type: 'boolean', default: false },
+      deployments: { type: 'boolean', default: false },
       html: { type: 'string' },
     },
   });
@@ -68,6 +71,8 @@ function readOptions() {
   if (values.losses !== undefined && (!values.driver || !Object.hasOwn(lossKinds, values.losses)))
     throw new TypeError(`--losses takes restarts or exodus, and needs --driver; got ${values.losses}`);
   if (values.pipelines && !values.driver) throw new TypeError('--pipelines needs --driver');
+  if (values.deployments && (values.driver || values.mutation || values.html))
+    throw new TypeError('--deployments excludes --driver, --mutation and --html');
   const known = values.driver ? driverMutations : mutations;
   if (values.mutation !== undefined && !known.includes(values.mutation))
     throw new TypeError(`--mutation takes one of ${known.join(', ')}, got ${values.mutation}`);
@@ -82,10 +87,11 @@ try {
   process.exit(2);
 }
 
-const { seeds, from, mutation, driver, size, losses, pipelines } = options;
+const { seeds, from, mutation, driver, size, losses, pipelines, deployments } = options;
 const ofPipelines = pipelines ? pipelineRuns : {};
 const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
-const run = driver ? (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines }) : simulate;
+const runDriver = (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines });
+const run = deployments ? simulateDeployment : driver ? runDriver : simulate;
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };
 /** How often each fault and each event happened. */
 const counts = new Map();
@@ -118,7 +124,7 @@ for (let seed = from; seed < from + seeds; seed++) {
   writeFileSync(file, `${again.trace.join('\n')}\n`);
   console.error(`seed ${seed} breaks ${check} at ${atMs.toFixed(3)} ms: ${message}`);
   console.error(
-    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
+    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${deployments ? ' --deployments' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
   );
 }
 const seconds = (performance.now() - started) / 1000;

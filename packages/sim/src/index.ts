@@ -42,6 +42,7 @@ export { SearchLimitError, type SearchOptions } from './checker/search.js';
 export { type Effect, findStaleRead, type StaleRead } from './checker/stale.js';
 export { HistoryRecorder, type Operation } from './history.js';
 export { applicationEvents } from './nodes/applications.js';
+export { simulateDeployment } from './nodes/deployment.js';
 export { countedEvents, type DriverFault, lossFaults } from './nodes/faults.js';
 export { type DriverMutation, driverMutations } from './nodes/mutation.js';
 export type { DriverRunOptions, DriverRunResult } from './nodes/options.js';

@@ -16,6 +16,7 @@ export type Check =
   | 'messages'
   | 'order'
   | 'members'
+  | 'two-clusters'
   | 'watch'
   | 'near'
   | 'expiry'

@@ -46,6 +46,8 @@ export interface CacheNodeOptions {
   readonly id: NodeId;
   readonly name: string;
   readonly isInMemory: boolean;
+  /** Default: `removeFailedAfterMs`. */
+  readonly removeFailedAfterMs?: number | undefined;
   readonly process: VirtualProcess;
   readonly storage: LogStorage;
   readonly connections: Connections;
@@ -105,7 +107,7 @@ export class CacheNode {
         maxValueBytes: defaultLimits.maxValueBytes,
         watchBytes: parts.watchBytes,
         trailingEntries: 15,
-        removeFailedAfterMs,
+        removeFailedAfterMs: parts.removeFailedAfterMs ?? removeFailedAfterMs,
         voters: voterLimit,
         standalone: false,
         zone: zoneOf(id),

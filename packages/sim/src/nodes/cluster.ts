@@ -30,6 +30,8 @@ export interface DriverSettings {
   readonly usesScripts?: boolean;
   /** Whether a node in memory that has ended is started again under its name. */
   readonly reusesNames?: boolean;
+  /** Default: a few seconds, so that removals happen in every run. */
+  readonly removeFailedAfterMs?: number;
   /** The longest pauses of processes on an overloaded machine. Each overload selects one. */
   readonly overloadPausesMs?: readonly number[] | undefined;
 }
@@ -121,6 +123,7 @@ export class DriverCluster {
       scheduler,
       connections,
       isDurable: settings.isDurable,
+      removeFailedAfterMs: settings.removeFailedAfterMs,
       mutation: settings.mutation,
       // The lease of the driver allows clock speeds to differ by a fifth.
       clockRate: () => (settings.usesLease ? scheduler.between(0.92, 1.08) : scheduler.between(0.6, 1.6)),

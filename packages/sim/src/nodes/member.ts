@@ -31,6 +31,7 @@ export interface MemberWorld {
   readonly scheduler: Scheduler;
   readonly connections: Connections;
   readonly isDurable: boolean;
+  readonly removeFailedAfterMs: number | undefined;
   readonly mutation: DriverMutation | undefined;
   /** The clock speed for a new process. */
   clockRate(): number;
@@ -233,6 +234,7 @@ export class Member {
       id: this.id,
       name: this.name,
       isInMemory: !isDurable,
+      removeFailedAfterMs: this.#world.removeFailedAfterMs,
       process,
       storage,
       connections,
