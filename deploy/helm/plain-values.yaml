@@ -1,5 +1,6 @@
 # With these values, the chart is deploy/kubernetes/dcache.yaml. `npm run manifests` writes that file.
 eviction: ''
+applyMaxBytes: false
 standardLabels: false
 auth:
   existingSecret: dcache

@@ -63,8 +63,8 @@ spec:
   serviceName: dcache-peers
   replicas: 3
   # All at once: after all pods went, none is ready until a majority is back, and `OrderedReady` would start the second
-  # only when the first is ready. An update still goes from pod to pod as they are ready. Scale by one pod at a time, and
-  # down with `dcache-client leave` of the one that went.
+  # only when the first is ready. An update goes from pod to pod as they are ready, but does not wait for one with a lower
+  # number: --stop-wait does. Scale by one pod at a time, and down with `dcache-client leave` of the one that went.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -82,14 +82,15 @@ spec:
       # Kubernetes would set DCACHE_PORT and the like for the service, and dcache refuses variables that it does not know.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # A node that stops serves on for --drain, then hands leadership over and ends its requests: fifteen seconds at most.
-      terminationGracePeriodSeconds: 40
+      # A node that stops serves on for --drain and --stop-wait, then hands leadership over and ends its requests in fifteen seconds.
+      terminationGracePeriodSeconds: 3640
       securityContext:
+        fsGroup: 1000
+        runAsGroup: 1000
         runAsNonRoot: true
         runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -110,9 +111,12 @@ spec:
               # In a cluster with IPv6 the pod binds to all addresses of both kinds.
               case "$POD_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               # Until the endpoints are updated everywhere, clients still come: --drain.
+              # A pod with a disk stays a voter while it is down, so that --stop-wait waits for it.
               exec dcache --id "$POD_NAME" --serf-addr "$any:9000" --advertise "$POD_IP" --rpc-port 9200 --drain 10s \
                 --http --grpc --resp --redis-port 6379 --join dcache-peers:9000 --bootstrap-expect 3 \
-                --in-memory=false --data-dir /data --max-bytes 1gb --auth-token-file /etc/dcache/tokens
+                --in-memory=false --data-dir /data --max-connections 10000 \
+                --stop-wait 3600s --remove-failed-after 720h \
+                --max-bytes 1gb --auth-token-file /etc/dcache/tokens
           env:
             - name: POD_NAME
               valueFrom:
@@ -134,17 +138,20 @@ spec:
             httpGet: { path: /-/live, port: rpc }
             periodSeconds: 2
             failureThreshold: 60
+            terminationGracePeriodSeconds: 40
           livenessProbe:
             httpGet: { path: /-/live, port: rpc }
             periodSeconds: 10
             timeoutSeconds: 3
+            # A node that hangs is not given the time of --stop-wait.
+            terminationGracePeriodSeconds: 40
           readinessProbe:
             httpGet: { path: /-/ready, port: rpc }
             periodSeconds: 3
             timeoutSeconds: 2
           resources:
             limits:
-              memory: 3Gi
+              memory: 4Gi
             requests:
               cpu: 500m
               memory: 3Gi

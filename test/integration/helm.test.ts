@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
@@ -26,7 +26,14 @@ describe('the Helm chart', { skip: noHelm }, () => {
     {
       values: {},
       kinds: 'PodDisruptionBudget Secret Service Service StatefulSet',
-      settings: ['in-memory = false', 'bootstrap-expect = 3', 'redis-port = 6379', 'eviction = volatile'],
+      settings: [
+        'in-memory = false',
+        'bootstrap-expect = 3',
+        'redis-port = 6379',
+        'eviction = volatile',
+        'stop-wait = 3600s',
+        'apply-max-bytes = true',
+      ],
     },
     {
       values: {
@@ -90,8 +97,54 @@ describe('the Helm chart', { skip: noHelm }, () => {
     for (const key of Object.keys(first)) assert.notEqual(first[key], second[key], key);
     assert.equal(atob(atob(first['serf-key'])).length, 32);
     assert.match(atob(secret('--set', 'auth.password=sixteen-letters!').tokens), /^sixteen-letters!\nread \w{32}\n$/);
-    for (const wrong of ['auth.password=short', 'replica=5', 'replicas=0'])
+    for (const wrong of ['auth.password=short', 'auth.password=#sixteen-letters', 'replica=5', 'replicas=0'])
       assert.throws(() => secret('--set', wrong), /specifications of the schema/);
+  });
+
+  const statefulSetOf = (values: object, folder = chart) =>
+    objectsOf(helm('template', 'shop', folder, ...valuesFile(values))).find(({ kind }) => kind === 'StatefulSet')!;
+
+  test('takes the values that other charts have', async () => {
+    const set = statefulSetOf({
+      global: { imageRegistry: 'mirror.example', storageClass: 'fast', imagePullSecrets: [{ name: 'a' }, 'b'] },
+      image: { repository: 'other.example:5000/team/dcache', tag: '1', pullPolicy: 'Always' },
+      nameOverride: 'redis',
+      podSecurityContext: { runAsUser: 1_000_650_000, fsGroup: null },
+      priorityClassName: 'high',
+    });
+    await validate(set);
+    const { containers, securityContext, priorityClassName, imagePullSecrets } = set.spec.template.spec;
+    assert.equal(set.metadata.name, 'shop-redis');
+    assert.deepEqual([containers[0].image, containers[0].imagePullPolicy], ['mirror.example/team/dcache:1', 'Always']);
+    assert.deepEqual(imagePullSecrets, [{ name: 'a' }, { name: 'b' }]);
+    assert.deepEqual([securityContext.runAsUser, securityContext.fsGroup], [1_000_650_000, undefined]);
+    assert.equal(priorityClassName, 'high');
+    assert.equal(set.spec.volumeClaimTemplates[0].spec.storageClassName, 'fast');
+    assert.equal(
+      statefulSetOf({ podSecurityContext: { enabled: false } }).spec.template.spec.securityContext,
+      undefined,
+    );
+  });
+
+  test('renders the same pods from the values of version 0.3.0, as for --reuse-values', () => {
+    const added =
+      'applyMaxBytes maxConnections stopWaitSeconds checkUpgrade podSecurityContext priorityClassName nameOverride';
+    const without = Object.fromEntries(added.split(' ').map((name) => [name, null]));
+    assert.deepEqual(statefulSetOf(without), statefulSetOf({}));
+  });
+
+  test('refuses an upgrade of pods that do not wait, if it would take the quorum', () => {
+    const copy = join(folder, 'checked');
+    cpSync(chart, copy, { recursive: true });
+    // No cluster is asked, so a value stands for its StatefulSet.
+    writeFileSync(join(copy, 'templates/check.yaml'), '{{ include "dcache.checkUpgrade" .Values.global }}');
+    const upgrade = (readyReplicas: number, args: string) => () => {
+      const spec = { replicas: 3, template: { spec: { containers: [{ args: [args] }] } } };
+      statefulSetOf({ global: { metadata: { name: 'shop' }, spec, status: { readyReplicas } } }, copy);
+    };
+    assert.throws(upgrade(2, '--drain 10s'), /only 2 of the 3 pods of shop are ready/);
+    for (const allowed of [upgrade(3, '--drain 10s'), upgrade(1, '--drain 10s'), upgrade(2, '--stop-wait 1s')])
+      allowed();
   });
 
   test('serves as the dependency that the manual shows', () => {

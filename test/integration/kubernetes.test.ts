@@ -19,11 +19,13 @@ class StatefulSet {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'dcache-pods-'));
   readonly #policy: string;
   readonly #replicas: number;
-  readonly #shell: string[];
+  #shell: string[];
   readonly #serfPort: number;
   readonly #rpcPort: number;
   readonly redisPort: number;
-  #pods: { readonly address: string; readonly child: ChildProcess; readonly gone: Promise<unknown> }[] = [];
+  #addresses: readonly string[] = [];
+  /** By their numbers. */
+  #pods: { readonly child: ChildProcess; readonly gone: Promise<unknown>; log: string }[] = [];
 
   constructor(text: string, tokens: string, [serfPort, rpcPort, redisPort]: readonly [number, number, number]) {
     const documents = parseAllDocuments(text).map((document) => document.toJS());
@@ -46,14 +48,36 @@ class StatefulSet {
    */
   async start(net: number): Promise<void> {
     const addresses = Array.from({ length: this.#replicas }, (_, i) => `127.${net}.0.${i + 1}`);
+    this.#addresses = addresses;
     for (const [i, address] of addresses.entries()) {
-      this.#startPod(`dcache-${i}`, address, addresses);
+      this.#startPod(i);
       if (this.#policy === 'OrderedReady') await this.#isReady(address);
     }
     for (const address of addresses) await this.#isReady(address);
   }
 
-  #startPod(name: string, address: string, peers: readonly string[]): void {
+  /** Changes the command of the pods that start from now on. */
+  update(from: string, to: string): void {
+    this.#shell = this.#shell.map((part) => part.replace(from, to));
+  }
+
+  /** Resolves when the pod has ended. */
+  signal(pod: number, name: NodeJS.Signals): Promise<unknown> {
+    this.#pods[pod]!.child.kill(name);
+    return this.#pods[pod]!.gone;
+  }
+
+  async restart(pod: number): Promise<void> {
+    this.#startPod(pod);
+    await this.#isReady(this.#addresses[pod]!);
+  }
+
+  logOf(pod: number): string {
+    return this.#pods[pod]!.log;
+  }
+
+  #startPod(pod: number): void {
+    const [name, address, peers] = [`dcache-${pod}`, this.#addresses[pod]!, this.#addresses];
     const [shell, ...args] = this.#shell;
     const data = join(this.folder, name);
     mkdirSync(data, { recursive: true });
@@ -74,8 +98,10 @@ class StatefulSet {
       POD_IP: address,
       DCACHE_ENCRYPT: Buffer.alloc(32, 7).toString('base64'),
     };
-    const child = spawn(shell!, [...args, script], { env, stdio: 'ignore' });
-    this.#pods.push({ address, child, gone: new Promise((resolve) => child.once('close', resolve)) });
+    const child = spawn(shell!, [...args, script], { env, stdio: 'pipe' });
+    const started = { child, gone: new Promise((resolve) => child.once('close', resolve)), log: '' };
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (started.log += text));
+    this.#pods[pod] = started;
   }
 
   #isReady(address: string): Promise<unknown> {
@@ -152,4 +178,34 @@ test('the pods of the chart without disks serve Redis clients with the generated
     for (const client of clients) client.disconnect();
     await set.destroy();
   }
+});
+
+test('an update of the chart waits for a pod that is down, and applies maxBytes when the pods can hold it', {
+  skip: notLinux || noHelm,
+}, async (t) => {
+  const set = new StatefulSet(helm('template', 'shop', chart), `${token}\n`, await freePorts());
+  t.after(() => set.destroy());
+  await set.start(44);
+  const client = new Redis(set.redisPort, '127.44.0.2', { password: token }).on('error', () => {});
+  t.after(() => client.disconnect());
+  const limitMiB = async (): Promise<number> =>
+    Number(((await client.config('GET', 'maxmemory')) as string[])[1]) / 2 ** 20;
+
+  await set.signal(0, 'SIGKILL');
+  set.update('--max-bytes 1gb', '--max-bytes 256mb');
+  const stopped = set.signal(2, 'SIGTERM');
+  await eventually('pod 2 waits', () => set.logOf(2).includes('does not stop yet'));
+  await eventually('the cluster takes a write', () => client.set('during', 'the update').then(Boolean, () => false));
+  await set.restart(0);
+  await stopped;
+  await eventually('the lower limit applies', async () => (await limitMiB()) === 256);
+  await set.restart(2);
+
+  set.update('--max-bytes 256mb', '--max-bytes 512mb');
+  for (const pod of [2, 1, 0]) {
+    assert.equal(await limitMiB(), 256);
+    await set.signal(pod, 'SIGTERM');
+    await set.restart(pod);
+  }
+  await eventually('the higher limit applies', async () => (await limitMiB()) === 512);
 });

@@ -2,6 +2,17 @@
 {{- $replicas := int .Values.replicas -}}
 {{- /* Three nodes, or fewer if there are fewer, and always a majority. */ -}}
 {{- $founders := max (min $replicas 3) (add1 (div $replicas 2)) -}}
+{{- $global := .Values.global | default dict -}}
+{{- $new := include "dcache.newValues" . | fromYaml -}}
+{{- /* A pod without a disk leaves the cluster, and so never takes the quorum with it. */ -}}
+{{- $stopWait := ternary (int $new.stopWaitSeconds) 0 .Values.persistence.enabled -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if and $live $new.checkUpgrade }}{{ include "dcache.checkUpgrade" $live }}{{ end -}}
+{{- /* The volumes of a StatefulSet cannot change, and version 0.3.0 ignored the global class. */ -}}
+{{- $class := .Values.persistence.storageClass | default $global.storageClass | default $global.defaultStorageClass -}}
+{{- range dig "spec" "volumeClaimTemplates" list $live -}}
+{{- $class = $.Values.persistence.storageClass | default .spec.storageClassName -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -10,8 +21,8 @@ spec:
   serviceName: {{ $name }}-peers
   replicas: {{ $replicas }}
   # All at once: after all pods went, none is ready until a majority is back, and `OrderedReady` would start the second
-  # only when the first is ready. An update still goes from pod to pod as they are ready. Scale by one pod at a time, and
-  # down with `dcache-client leave` of the one that went.
+  # only when the first is ready. An update goes from pod to pod as they are ready, but does not wait for one with a lower
+  # number: --stop-wait does. Scale by one pod at a time, and down with `dcache-client leave` of the one that went.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -36,10 +47,10 @@ spec:
         prometheus.io/path: /-/metrics
         {{- end }}
     spec:
-      {{- with .Values.image.pullSecrets }}
+      {{- with concat ($global.imagePullSecrets | default list) .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
-        - name: {{ . | quote }}
+        - name: {{ ternary . (dict "name" .) (kindIs "map" .) | pluck "name" | first | quote }}
         {{- end }}
       {{- end }}
       {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "affinity" }}
@@ -48,17 +59,20 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . | quote }}
+      {{- end }}
       # Kubernetes would set DCACHE_PORT and the like for the service, and dcache refuses variables that it does not know.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # A node that stops serves on for --drain, then hands leadership over and ends its requests: fifteen seconds at most.
-      terminationGracePeriodSeconds: 40
+      # A node that stops serves on for --drain and --stop-wait, then hands leadership over and ends its requests in fifteen seconds.
+      terminationGracePeriodSeconds: {{ add 40 $stopWait }}
+      {{- with $new.podSecurityContext }}
+      {{- if dig "enabled" true . }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
+        {{- omit . "enabled" | toYaml | nindent 8 }}
+      {{- end }}
+      {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -68,7 +82,10 @@ spec:
               {{- include "dcache.selector" . | nindent 14 }}
       containers:
         - name: dcache
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          image: {{ include "dcache.image" . }}
+          {{- with .Values.image.pullPolicy }}
+          imagePullPolicy: {{ . }}
+          {{- end }}
           # `kubectl describe pod` shows why a node ended: the end of its log says it.
           terminationMessagePolicy: FallbackToLogsOnError
           command: [/bin/sh, -c]
@@ -79,9 +96,12 @@ spec:
               # In a cluster with IPv6 the pod binds to all addresses of both kinds.
               case "$POD_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               # Until the endpoints are updated everywhere, clients still come: --drain.
+              # A pod with a disk stays a voter while it is down, so that --stop-wait waits for it.
               exec dcache --id "$POD_NAME" --serf-addr "$any:9000" --advertise "$POD_IP" --rpc-port 9200 --drain 10s \
                 --http --grpc --resp --redis-port 6379 --join {{ $name }}-peers:9000 --bootstrap-expect {{ $founders }} \
-                --in-memory={{ not .Values.persistence.enabled }} --data-dir /data --max-bytes {{ .Values.maxBytes }}
+                --in-memory={{ not .Values.persistence.enabled }} --data-dir /data --max-connections {{ int $new.maxConnections }} \
+                --stop-wait {{ $stopWait }}s{{ if $stopWait }} --remove-failed-after 720h{{ end }} \
+                --max-bytes {{ .Values.maxBytes }}{{ if $new.applyMaxBytes }} --apply-max-bytes{{ end }}
                 {{- with .Values.eviction }} --eviction {{ . }}{{ end }}
                 {{- if .Values.auth.enabled }} --auth-token-file /etc/dcache/tokens{{ else }} --insecure{{ end }}
                 {{- range .Values.extraArgs }} {{ toString . | replace "'" "'\\''" | squote }}{{ end }}
@@ -109,10 +129,13 @@ spec:
             httpGet: { path: /-/live, port: rpc }
             periodSeconds: 2
             failureThreshold: 60
+            terminationGracePeriodSeconds: 40
           livenessProbe:
             httpGet: { path: /-/live, port: rpc }
             periodSeconds: 10
             timeoutSeconds: 3
+            # A node that hangs is not given the time of --stop-wait.
+            terminationGracePeriodSeconds: 40
           readinessProbe:
             httpGet: { path: /-/ready, port: rpc }
             periodSeconds: 3
@@ -153,7 +176,7 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
+        {{- with $class }}
         storageClassName: {{ . | quote }}
         {{- end }}
         resources:
