@@ -17,7 +17,7 @@ const magic = Buffer.from('HYLL');
 const headerBytes = 16;
 const registerCount = 16_384;
 const registerBits = 6;
-const indexBits = 14n;
+const indexBits = 14;
 /** The last byte of an estimate that is old. */
 const oldEstimate = 0x80;
 /** Number of bits of a hash that a register describes. */
@@ -48,11 +48,11 @@ export class HyperLogLog {
 
   /** Returns whether the element has changed a register. */
   add(element: Uint8Array): boolean {
-    const hash = hashOf(element);
-    const index = Number(hash & BigInt(registerCount - 1));
-    let rest = (hash >> indexBits) | (1n << BigInt(valueBits));
-    let zeros = 1;
-    for (; (rest & 1n) === 0n; rest >>= 1n) zeros++;
+    const { high, low } = hashOf(element);
+    const index = low & (registerCount - 1);
+    // The position of the lowest bit that is set, after those of the index.
+    const rest = low >>> indexBits;
+    const zeros = rest !== 0 ? lowestBit(rest) : high !== 0 ? 32 - indexBits + lowestBit(high) : valueBits + 1;
     if (zeros <= this.registers[index]!) return false;
     this.registers[index] = zeros;
     return true;
@@ -161,25 +161,63 @@ function sparse(registers: Uint8Array): Uint8Array | undefined {
   return bytes.length > maxSparseBytes ? undefined : Uint8Array.from(bytes);
 }
 
-const factor = 0xc6a4a7935bd1e995n;
-const seed = 0xadc83b19n;
-const shift = 47n;
-const product = (one: bigint, other: bigint): bigint => BigInt.asUintN(64, one * other);
+/** Counted from 1. */
+function lowestBit(word: number): number {
+  return 32 - Math.clz32(word & -word);
+}
+
+const [factorHigh, factorLow] = [0xc6a4a793, 0x5bd1e995];
+const seed = 0xadc83b19;
+
+/** A number of 64 bits. With `bigint`, a large element would block the node. */
+class Word {
+  high = 0;
+  low = 0;
+
+  set(high: number, low: number): this {
+    this.high = high | 0;
+    this.low = low | 0;
+    return this;
+  }
+
+  xor(high: number, low: number): this {
+    return this.set(this.high ^ high, this.low ^ low);
+  }
+
+  /** Multiplies by the factor. */
+  multiply(): this {
+    const low = Math.imul(this.low, factorLow);
+    // The error of the floating-point product is far below 2^31, so rounding removes it.
+    const carry = Math.round(((this.low >>> 0) * factorLow - (low >>> 0)) / 2 ** 32);
+    return this.set(carry + Math.imul(this.high, factorLow) + Math.imul(this.low, factorHigh), low);
+  }
+
+  /** `word ^= word >> 47` */
+  fold(): this {
+    return this.xor(0, this.high >>> 15);
+  }
+}
 
 /** MurmurHash64A, by Austin Appleby. */
-function hashOf(bytes: Uint8Array): bigint {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  let hash = seed ^ product(BigInt(bytes.length), factor);
+function hashOf(bytes: Uint8Array): Word {
+  const hash = new Word().set(0, bytes.length).multiply().xor(0, seed);
+  const word = new Word();
   let at = 0;
   for (; at + 8 <= bytes.length; at += 8) {
-    let word = product(view.getBigUint64(at, true), factor);
-    word = product(word ^ (word >> shift), factor);
-    hash = product(hash ^ word, factor);
+    word
+      .set(halfAt(bytes, at + 4), halfAt(bytes, at))
+      .multiply()
+      .fold()
+      .multiply();
+    hash.xor(word.high, word.low).multiply();
   }
-  if (at < bytes.length) {
-    for (let i = 0; at + i < bytes.length; i++) hash ^= BigInt(bytes[at + i]!) << BigInt(8 * i);
-    hash = product(hash, factor);
-  }
-  hash = product(hash ^ (hash >> shift), factor);
-  return hash ^ (hash >> shift);
+  if (at < bytes.length) hash.xor(halfAt(bytes, at + 4), halfAt(bytes, at)).multiply();
+  return hash.fold().multiply().fold();
+}
+
+/** Four bytes, little-endian. Those after the end are 0. */
+function halfAt(bytes: Uint8Array, at: number): number {
+  let half = 0;
+  for (let i = Math.min(at + 4, bytes.length) - 1; i >= at; i--) half = (half << 8) | bytes[i]!;
+  return half;
 }
