@@ -26,10 +26,10 @@ export interface LargeCase {
 }
 
 const { maxValueBytes, maxKeyBytes } = defaultLimits;
-const requestsPerCase = 8;
+const requestsPerCase = 12;
 /** The limits of a pattern, a key, a channel, a value and an argument. */
 const wordBytes = [1_024, maxKeyBytes, 131_072, maxValueBytes, maxValueBytes, maxValueBytes, 2 * maxValueBytes];
-const repetitions = [10_000, 100_000, 1_000_000, 1_000_000];
+const repetitions = [10_000, 100_000, 199_000, 1_000_000];
 /** The limits of a request over HTTP. */
 const [maxBytes, maxWords] = [3 * maxValueBytes - 1_024, 1_000_000];
 const maxWriteWords = 100_000;
@@ -54,7 +54,10 @@ export function largeCaseOf(seed: number): LargeCase {
       [pick(['PUBLISH', 'SPUBLISH']), pick([channel, long()]), long()],
       ['SET', pick(['string1', long()]), long()],
       ['MSET', list(pick(['{n}', 'a{n}', `${'a'.repeat(60_000)}{n}`]), '1')],
-      ['DEL', list('{n}')],
+      pick<Draft>([
+        ['DEL', list('{n}')],
+        ['CONFIG', 'SET', 'notify-keyspace-events', longWord('', 'A', '', { times: 1 })],
+      ]),
       ['SADD', 'set1', pick([long(), list('{n}')])],
       pick<Draft>([['GET', 'string1'], ['FLUSHALL'], ['KEYS', pattern], ['PUBSUB', 'CHANNELS', pattern]]),
       [...pick([['SCAN'], ['SSCAN', 'set1']]), '0', 'COUNT', '10000', 'MATCH', pattern],

@@ -123,7 +123,9 @@ export class RespReplyWriter {
   /** Writes a line whose text may come from a client. */
   #text(kind: number, text: string): void {
     this.#reserve(1)[this.#at++] = kind;
-    this.#copyLine(utf8(text.replace(/[\r\n]/g, ' ')));
+    const bytes = utf8(text);
+    for (let at = 0; at < bytes.length; at++) if (bytes[at] === 0x0d || bytes[at] === 0x0a) bytes[at] = 0x20;
+    this.#copyLine(bytes);
   }
 
   #number(kind: number, value: number): void {

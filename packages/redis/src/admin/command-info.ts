@@ -7,7 +7,7 @@ import { hasCommand, type RespRole } from '../shared/roles.js';
 import { syntaxError, textOf, word } from '../syntax/arguments.js';
 import type { Group } from '../syntax/command-spec.js';
 import { argumentsOf } from '../syntax/command-syntax.js';
-import { matches } from '../syntax/glob.js';
+import { checkPattern, matches } from '../syntax/glob.js';
 import { flagSet, hasKeys, keySpecsOf, keyUses } from '../syntax/key-specs.js';
 import { subcommandFlags } from '../syntax/subcommand-flags.js';
 import { hasArity } from '../syntax/subcommands.js';
@@ -99,6 +99,7 @@ function list(args: Arguments, all: readonly Described[]): RespReply {
     case 'ACLCAT':
       return names(all.filter((one) => one.categories.includes(`@${textOf(value!).toLowerCase()}`)));
     case 'PATTERN': {
+      checkPattern(value!);
       const pattern = Buffer.from(textOf(value!).toLowerCase());
       return names(all.filter(({ name }) => matches(pattern, Buffer.from(name))));
     }

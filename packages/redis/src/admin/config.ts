@@ -131,14 +131,16 @@ export function keepSettings(server: RespServer): () => void {
   };
 }
 
-/** Limit for all patterns of one CONFIG GET. The names of all settings of Redis fit several times. */
-const maxPatternsBytes = 16_384;
+/** Limit for all arguments together. The names of all settings of Redis fit several times. */
+const maxArgumentsBytes = 16_384;
 
 export function config(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
+  if (args.reduce((bytes, one) => bytes + one.length + 1, 0) > maxArgumentsBytes)
+    throw new RespError(
+      `ERR the arguments of CONFIG have more than ${maxArgumentsBytes} bytes; use fewer or shorter ones`,
+    );
   switch (word(args[1])) {
     case 'GET': {
-      if (args.reduce((bytes, one) => bytes + one.length + 1, 0) > maxPatternsBytes)
-        throw new RespError(`ERR the patterns of CONFIG GET have more than ${maxPatternsBytes} bytes; use fewer, or *`);
       const patterns = args.slice(2).map((one) => Buffer.from(textOf(one).toLowerCase()));
       const isWanted = (name: Uint8Array): boolean => patterns.some((one) => matches(one, name));
       return new RespMap(Object.entries(configuration(client)).filter(([name]) => isWanted(Buffer.from(name))));

@@ -5,7 +5,22 @@ import { cutOffError } from '../shared/cut-off.js';
 import { checkRole, hasCommand } from '../shared/roles.js';
 import { UnknownCommandError } from '../shared/unknown-commands.js';
 import { textOf } from '../syntax/arguments.js';
+import { keysIn } from '../syntax/key-places.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
+
+/** Limit for the keys of a command, and for the arguments of a session command, which are handled in one turn. (ADR 139) */
+const maxCount = 200_000;
+
+function checkCount(command: RespCommand, args: Arguments): void {
+  if (command.kind === 'write' || command.group === 'scripting' || (command.kind === 'read' && command.runInSteps))
+    return;
+  const [what, counted] =
+    command.kind === 'session' ? ['arguments', args.slice(1)] : ['keys', keysIn(command, args) ?? []];
+  if (counted.length > maxCount)
+    throw new RespError(
+      `ERR '${command.name}' takes at most ${maxCount} ${what}, because more would block the node; divide it`,
+    );
+}
 
 /** Clients and health checks send PING to learn whether the server can be used. */
 function needsData({ kind, group, name }: RespCommand): boolean {
@@ -51,6 +66,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
+  if (args.length > maxCount) checkCount(command, args);
   if (command.kind === 'read' && !client.server.engine) command.onAdmit?.(args, client);
   return command;
 }

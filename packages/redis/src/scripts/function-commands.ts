@@ -27,7 +27,7 @@ import {
 } from '../shared/function-libraries.js';
 import { sha1 } from '../shared/scripts.js';
 import { textOf, word } from '../syntax/arguments.js';
-import { matches } from '../syntax/glob.js';
+import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { misused } from '../syntax/subcommands.js';
 import { evaluate, keyCount, permissions, type Seen, type Table } from './evaluate.js';
 
@@ -173,9 +173,10 @@ function list(args: Arguments, libraries: FunctionLibraries): RespReply {
       if (!pattern) throw new RespError('ERR library name argument was not given');
     } else throw new RespError(`ERR Unknown argument ${textOf(args[at]!)}`);
   }
-  const wanted = pattern && Buffer.from(textOf(pattern).toLowerCase());
+  if (pattern) checkPattern(pattern);
+  const isWanted = pattern && limitedMatcher(Buffer.from(textOf(pattern).toLowerCase()), 'use a shorter pattern');
   return libraries.all
-    .filter(({ name }) => !wanted || matches(wanted, Buffer.from(name.toLowerCase())))
+    .filter(({ name }) => !isWanted || isWanted(Buffer.from(name.toLowerCase())))
     .map(
       ({ name, functions, code }) =>
         new RespMap([

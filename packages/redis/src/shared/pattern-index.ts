@@ -13,7 +13,8 @@ const fewPatterns = 16;
 export class PatternIndex {
   /** The anchor of each pattern, in the order of `add`. It is empty if the pattern has no plain byte. */
   readonly #anchors = new Map<string, string>();
-  readonly #patterns = new Map<string, Set<string>>();
+  /** Most anchors have one pattern, which needs no set. */
+  readonly #patterns = new Map<string, string | Set<string>>();
   /** The number of patterns for each length of an anchor. */
   readonly #lengths = new Int32Array(anchorBytes + 1);
 
@@ -21,7 +22,9 @@ export class PatternIndex {
   add(pattern: string): void {
     const anchor = this.#rarestAnchor(pattern);
     this.#anchors.set(pattern, anchor);
-    this.#patterns.set(anchor, (this.#patterns.get(anchor) ?? new Set<string>()).add(pattern));
+    const others = this.#patterns.get(anchor);
+    if (typeof others === 'object') others.add(pattern);
+    else this.#patterns.set(anchor, others === undefined ? pattern : new Set([others, pattern]));
     this.#lengths[anchor.length]!++;
   }
 
@@ -30,23 +33,23 @@ export class PatternIndex {
     const anchor = this.#anchors.get(pattern)!;
     this.#anchors.delete(pattern);
     const patterns = this.#patterns.get(anchor)!;
-    patterns.delete(pattern);
-    if (patterns.size === 0) this.#patterns.delete(anchor);
+    if (sizeOf(patterns) === 1) this.#patterns.delete(anchor);
+    else (patterns as Set<string>).delete(pattern);
     this.#lengths[anchor.length]!--;
   }
 
   /** All patterns that match, and some others. */
   candidates(text: string): readonly string[] {
     if (this.#anchors.size <= fewPatterns) return [...this.#anchors.keys()];
-    const groups = new Set<Set<string>>();
+    const groups = new Set<string | Set<string>>();
     for (let length = 0; length <= anchorBytes; length++)
       for (let at = 0; this.#lengths[length]! > 0 && at + length <= text.length; at++) {
         const group = this.#patterns.get(text.slice(at, at + length));
-        if (group) groups.add(group);
+        if (group !== undefined) groups.add(group);
         if (length === 0) break;
       }
     const found: string[] = [];
-    for (const group of groups) for (const pattern of group) found.push(pattern);
+    for (const group of groups) for (const pattern of typeof group === 'string' ? [group] : group) found.push(pattern);
     return found;
   }
 
@@ -54,15 +57,19 @@ export class PatternIndex {
     let [best, fewest] = ['', Number.POSITIVE_INFINITY];
     const bytes = Buffer.from(pattern, 'latin1');
     // Patterns differ most at their end, so the search begins there. It is limited, because one command can add many patterns.
-    let tries = 16;
-    for (const run of literalsOf(bytes).toReversed())
-      for (let at = Math.max(0, run.length - anchorBytes); at >= 0; at--) {
-        const anchor = run.slice(at, at + anchorBytes);
+    let tries = 8;
+    for (const [from, to] of literalsOf(bytes).toReversed())
+      for (let at = Math.max(from, to - anchorBytes); at >= from; at--) {
+        const anchor = pattern.slice(at, Math.min(to, at + anchorBytes));
         // More texts contain a short anchor.
-        const weight = (this.#patterns.get(anchor)?.size ?? 0) + anchorBytes - anchor.length;
+        const weight = sizeOf(this.#patterns.get(anchor)) + anchorBytes - anchor.length;
         if (weight < fewest) [best, fewest] = [anchor, weight];
         if (fewest === 0 || --tries === 0) return best;
       }
     return best;
   }
+}
+
+function sizeOf(patterns: string | ReadonlySet<string> | undefined): number {
+  return typeof patterns === 'string' ? 1 : (patterns?.size ?? 0);
 }

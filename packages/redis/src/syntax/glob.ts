@@ -57,18 +57,23 @@ export function matches(
   return automaton.matches(bytes, work);
 }
 
-/** The runs of plain bytes in a pattern, with one character for each byte. A text that matches contains all of them. */
-export function literalsOf(pattern: Uint8Array): readonly string[] {
-  const runs = [''];
+/** The start and end of each run of plain bytes in a pattern. A text that matches contains all of these runs. */
+export function literalsOf(pattern: Uint8Array): readonly (readonly [from: number, to: number])[] {
+  const runs: [number, number][] = [];
+  let from = 0;
   for (let at = 0; at < pattern.length; ) {
     const sign = pattern[at]!;
+    if (sign !== star && sign !== question && sign !== open && sign !== backslash) {
+      at++;
+      continue;
+    }
+    if (at > from) runs.push([from, at]);
     const end = Math.abs(matchOne(pattern, at, 0));
-    if (sign !== star && sign !== question && sign !== open)
-      runs[runs.length - 1] += String.fromCharCode(pattern[end - 1]!);
-    else runs.push('');
+    from = sign === backslash ? end - 1 : end;
     at = end;
   }
-  return runs.filter((run) => run !== '');
+  if (pattern.length > from) runs.push([from, pattern.length]);
+  return runs;
 }
 
 /** Costs at most the product of both lengths, because it only retries the last star. */

@@ -1,9 +1,13 @@
-import { keepExpiry, ok, type RespReply, UpdateType } from '@dcache/protocol/commands';
+import { keepExpiry, ok, RespError, type RespReply, UpdateType } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { checkRefused } from '../syntax/arguments.js';
 import { HyperLogLog } from './hyperloglog.js';
 import { updateCommand } from './strings.js';
+
+/** Each takes up to 50 microseconds. A year of hours fits. */
+const maxMerged = 10_000;
 
 function read({ find }: Pick<Entries, 'find'>, key: Uint8Array): HyperLogLog | undefined {
   const found = find(key);
@@ -32,9 +36,15 @@ function add([, key, ...elements]: Arguments, entries: Entries): RespReply {
 
 function merged(keys: Arguments, entries: Pick<Entries, 'find'>): HyperLogLog {
   const result = new HyperLogLog();
+  const seen = new Set<string>();
   for (const key of keys) {
-    const one = read(entries, key);
-    if (one) result.merge(one);
+    const one = seen.has(nameOf(key)) ? undefined : read(entries, key);
+    if (!one) continue;
+    if (seen.add(nameOf(key)).size > maxMerged)
+      throw new RespError(
+        `ERR at most ${maxMerged} HyperLogLogs are combined at once; merge them in parts with PFMERGE`,
+      );
+    result.merge(one);
   }
   return result;
 }

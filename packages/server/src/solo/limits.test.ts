@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Redis } from 'ioredis';
+import { startRedis } from './redis.js';
+
+test('commands that would block the node are refused with advice, and the connection stays usable', async (t) => {
+  const redis = await startRedis();
+  const client = new Redis(redis.url);
+  t.after(() => client.quit().then(() => redis.stop()));
+  const many = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at}`);
+  const long = '*'.repeat(20_000);
+  for (const [name, args, message] of [
+    ['CONFIG', ['GET', ...many(10_000)], /more than 16384 bytes/],
+    ['CONFIG', ['SET', 'notify-keyspace-events', 'A'.repeat(20_000)], /more than 16384 bytes/],
+    ['COMMAND', ['LIST', 'FILTERBY', 'PATTERN', long], /at most 1024/],
+    ['FUNCTION', ['LIST', 'LIBRARYNAME', long], /at most 1024/],
+    ['CLIENT', ['TRACKING', 'ON', 'BCAST', 'PREFIX', long.repeat(7)], /at most 131072 bytes/],
+    ['PUBSUB', ['NUMSUB', ...many(200_000)], /at most 200000 arguments.*divide it/],
+    ['SUNION', many(200_001), /at most 200000 keys.*divide it/],
+  ] as const)
+    await assert.rejects(client.call(name, [...args]), message);
+  assert.equal(await client.pfadd('0', 'a'), 1);
+  assert.equal(await client.pfcount(many(20_000).fill('0')), 1);
+  assert.equal(await client.exists(many(200_001)), 1);
+  const sketch = (await client.getBuffer('0'))!;
+  await client.mset(many(10_001).flatMap((key) => [key, sketch]));
+  await assert.rejects(client.pfcount(many(10_001)), /at most 10000 HyperLogLogs/);
+});
