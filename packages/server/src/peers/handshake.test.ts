@@ -26,7 +26,7 @@ const hello = {
 };
 
 test('the encoding of a hello never changes', () => {
-  const body = '01' + '01' + '0007' + '026331' + '0000000000000005' + '0000000000000006' + '016e' + '020708';
+  const body = '01' + '01' + '0008' + '026331' + '0000000000000005' + '0000000000000006' + '016e' + '020708';
   assert.equal(Buffer.from(encodeHello(hello)).toString('hex'), `dc504545520d0a00${'001c'}${body}`);
 });
 
@@ -66,7 +66,7 @@ test('a refusal contains the gossip port after the proof, and then the name, whe
   const answer = answerHello(hello, { id: 6, cluster: undefined });
   const bare = takeHandshake(encodeHelloAnswer(encodeAnswerFields(answer), new Uint8Array()), 0)!.body;
   const text = Buffer.from('this node has not joined a cluster yet');
-  const fields = Buffer.concat([Buffer.from(`05000008${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
+  const fields = Buffer.concat([Buffer.from(`05000009${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
   assert.equal(Buffer.from(bare).toString('hex'), `${fields.toString('hex')}00`);
   const tell = (name: string): Uint8Array =>
     takeHandshake(encodeHelloAnswer(fields, new Uint8Array(), { port: 9_000, name }), 0)!.body;
