@@ -69,11 +69,11 @@ export class CoreLoop {
     maxTickDelaySeconds: 0,
   };
   readonly appendLatency: Histogram = new Histogram();
+  readonly promise: VotePromise;
   readonly #options: ResolvedOptions<unknown>;
   readonly #handler: CoreLoopHandler;
   readonly #electionTimeoutMs: number;
   readonly #outbox: Outbox;
-  readonly #promise: VotePromise;
   readonly #busy: BusyTime;
   /** The leader, if its connection broke or it requested a vote after its last message as leader. */
   #lostLeader: NodeId = noNode;
@@ -96,11 +96,11 @@ export class CoreLoop {
     this.#handler = handler;
     this.#electionTimeoutMs = options.electionTicks * options.tickMs;
     this.#lastTickMs = options.clock.monotonicMs();
-    this.#promise = new VotePromise(options.clock, this.#electionTimeoutMs);
+    this.promise = new VotePromise(options.clock, this.#electionTimeoutMs);
     this.#busy = new BusyTime(options.clock, this.#electionTimeoutMs);
     // Before a restart, the node may have heard a leader until a moment ago. A new node, or one that has just created
     // its cluster, has heard none.
-    if (log.initialState().hardState.term > 1) this.#promise.renew();
+    if (log.initialState().hardState.term > 1) this.promise.renew();
     this.core = makeCore(options, log, applied);
     this.#outbox = new Outbox({
       ...options,
@@ -119,7 +119,7 @@ export class CoreLoop {
   get hasLeader(): boolean {
     const { role, leader } = this.core;
     if (role === Role.leader) return true;
-    const isOverdue = this.#promise.silentMs >= overduePart * this.#electionTimeoutMs;
+    const isOverdue = this.promise.silentMs >= overduePart * this.#electionTimeoutMs;
     return leader !== noNode && this.#lostLeader === noNode && !isOverdue;
   }
 
@@ -191,7 +191,7 @@ export class CoreLoop {
       }
       // Refuse messages in the name of, or for, another node.
       const isStray = message.from !== from || message.to !== this.core.id;
-      if (isStray || isTransferredOtherwise(message) || this.#promise.forbids(message)) {
+      if (isStray || isTransferredOtherwise(message) || this.promise.forbids(message)) {
         this.counts.messagesRefused++;
         continue;
       }
@@ -215,7 +215,7 @@ export class CoreLoop {
     this.core.step(message);
     // The message is from the leader of the current term, unless the core knows a later term.
     if (!isOfLeader(message) || message.term !== this.core.term) return;
-    this.#promise.renew();
+    this.promise.renew();
     this.#busy.hear(message);
     this.#lostLeader = noNode;
   }
@@ -261,7 +261,9 @@ export class CoreLoop {
     this.#receivedAtTick = this.counts.messagesReceived;
     // If the process of the leader has ended, its connection is closed too.
     const isConnected = core.role === Role.follower && core.leader !== noNode && this.#lostLeader === noNode;
-    const counted = isConnected ? countedTicks(ticks, this.#promise.silentMs / tickMs, electionTicks) : ticks;
+    const counted = isConnected ? countedTicks(ticks, this.promise.silentMs / tickMs, electionTicks) : ticks;
+    // A campaign includes the vote of this node.
+    if (core.role !== Role.leader && this.promise.lentMs > 0) return;
     if (counted === 0 || this.#isSucceeding()) return;
     const isBusy = this.#busy.covers(core.term);
     if (isBusy && isConnected) return;
@@ -284,7 +286,7 @@ export class CoreLoop {
     const { storage, transport } = this.#options;
     if (this.#lostLeader === noNode || core.role === Role.leader) return false;
     const { voters } = core.status().confState;
-    if (this.#promise.silentMs < this.#electionTimeoutMs) {
+    if (this.promise.silentMs < this.#electionTimeoutMs) {
       // Followers may not be connected to each other yet. An empty batch makes the transport connect them in time.
       for (const voter of voters) if (voter !== core.id && voter !== this.#lostLeader) transport.send(voter, []);
       return false;

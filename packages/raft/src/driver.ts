@@ -55,8 +55,6 @@ export class Driver<Reply> {
   #handedOverTerm = 0;
   /** The target of a leadership transfer that waits until the time of `lend` has passed. */
   #successor: { readonly to: NodeId; readonly term: number } | undefined;
-  /** Until then, others rely on this node being the leader. */
-  #lentUntilMs = Number.NEGATIVE_INFINITY;
   #soft: SoftState = { leader: noNode, role: Role.follower };
   readonly #counts = { leaderChanges: 0, snapshotsSent: 0, snapshotsInstalled: 0 };
 
@@ -224,7 +222,7 @@ export class Driver<Reply> {
     this.lease.renounce(term);
     this.#successor = { to, term };
     this.#passOn();
-    return Math.max(0, this.#lentUntilMs - this.#options.clock.monotonicMs());
+    return this.loop.promise.lentMs;
   }
 
   /** Returns for how long others can rely on this leader, in milliseconds. */
@@ -233,7 +231,7 @@ export class Driver<Reply> {
     if (role !== Role.leader) return 0;
     if (this.lease.isOld(term)) this.reads.confirm();
     const leftMs = this.lease.leftMs(term);
-    this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#options.clock.monotonicMs() + leftMs);
+    this.loop.promise.lend(leftMs);
     return leftMs;
   }
 
@@ -359,7 +357,7 @@ export class Driver<Reply> {
 
   /** Asks the successor to campaign, when no other node relies on this leader any more. */
   #passOn(): void {
-    if (this.#successor === undefined || this.#options.clock.monotonicMs() < this.#lentUntilMs) return;
+    if (this.#successor === undefined || this.loop.promise.lentMs > 0) return;
     const { to, term } = this.#successor;
     this.#successor = undefined;
     if (this.core.role !== Role.leader || this.core.term !== term) return;

@@ -74,11 +74,14 @@ export class Lease {
  * It depends only on the time. The check in the core is not sufficient, because like etcd's it uses the known leader of
  * the term. Any message of a later term resets that, even a delayed rejection of a vote. The follower could then vote
  * although it has just renewed a lease.
+ *
+ * A leader belongs to the quorum of its own lease. If it has lent a part of it, it keeps the promise after it has stepped down.
  */
 export class VotePromise {
   readonly #clock: Clock;
   readonly #durationMs: number;
   #heardMs = Number.NEGATIVE_INFINITY;
+  #lentUntilMs = Number.NEGATIVE_INFINITY;
 
   /** `durationMs` is the shortest election timeout. */
   constructor(clock: Clock, durationMs: number) {
@@ -93,6 +96,16 @@ export class VotePromise {
     this.#heardMs = this.#clock.monotonicMs();
   }
 
+  /** Others rely on this node being the only leader for `ms` from now. */
+  lend(ms: number): void {
+    this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#clock.monotonicMs() + ms);
+  }
+
+  /** How long others still rely on this node being the only leader, in milliseconds. */
+  get lentMs(): number {
+    return Math.max(0, this.#lentUntilMs - this.#clock.monotonicMs());
+  }
+
   /** Time since the last message from a leader. Infinity if there was none. */
   get silentMs(): number {
     return this.#clock.monotonicMs() - this.#heardMs;
@@ -101,7 +114,7 @@ export class VotePromise {
   /** Whether this is a vote or pre-vote request that must be refused now. */
   forbids(message: Message): boolean {
     const isVote = message.type === MessageType.vote || message.type === MessageType.preVote;
-    return isVote && !isForTransfer(message) && this.silentMs < this.#durationMs;
+    return isVote && !isForTransfer(message) && (this.silentMs < this.#durationMs || this.lentMs > 0);
   }
 }
 
