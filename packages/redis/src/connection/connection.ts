@@ -156,7 +156,11 @@ export class RespConnection implements QuickConnection {
   /** A command of this client has failed because the cluster is not available. See `FailedPipeline`. */
   failPipeline(): void {
     this.#failed ??= new FailedPipeline(
-      () => ({ receivedBytes: this.#receivedBytes, isPaused: this.#socket.isPaused() }),
+      () => ({
+        receivedBytes: this.#receivedBytes,
+        isPaused: this.#socket.isPaused(),
+        hasHeldError: this.#replies.hasError || this.#steps.isBroken,
+      }),
       this.#schedule,
     );
     this.#failed.begin();
@@ -175,6 +179,7 @@ export class RespConnection implements QuickConnection {
     if (this.#isEnding) return;
     this.#hasHeard = true;
     this.#receivedBytes += chunk.length;
+    this.#failed?.receive(this.#output.waitingBytes > 0);
     this.#memory.moved();
     if (this.#steps.isRunning) this.#steps.isShared = true;
     const at = this.#quick.run(chunk);
@@ -366,7 +371,7 @@ export class RespConnection implements QuickConnection {
   /** Runs a command, or adds its step. Returns the place of its reply. `command` is `asked`, if its number of arguments is right. */
   #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
     const { accounting, faults } = this.client.server;
-    const isRefused = this.#failed?.has(this.#receivedBytes - this.#reader.heldBytes) ?? false;
+    const refusal = this.#failed?.refusalAt(this.#receivedBytes - this.#reader.heldBytes) ?? 'none';
     const { startMs } = this.#moment!;
     let reply: RespReply | Promise<RespReply> | Step;
     this.#running = slot;
@@ -374,11 +379,12 @@ export class RespConnection implements QuickConnection {
       // Clients send the commands of the group `connection` by themselves when they connect.
       reply =
         faults?.isPlanned && asked?.group !== 'connection'
-          ? runWithFaults(faults, asked, this.#owner, (owner) => dispatch(asked, args, owner, isRefused), this.destroy)
-          : dispatch(asked, args, this.#owner, isRefused);
+          ? runWithFaults(faults, asked, this.#owner, (owner) => dispatch(asked, args, owner, refusal), this.destroy)
+          : dispatch(asked, args, this.#owner, refusal);
     } catch (error) {
       accounting.refused(error);
       if (command && isRefusedAtStart(command, args, this.client)) this.failPipeline();
+      else if (refusal !== 'none' && isUnavailable(error)) this.#failed!.extend();
       reply = toError(error);
     }
     if (reply instanceof Promise) {

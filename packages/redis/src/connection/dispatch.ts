@@ -6,6 +6,7 @@ import { withStoredKeys } from '../syntax/key-places.js';
 import { tellMonitors } from '../types/databases.js';
 import { checked } from './admission.js';
 import { fromEngine } from './engine-replies.js';
+import type { Refusal } from './failed-pipeline.js';
 import { isWriting } from './run-rules.js';
 import { addToTransaction, refusedIn } from './transaction-queue.js';
 import { isShared, transactionStep } from './transactions.js';
@@ -19,15 +20,22 @@ export function mayFollow(command: RespCommand | undefined, client: RespClient):
   return command.name === 'exec' ? isShared(client) : transaction !== undefined && !command.isImmediate;
 }
 
+/** Whether a command of a failed pipeline must not run. */
+function isRefused(command: RespCommand, args: Arguments, client: RespClient, refusal: Refusal): boolean {
+  if (isWriting(command, args, client)) return true;
+  const reads = command.kind !== 'session' || command.name === 'watch';
+  return reads && (refusal === 'all' || lacksLeader(client.server));
+}
+
 /**
  * Admits a command. Returns its reply if it has run or waits for EXEC, a promise if it runs now, and otherwise its step.
- * `isRefused` means that an earlier command of its pipeline has failed. Throws a `RespError` or a `DcacheError`.
+ * `refusal` tells what is refused because an earlier command of its pipeline has failed. Throws a `RespError` or a `DcacheError`.
  */
 export function dispatch(
   command: RespCommand | undefined,
   args: Arguments,
   owner: StepOwner,
-  isRefused: boolean,
+  refusal: Refusal,
 ): RespReply | Promise<RespReply> | Step {
   const { client } = owner;
   const { transaction, server } = client;
@@ -37,8 +45,7 @@ export function dispatch(
   try {
     known = checked(command, args, client);
     stored = withStoredKeys(known, args, database);
-    if (isRefused && isWriting(known, args, client)) throw overtaking();
-    if (isRefused && (known.kind !== 'session' || known.name === 'watch') && lacksLeader(server)) throw overtaking();
+    if (refusal !== 'none' && isRefused(known, args, client, refusal)) throw overtaking();
   } catch (error) {
     throw refusedIn(client, command, error);
   }

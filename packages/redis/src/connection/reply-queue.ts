@@ -50,6 +50,11 @@ export class ReplyQueue {
     return this.#slots.at(-1);
   }
 
+  /** Whether an error is in the queue. After `write`, it waits for the reply to an earlier command. */
+  get hasError(): boolean {
+    return this.#slots.some(({ isDone, reply }) => isDone && reply instanceof RespError);
+  }
+
   /** The expected memory of all replies in the queue, in bytes. */
   get expectedBytes(): number {
     return this.#slots.length * this.replyBytes;

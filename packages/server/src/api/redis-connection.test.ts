@@ -108,6 +108,31 @@ test('after a write has failed without a cluster, no write of its pipeline overt
   assert.deepEqual(one.written, ['x', 'again'], 'the client knows of the failure now');
 });
 
+test('a write is refused while the error of an earlier one waits behind a read', async () => {
+  const one = visit();
+  one.results.push(new DcacheError('no-leader', 'nothing was done'));
+  await one.tell(setCommand('x'));
+  await one.tell('STRLEN a\r\nSET b y\r\n');
+  await one.answer();
+  assert.deepEqual(one.said.match(/^\S+/gm), ['-CLUSTERDOWN']);
+  // This read does not run, so that the pipeline ends although callers keep sending.
+  await one.tell('STRLEN a\r\nSET c z\r\n');
+  assert.equal(await one.answer(), 1);
+  assert.deepEqual(one.said.match(/^\S+/gm), ['-CLUSTERDOWN', ':1', '-CLUSTERDOWN', '-CLUSTERDOWN', '-CLUSTERDOWN']);
+  await one.tell(setCommand('again'));
+  assert.deepEqual(one.written, ['x', 'again']);
+});
+
+test('a write is refused while the error of an earlier one is in the output buffer', async () => {
+  const one = visit();
+  one.stopReading();
+  one.results.push(new DcacheError('no-leader', 'nothing was done'));
+  await one.tell(setCommand('x'));
+  await one.answer();
+  await one.tell(setCommand('y'));
+  assert.deepEqual(one.written, ['x']);
+});
+
 test('while the node starts, no message overtakes a write that is refused', async () => {
   const one = visit();
   Object.defineProperty(one.connection.client.server, 'isLoading', { value: true });

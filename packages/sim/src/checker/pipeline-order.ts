@@ -38,7 +38,7 @@ export function faultOfOrder(requests: readonly OrderedRequest[], travelTime: nu
   const needs = (later: OrderedRequest, write: OrderedRequest): boolean => {
     if (write.outcome === 'done') return precedes(write, later);
     if (!write.isOwn || !later.isOwn || later.number <= write.number) return false;
-    return later.sentAt === write.sentAt || later.sentAt < pipelineEnd(write, requests) - travelTime;
+    return later.sentAt === write.sentAt || later.sentAt < write.answeredAt - travelTime;
   };
   const needed = new Map(writes.map((later) => [later, writes.filter((write) => needs(later, write))]));
   for (const write of writes) {
@@ -59,16 +59,6 @@ type Needed = ReadonlyMap<OrderedRequest, readonly OrderedRequest[]>;
 
 function precedes(one: OrderedRequest, other: OrderedRequest): boolean {
   return one.isOwn && other.isOwn ? one.number < other.number : one.answeredAt < other.sentAt;
-}
-
-/**
- * The pipeline of a failed write ends when its client gets the first error. The errors of the other writes, which are refused
- * because of that one, can arrive later, behind the replies to reads.
- */
-function pipelineEnd(write: OrderedRequest, requests: readonly OrderedRequest[]): number {
-  const isCause = ({ isOwn, outcome, answeredAt }: OrderedRequest): boolean =>
-    isOwn && outcome !== 'done' && answeredAt > write.sentAt;
-  return ((write.outcome === 'refused' && requests.find(isCause)) || write).answeredAt;
 }
 
 function viewOf(read: OrderedRequest, writes: readonly OrderedRequest[]): View {
