@@ -1,12 +1,14 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines|stalls|elections FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
-const { pipelineRuns, simulate, simulateDriver } = await import(pathToFileURL(file).href);
+const { pipelineRuns, simulate, simulateDriver, stallRuns } = await import(pathToFileURL(file).href);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
-const runs = { driver: short, long: {}, pipelines: pipelineRuns };
+/** Three nodes with right clocks, which elect leaders in unusual ways. */
+const elections = { ...short, size: 3, hasRightClocks: true, faults: ['usurper', 'usurper', 'pause', 'transfer'] };
+const runs = { driver: short, long: {}, pipelines: pipelineRuns, stalls: stallRuns, elections };
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));

@@ -17,7 +17,33 @@ export const serverBugs = [
     name: 'breaks-its-promise-to-the-leader',
     story: 'a voter elects another leader while the lease of its leader is valid',
     file: 'raft/dist/lease.js',
-    edits: [['return isVote && !isForTransfer(message) && this.silentMs < this.#durationMs;', 'return false;']],
+    edits: [['this.silentMs < this.#durationMs ||', '']],
+  },
+  {
+    name: 'votes-after-stepping-down',
+    story: 'a leader that steps down votes while near caches still have a part of its lease',
+    file: 'raft/dist/lease.js',
+    simulation: 'elections',
+    edits: [['|| this.lentMs > 0', '']],
+  },
+  {
+    name: 'takes-the-leaders-word',
+    story: 'a job runs again when its leader has forgotten it, although its entry is still in the log',
+    file: 'redis/dist/execution/sent-jobs.js',
+    simulation: 'stalls',
+    edits: [['await fence();', ';']],
+  },
+  {
+    name: 'waits-for-a-forgotten-job',
+    story: 'a follower waits for the result of a job that its leader has given up',
+    file: 'redis/dist/execution/sent-jobs.js',
+    simulation: 'stalls',
+    edits: [
+      [
+        "this.#doubt(request, this.#take(request, payload) ? 'ended' : 'doubted');",
+        "if (this.#take(request, payload)) this.#doubt(request, 'ended');",
+      ],
+    ],
   },
   {
     name: 'restart-frees-from-the-promise',
@@ -123,14 +149,16 @@ export const serverBugs = [
     story: 'log time stands still while no node runs, so that expired values return',
     isSlow: true,
     file: 'server/dist/log/log-time.js',
-    edits: [['return this.#isKnown ? drawnMs : Math.max(drawnMs, this.#agreedMs() ?? 0);', 'return drawnMs;']],
+    edits: [
+      ['return this.#isKnown ? drawnMs : Math.max(drawnMs, this.#arrived(this.#agreedMs() ?? 0));', 'return drawnMs;'],
+    ],
   },
   {
     name: 'log-time-goes-back',
     story: 'an entry that is applied late sets log time back to when the entry was written',
-    isSlow: true,
+    simulation: 'elections',
     file: 'server/dist/log/log-time.js',
-    edits: [['this.#lastMs + pace * (nowMs - this.#atMonotonicMs)', 'this.#lastMs']],
+    edits: [['this.#set(this.#passed(this.#clock.monotonicMs()))', 'this.#set(stampMs)']],
   },
   {
     name: 'retries-without-a-session',
@@ -162,7 +190,17 @@ export const serverBugs = [
     story: 'a pipeline continues after a write that has failed without a leader',
     file: 'redis/dist/connection/dispatch.js',
     simulation: 'pipelines',
-    edits: [['isRefused && isWriting', 'false && isWriting']],
+    edits: [['if (isWriting(command, args, client))', 'if (false)']],
+  },
+  {
+    name: 'pipeline-ends-before-its-errors',
+    story: 'a write is applied while the error of an earlier one waits behind a read',
+    file: 'redis/dist/connection/connection.js',
+    simulation: 'pipelines',
+    edits: [
+      ['this.#replies.hasError || this.#steps.isBroken', 'false'],
+      ['this.#failed.extend();', ';'],
+    ],
   },
   {
     name: 'run-without-the-one-before',

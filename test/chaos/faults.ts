@@ -85,6 +85,21 @@ async function fill(arena: Arena, machines: readonly Machine[]): Promise<() => P
   };
 }
 
+/** For longer than a request, a proposal and, at times, the search for an unknown outcome may take. */
+const hang = (name: string, sparesLeader: boolean): Fault => ({
+  name,
+  only: 'durable',
+  make: async (arena) => {
+    const leader = await arena.leader();
+    const machines = arena.machines.filter((machine) => machine !== leader || !sparesLeader);
+    for (const machine of machines) machine.setHanging(true);
+    await new Promise((resolve) => setTimeout(resolve, 11_000 + arena.random.below(8_000)));
+    return () => {
+      for (const machine of machines) machine.setHanging(false);
+    };
+  },
+});
+
 /**
  * Two of three nodes do not answer, but only one has lost its data. The cluster must wait for the other one, also after
  * gossip has declared it failed.
@@ -174,6 +189,8 @@ export const faults: readonly Fault[] = [
     only: 'durable',
     make: (arena) => fill(arena, arena.machines),
   },
+  hang('the disks of the followers hang', true),
+  hang('all disks hang', false),
   killWithout('kill -9 a follower while the leader is frozen', async (_, leader) => {
     leader.signal('SIGSTOP');
     return () => leader.signal('SIGCONT');

@@ -1,5 +1,5 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, rmSync, statfsSync } from 'node:fs';
+import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { forceIoThreads } from '@dcache/testing';
@@ -9,6 +9,7 @@ forceIoThreads();
 
 const dcacheBin = fileURLToPath(new URL('../../../packages/server/bin/dcache.js', import.meta.url));
 const wallClock = new URL('./wall-clock.js', import.meta.url).href;
+const hungDisk = fileURLToPath(new URL('./hung-disk.cjs', import.meta.url));
 const rpcPort = 9200;
 const serfPort = 9000;
 /** There are always at least two log files of 16 MiB. */
@@ -79,7 +80,14 @@ export class Machine {
       ],
       {
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-        env: { ...process.env, CHAOS_CLOCK_AHEAD_MS: String(this.#aheadMs) },
+        env: {
+          ...process.env,
+          CHAOS_CLOCK_AHEAD_MS: String(this.#aheadMs),
+          ...(this.#disk && {
+            CHAOS_HANG_FILE: `${this.#disk}.hangs`,
+            NODE_OPTIONS: `--require ${JSON.stringify(hungDisk)}`,
+          }),
+        },
       },
     );
     this.#child = child;
@@ -133,6 +141,12 @@ export class Machine {
   /** Gives the disk its original size again. */
   empty(): void {
     this.#mount(diskBytes, 'remount');
+  }
+
+  /** Lets all syncs of the log wait, or ends this. */
+  setHanging(isHanging: boolean): void {
+    if (isHanging) writeFileSync(`${this.#disk}.hangs`, '');
+    else rmSync(`${this.#disk}.hangs`);
   }
 
   /** Deletes the data of the node. */

@@ -112,6 +112,7 @@ export {
   latestLevel,
   levelOf,
   renewalLevel,
+  timeProbeLevel,
 } from './levels.js';
 export {
   checkKey,

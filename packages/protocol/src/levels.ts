@@ -16,7 +16,9 @@ export const collectionsLevel = 7;
  * fields. It is that of version 0.3.0.
  */
 export const atomicLevel = 8;
-/** The highest feature level that this version knows. It also tells a node which frames its peers know. */
+/** Feature level of nodes that answer a `timeRequest` of another node. */
+export const timeProbeLevel = 9;
+/** The highest feature level that this version knows. */
 export const latestLevel: number = 9;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */

@@ -152,6 +152,16 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     return level === 'linearizable' && this.#state === 'running' ? this.#driver.reads.request() : this.#barrier(level);
   }
 
+  /**
+   * Resolves with the present last index of the log when the local state machine has reached it. Then no earlier proposal can take
+   * effect later. Rejects with `no-leader` after `readTimeoutMs`.
+   */
+  async applyBarrier(): Promise<number> {
+    this.#assertRunning();
+    this.#driver.schedule();
+    return this.#driver.reads.applied(this.#driver.core.basicStatus().lastIndex);
+  }
+
   /** Whether a read that was made just now, after a `lease` barrier, is guaranteed to be current as of the barrier. */
   isLeaseValid(): boolean {
     if (this.#state !== 'running') return false;
@@ -161,7 +171,7 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
 
   /**
    * Returns for how many milliseconds from now this node is guaranteed to be the only leader, or 0. Others can rely on
-   * this time: the node does not transfer leadership before it has passed.
+   * this time: until it has passed, the node does not transfer leadership, and neither votes nor campaigns if it steps down.
    */
   lendLease(): number {
     return this.#state === 'running' ? this.#driver.lend() : 0;

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { uptime } from 'node:os';
 import { alignedClock, formatAddress, isUnspecified } from '@dcache/base';
 import {
   type Command,
@@ -90,6 +91,7 @@ export class Server implements CommandHandler {
         onFatal(settings.inMemory ? withRescue(error, this.#group.stateMachine.store, settings.dataDir) : error),
       // Raft handles its exceptions itself, and stops the node.
       raft: { clock: rawClock },
+      uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       makeStateMachine: (onStamp) =>
         new CacheStateMachine({ maxBytes, eviction, sharing }, onStamp, (founded) => bounds.are(founded)),
       connect: (to) => peersOf(to, localNode, security, { guard, clock, logger }),

@@ -48,6 +48,7 @@ export { type DriverMutation, driverMutations } from './nodes/mutation.js';
 export type { DriverRunOptions, DriverRunResult } from './nodes/options.js';
 export { pipelineRuns } from './nodes/pipelines.js';
 export { simulateDriver } from './nodes/run.js';
+export { stallRuns } from './nodes/stalled-disks.js';
 export { renderPlayer } from './player-page.js';
 export { type Mutation, mutations } from './raft/mutation.js';
 export { type RunOptions, type RunResult, type RunSummary, simulate } from './raft/run.js';

@@ -47,8 +47,8 @@ export interface Bounds {
   readonly eviction: EvictionPolicy;
 }
 
-/** Called with log time when an entry changes it, and the term of this entry. A snapshot has no term. */
-export type StampListener = (stampMs: number, term?: number) => void;
+/** Called with log time when an entry or a snapshot changes it. */
+export type StampListener = (stampMs: number) => void;
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
@@ -176,7 +176,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     );
     if (this.#content.begin(index, stampMs)) {
       this.#idempotency.expire(stampMs);
-      this.#onStamp(stampMs, entry.term);
+      this.#onStamp(stampMs);
     }
     const replies = new Array<Reply>(commands.length);
     for (let i = 0; i < commands.length; i++) replies[i] = this.#applyOne(commands[i]!);

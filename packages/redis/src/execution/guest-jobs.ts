@@ -44,13 +44,14 @@ export class GuestJobs {
     const end: End = (results, isEnd = true) => answer(encodeJobResults({ nonce, number, isEnd, results }));
     if (jobs.length === 0) return this.#end(id, end);
     if (this.#ended.has(id)) return;
-    if (this.#link.leader !== 'self' || this.#link.term !== term) return void end([]);
+    if (this.#link.leader !== 'self' || this.#link.term !== term)
+      return void end(jobs.map(({ version }, at) => [at, { outcomes: [] }, version]));
     const request = { nonce, number, term };
     const stops = jobs.map(() => new JobStop());
     const all = jobs.map((job, at) =>
       this.#run({ ...job, fits: (bytes) => bytes <= job.maxBytes, stop: stops[at], guest: { request, at } }),
     );
-    // The sender learns an unknown outcome from the log, when there is another leader.
+    // The sender learns an unknown outcome from the log.
     const settled = Promise.all(all).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;

@@ -20,6 +20,8 @@ import { ParkedJobs, type QueuedJob } from './parked-jobs.js';
 const maxTogether = 256;
 /** The checks of a transaction fail only if its entry first removes something. */
 const maxFailures = 100;
+/** A job does not begin after it has waited for this time, in milliseconds. */
+const maxQueuedMs = 20_000;
 
 /** The result of a job that did nothing, and can run again. */
 export const notRun: JobResult = { outcomes: [] };
@@ -42,7 +44,8 @@ export class JobQueue {
   /** Never rejects. An error concerns all steps. */
   run(job: Job): Promise<JobResult | DcacheError> {
     return new Promise((settle) => {
-      const queued: QueuedJob = { job, settle, plan: undefined, isParked: false, isTaken: false, failures: 0 };
+      const sinceMs = this.#server().clock.monotonicMs();
+      const queued: QueuedJob = { job, settle, sinceMs, plan: undefined, isParked: false, isTaken: false, failures: 0 };
       if (job.stop) job.stop.onStop = () => this.#stopWaiting(queued);
       this.#jobs.push(queued);
       this.#ask();
@@ -84,9 +87,20 @@ export class JobQueue {
 
   #nextBatch(): JobBatch {
     this.#isAsking = false;
+    this.#dropOverdue();
     const isSingle = this.#singles > 0;
     if (isSingle) this.#singles--;
     return new JobBatch(this.#server(), this.#parked, this.#jobs.splice(0, maxTogether), isSingle);
+  }
+
+  /** The first job is the oldest, except for those whose wait for items has ended. */
+  #dropOverdue(): void {
+    const dueMs = this.#server().clock.monotonicMs() - maxQueuedMs;
+    const isOverdue = ({ sinceMs, plan }: QueuedJob): boolean => sinceMs < dueMs && !plan;
+    if (!this.#jobs[0] || this.#jobs[0].sinceMs >= dueMs) return;
+    const text = `the leader could not begin the command within ${maxQueuedMs} ms; nothing was done`;
+    for (const queued of this.#jobs) if (isOverdue(queued)) this.#settle(queued, new DcacheError('busy', text));
+    this.#jobs = this.#jobs.filter((queued) => !isOverdue(queued));
   }
 
   /** What a batch has not run is left for the next one. `before` are its runs of an earlier attempt. */

@@ -1,5 +1,5 @@
 import type { Clock } from '@dcache/base';
-import { DcacheError, type JobResult } from '@dcache/protocol/commands';
+import { CommandType, DcacheError, type JobResult } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { Job } from '../command/job.js';
 import type { JobLink } from '../node/peers.js';
@@ -31,7 +31,8 @@ export class JobRouter {
     this.#queue = queue;
     if (!link) return;
     const barrier = (): Promise<unknown> => server().cache.look({ level: 'linearizable' }, () => undefined);
-    const sent = new SentJobs({ link, barrier, clock });
+    const fence = (): Promise<unknown> => server().cache.write({ type: CommandType.touch, keys: [] });
+    const sent = new SentJobs({ link, barrier, fence, clock });
     const guests = new GuestJobs(link, (job) => queue.run(job));
     link.onRequest = (...request) => guests.receive(...request);
     link.onLeave = (id) => guests.leave(id);
@@ -52,13 +53,14 @@ export class JobRouter {
     for (;;) {
       cache.check?.();
       const startMs = clock.monotonicMs();
+      const mayPark = job.stop?.isStopped === false;
       const leader = this.#peers?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;
       if (leader === 'other') result = await this.#send(job);
       else if (leader === 'self') result = await this.#queue.run(job);
       if (result instanceof DcacheError) throw result;
       if (hasRun(result)) return result;
-      if (job.stop && clock.monotonicMs() - startMs > parkedMs) sinceMs = clock.monotonicMs();
+      if (mayPark && clock.monotonicMs() - startMs > parkedMs) sinceMs = clock.monotonicMs();
       await this.#peers?.link.waitForLeader(sinceMs);
     }
   }

@@ -7,6 +7,8 @@ import type { Job } from '../command/job.js';
 export interface QueuedJob {
   readonly job: Job;
   readonly settle: (result: JobResult | DcacheError) => void;
+  /** The monotonic time of its arrival. */
+  readonly sinceMs: number;
   /** Set when its command has found nothing. */
   plan: WaitPlan | undefined;
   isParked: boolean;

@@ -14,9 +14,9 @@ const server = { commandNamed: (name: Uint8Array) => commands.named(name) } as R
 /** A follower and its leader. The test delivers the requests, and ends the jobs. */
 function make() {
   const clock = new HandClock();
-  const state = { term: 3, hasBarrier: true, sendMs: 0 };
+  const state = { term: 3, hasBarrier: true, isCommitting: true, sendMs: 0 };
   const requests: Uint8Array[] = [];
-  const running: { readonly job: Job; readonly end: (result: JobResult) => void }[] = [];
+  const running: { readonly job: Job; readonly end: (result: JobResult | DcacheError) => void }[] = [];
   const link = {
     leader: 'self' as const,
     get term() {
@@ -25,7 +25,8 @@ function make() {
     send: (payload: Uint8Array) => requests.push(payload.slice()) > 0,
   };
   const barrier = async (): Promise<void> => assert.ok(state.hasBarrier);
-  const sent = new SentJobs({ link, barrier, clock });
+  const fence = async (): Promise<void> => assert.ok(state.isCommitting);
+  const sent = new SentJobs({ link, barrier, fence, clock });
   const guests = new GuestJobs(link, (job) => new Promise((end) => running.push({ job, end })));
   const answer = (payload: Uint8Array): Promise<void> | undefined =>
     payload.length < 1_000
@@ -164,4 +165,23 @@ test('a timeout does not lose a large item that is on its way', async () => {
     await pass(50);
   }
   assert.deepEqual(results, [[item]]);
+});
+
+test('a job that its leader has given up is not given back while its entry can be applied', async () => {
+  for (const ending of ['applied', 'not applied', 'never known']) {
+    const { state, running, sent, results, send, deliver, pass, receipt } = make();
+    await send(['blpop'], new JobStop());
+    await deliver();
+    state.isCommitting = false;
+    running[0]!.end(new DcacheError('unknown-outcome', 'index 7 was not applied in time'));
+    for (let round = 0; round < 5; round++) {
+      await pass(50);
+      await deliver();
+    }
+    assert.deepEqual(results, [], 'the leader has ended the request, and reads have their barrier');
+    if (ending === 'applied') sent.confirm(receipt(0, [7]));
+    state.isCommitting = ending !== 'never known';
+    await pass(ending === 'never known' ? 11_000 : 50);
+    assert.deepEqual(results, [{ applied: [7], 'not applied': [], 'never known': 'unknown-outcome' }[ending]]);
+  }
 });

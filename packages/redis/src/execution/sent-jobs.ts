@@ -22,8 +22,10 @@ const maxUnknownMs = 10_000;
 
 export interface SentJobsParts {
   readonly link: Pick<JobLink, 'send' | 'term'>;
-  /** Resolves when this node has applied everything that is in the log. */
+  /** Resolves when this node has applied everything that is committed. */
   readonly barrier: () => Promise<unknown>;
+  /** Appends an entry without effect to the log. Resolves when it is committed, and so all entries before it. */
+  readonly fence: () => Promise<unknown>;
   readonly clock: Clock;
 }
 
@@ -34,27 +36,40 @@ interface Sent {
   readonly settle: (result: JobResult | DcacheError) => void;
 }
 
+type Phase = 'sent' | 'stopping' | 'doubted' | 'ended';
+
 interface Request {
   readonly number: number;
   readonly term: number;
   readonly all: readonly Sent[];
   /** The places of the jobs without a result. */
   readonly open: Set<number>;
-  /** They are only read if the answer is missing. */
+  /** The receipts that are kept for the case that the results do not come. */
   readonly receipts: Uint8Array[];
-  isAsking: boolean;
-  /** The answer may be lost. */
-  isBroken: boolean;
-  /** The leader has said that it will do nothing more. */
-  isEnded: boolean;
-  /** A receipt may be missing. */
+  phase: Phase;
+  /** A receipt may be missing, so the log cannot prove that a job was not applied. */
   hasGap: boolean;
 }
 
 /**
  * The jobs that this node gives to the leader. Each is applied once, and its client gets its result, also if the leader fails: the
- * entry of the log that has the writes also has the results (see `Atomic`). If the answer is missing, this node waits until no entry
- * of that leader can follow. A job without a receipt by then was not applied.
+ * entry of the log that has the writes also has a receipt with the results (see `Atomic`).
+ *
+ * The jobs of one turn share a request. It is over when each has a result. Until then, it is in one of these phases:
+ *
+ *   sent      The results will come.
+ *   stopping  The client waits no longer. This node asks the leader to end the request. The results will still come.
+ *   doubted   The results may never come: the leader or the connection has changed, or the leader has given up on an entry. This
+ *             node asks the leader to end the request, and takes receipts as results.
+ *   ended     The leader will append nothing more for it. But what it has appended can still be applied.
+ *
+ * Invariant: a job is given back for another run only if this node has applied an entry that is behind all entries of the request,
+ * and has seen no receipt. That entry is one of a later term, or a fence that was appended after the end. A timeout or the word of
+ * the leader proves nothing. Without this proof, the outcome is unknown after `maxUnknownMs`.
+ *
+ * Example: the disks of both followers hang for 14 s. After 10 s, the leader gives up on the entry of a BLPOP, and sends no result
+ * for it (doubted). It confirms the end (ended). The fence cannot be committed before the entry of the BLPOP. So this node applies
+ * the receipt first, and the client gets its item.
  */
 export class SentJobs {
   readonly #parts: SentJobsParts;
@@ -81,7 +96,7 @@ export class SentJobs {
     // Only this node and the leader know the nonce, so no client can have chosen the rest.
     if (this.#requests.size === 0 || Buffer.compare(content.subarray(0, 8), this.#secret) !== 0) return;
     const request = this.#requests.get(requestOfResults(content).number);
-    if (request?.isBroken) this.receive(content);
+    if (request?.phase === 'doubted' || request?.phase === 'ended') this.#take(request, content);
     else request?.receipts.push(new Uint8Array(content));
   }
 
@@ -90,17 +105,13 @@ export class SentJobs {
     const { nonce, number } = requestOfResults(payload);
     const request = nonce === this.#nonce ? this.#requests.get(number) : undefined;
     if (!request) return;
-    // Copied, because the memory of the frame is reused.
-    const { results, isEnd } = decodeJobResults(new Uint8Array(payload));
-    for (const [at, result] of results) if (request.open.delete(at)) request.all[at]!.settle(result);
-    request.isEnded ||= isEnd;
-    if (request.open.size === 0) this.#requests.delete(number);
-    else if (isEnd) this.#recover(request);
+    // The leader answers a request once, so no result follows.
+    this.#doubt(request, this.#take(request, payload) ? 'ended' : 'doubted');
   }
 
   /** There is another leader, or the connection to the leader has ended. */
   broken(): void {
-    for (const request of this.#requests.values()) this.#recover(request);
+    for (const request of this.#requests.values()) this.#doubt(request, 'doubted');
   }
 
   /** Receipts may have been missed. */
@@ -142,44 +153,74 @@ export class SentJobs {
       for (const { settle } of all) settle({ outcomes: [] });
       return;
     }
-    const flags = { isAsking: false, isBroken: false, isEnded: false, hasGap: false };
-    const request: Request = { number, term, all, open: new Set(all.keys()), receipts: [], ...flags };
+    const request: Request = {
+      number,
+      term,
+      all,
+      open: new Set(all.keys()),
+      receipts: [],
+      phase: 'sent',
+      hasGap: false,
+    };
     this.#requests.set(number, request);
-    if (job.stop?.isStopped) void this.#ask(request);
-    else if (job.stop) job.stop.onStop = () => void this.#ask(request);
+    if (job.stop?.isStopped) this.#enter(request, 'stopping');
+    else if (job.stop) job.stop.onStop = () => request.phase === 'sent' && this.#enter(request, 'stopping');
   }
 
-  #recover(request: Request): void {
-    request.isBroken = true;
-    for (const content of request.receipts.splice(0)) this.receive(content);
-    void this.#ask(request);
+  /** Settles the jobs that have a result in `content`. Returns whether the leader has ended the request. */
+  #take(request: Request, content: Uint8Array): boolean {
+    // Copied, because the memory of the frame is reused.
+    const { results, isEnd } = decodeJobResults(new Uint8Array(content));
+    for (const [at, result] of results) if (request.open.delete(at)) request.all[at]!.settle(result);
+    if (request.open.size === 0) this.#requests.delete(request.number);
+    return isEnd;
+  }
+
+  #doubt(request: Request, phase: 'doubted' | 'ended'): void {
+    this.#takeReceipts(request);
+    if (request.phase !== 'ended') this.#enter(request, phase);
+  }
+
+  #takeReceipts(request: Request): void {
+    if (request.open.size > 0) for (const content of request.receipts.splice(0)) this.#take(request, content);
+  }
+
+  #enter(request: Request, phase: Exclude<Phase, 'sent'>): void {
+    const isFirst = request.phase === 'sent';
+    request.phase = phase;
+    if (isFirst && request.open.size > 0) void this.#resolve(request);
   }
 
   /** Ends a request, and finds out which jobs were applied. */
-  async #ask(request: Request): Promise<void> {
-    if (request.isAsking) return;
-    request.isAsking = true;
-    const { link, barrier, clock } = this.#parts;
-    const { number, term, open } = request;
+  async #resolve(request: Request): Promise<void> {
+    const { clock } = this.#parts;
     const untilMs = clock.monotonicMs() + maxUnknownMs;
-    while (open.size > 0) {
-      if (request.isEnded || (link.term !== 0 && link.term !== term)) {
-        // Entries of an earlier term cannot follow those of this one. (Raft §5.4.2)
-        const isDone = await barrier().then(
-          () => true,
-          () => false,
-        );
-        if (isDone) break;
-      } else if (link.term === term) link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs: [] }));
-      if (clock.monotonicMs() > untilMs) {
-        request.hasGap = true;
-        break;
-      }
+    let isProved = false;
+    while (request.open.size > 0) {
+      isProved = await this.#prove(request).catch(() => false);
+      if (isProved || clock.monotonicMs() > untilMs) break;
       await pause(clock, retryMs);
     }
-    this.#recover(request);
-    this.#requests.delete(number);
-    const unknown = new DcacheError('unknown-outcome', 'the leader that had this command has failed');
-    for (const at of open) request.all[at]!.settle(request.hasGap ? unknown : { outcomes: [] });
+    this.#takeReceipts(request);
+    this.#requests.delete(request.number);
+    const unknown = new DcacheError(
+      'unknown-outcome',
+      'the leader that had this command has failed, or cannot commit it',
+    );
+    for (const at of request.open) request.all[at]!.settle(isProved && !request.hasGap ? { outcomes: [] } : unknown);
+  }
+
+  /** Makes one attempt. Resolves with true if this node has applied every entry of the request that will ever be applied. */
+  async #prove({ number, term, phase }: Request): Promise<boolean> {
+    const { link, barrier, fence } = this.#parts;
+    if (link.term === 0) return false;
+    if (link.term === term && phase !== 'ended') {
+      link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs: [] }));
+      return false;
+    }
+    // The barrier of a later leader includes an entry of its term, and no entry of an earlier term can follow that. (Raft §5.4.2)
+    if (link.term === term) await fence();
+    await barrier();
+    return true;
   }
 }

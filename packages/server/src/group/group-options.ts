@@ -54,6 +54,8 @@ export interface GroupOptions<Owner> {
   /** Called for each key that a client reads. */
   readonly observeRead: (isHit: boolean) => void;
   readonly clock: Clock;
+  /** The time since the start of the machine, including its suspensions. Without it, they count as a clock that was set. */
+  readonly uptimeMs?: (() => number) | undefined;
   readonly logger: Logger;
   readonly onFatal: (error: Error) => void;
 }

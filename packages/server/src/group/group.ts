@@ -9,6 +9,7 @@ import { LongWrites } from '../log/long-writes.js';
 import { RaftReplicatedLog } from '../log/replicated-log.js';
 import { TouchFeed } from '../log/touch-feed.js';
 import { VoterClocks } from '../log/voter-clocks.js';
+import { wakingClock } from '../log/waking-clock.js';
 import { Departure, type DepartureResult } from '../members/departure.js';
 import { Farewells } from '../members/farewells.js';
 import { Membership } from '../members/membership.js';
@@ -23,6 +24,7 @@ import { isTooOld, type PeerTime } from '../peers/handshake.js';
 import { JobLink } from '../peers/job-link.js';
 import type { PeerIdentity } from '../peers/peer-socket.js';
 import { Relay } from '../peers/relay.js';
+import { TimeProbe } from '../peers/time-probe.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 import { Chores } from './chores.js';
 import type { GroupOptions, Links } from './group-options.js';
@@ -41,6 +43,9 @@ const maxWaitingBytes = 64 * 1_048_576;
 /** Interval at which an idle store frees some of the memory of deleted entries, in milliseconds. */
 const tidyIntervalMs = 100;
 
+const stallMessage =
+  'a majority of the voters has not stored an entry in time, so writes are refused until it has; check their disks';
+
 /**
  * This node's replica of the cache: the Raft log, the replicated state, and the components that route requests. The
  * constructor creates the components in the order of their dependencies. `start` starts them, when the node knows its
@@ -49,6 +54,7 @@ const tidyIntervalMs = 100;
 export class Group {
   readonly log: RaftReplicatedLog;
   readonly time: LogTime;
+  readonly timeProbe: TimeProbe;
   readonly stateMachine: CacheStateMachine;
   readonly changes: ChangeFeed;
   readonly links: Links;
@@ -81,11 +87,15 @@ export class Group {
     this.#options = options;
 
     // The replicated state and its clock.
-    const log = new RaftReplicatedLog((id) => this.nameOf(id));
+    const log = new RaftReplicatedLog(
+      (id) => this.nameOf(id),
+      () => logger.warn({}, stallMessage),
+    );
     this.log = log;
-    const voterClocks = new VoterClocks(clock);
+    const timeSource = options.uptimeMs ? wakingClock(clock, options.uptimeMs) : clock;
+    const voterClocks = new VoterClocks(timeSource);
     this.#voterClocks = voterClocks;
-    const time = new LogTime(clock, () =>
+    const time = new LogTime(timeSource, () =>
       this.#isStarted ? voterClocks.agreedMs(log.status().confState.voters, log.id) : undefined,
     );
     this.time = time;
@@ -94,8 +104,9 @@ export class Group {
       return expiresAtMs === undefined ? Number.POSITIVE_INFINITY : expiresAtMs - time.nowMs();
     });
     this.#chores = chores;
-    const stateMachine = options.makeStateMachine((stampMs, term) => {
-      time.observe(stampMs, term === log.leaderTerm);
+    const stateMachine = options.makeStateMachine((stampMs) => {
+      time.observe(stampMs);
+      this.timeProbe.check(stampMs);
       chores.wake();
     });
     this.stateMachine = stateMachine;
@@ -112,6 +123,7 @@ export class Group {
     // The connections to other nodes.
     const links = options.connect(this);
     this.links = links;
+    this.timeProbe = new TimeProbe({ links, log, time, clock: timeSource });
     this.relay = new Relay({
       sendInOrder: (to, kind, payload) => links.sendInOrder(to, kind, payload),
       others: () => log.others(),

@@ -7,7 +7,7 @@ import type { Group } from './group.js';
 
 /** Gives a frame that does not belong to Raft to the part that it is for. Throws a `BytesError` for an unknown one. */
 export function handlePeerFrame(
-  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, jobs, log, nearbyLog }: Group,
+  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, jobs, log, nearbyLog, timeProbe }: Group,
   from: number,
   kind: number,
   payload: Uint8Array,
@@ -65,6 +65,12 @@ export function handlePeerFrame(
       return;
     case ForwardFrame.logResponse:
       nearbyLog.receive(from, payload);
+      return;
+    case ForwardFrame.timeRequest:
+      void reply(ForwardFrame.timeResponse, timeProbe.answer(payload));
+      return;
+    case ForwardFrame.timeResponse:
+      timeProbe.receive(from, payload);
       return;
     default:
       throw new BytesError(`a peer frame of unknown kind ${kind}`);

@@ -50,8 +50,8 @@ interface Computed {
 
 export interface GroupCommitParts {
   /**
-   * Returns a promise for the time when this node has applied all entries of earlier leaders, or undefined if it has.
-   * Only then does it know the log time for new entries.
+   * Returns a promise for the time when this node has applied all entries whose outcome it does not know, or undefined if it has.
+   * Only then does it know the log time and the state for new entries.
    */
   readonly settled?: () => Promise<void> | undefined;
   readonly isLeader?: () => boolean;
@@ -97,7 +97,7 @@ export class GroupCommit {
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
   readonly #computed: Computed[] = [];
-  /** The number of entries that are in the log and not applied. */
+  /** The number of entries that are proposed and have no outcome yet. `settled` covers those whose outcome is unknown. */
   #pending = 0;
   #scheduled = false;
   readonly #gathering: Gathering;

@@ -101,7 +101,7 @@ test('a recent stamp of the leader shows the current log time, an old one does n
   time.observe(lastMs + 10_000);
   assert.equal(time.tell(), 0);
   time.observe(clock.wallMs() - 400);
-  assert.equal(time.tell(), clock.wallMs() - 400);
+  assert.equal(time.tell(), clock.wallMs());
 });
 
 test('an entry that is applied long after it was written does not set log time back', () => {
@@ -123,9 +123,47 @@ test('a node whose clock runs much faster than that of the leader keeps the log 
   clock.wallAheadMs += 3_600_000;
   for (let passedMs = 100; passedMs <= 60_000; passedMs += 100) {
     clock.pass(300);
-    time.observe(first + passedMs, true);
+    time.observe(first + passedMs);
+    if (passedMs % 1_000 === 0) time.correct(first + passedMs, 0);
   }
-  assert.equal(time.stamp(), first + 60_000);
+  assert.equal(time.stamp(), first + 60_001);
+});
+
+test('a follower that applies entries after a pause does not stamp faster than real time as the leader', () => {
+  for (const idleMs of [0, 100_000]) {
+    const clock = new HandClock();
+    const time = new LogTime(clock);
+    time.hear(clock.wallMs());
+    clock.pass(idleMs);
+    const writtenMs = clock.wallMs();
+    clock.pass(5_000);
+    time.observe(writtenMs + 1);
+    time.observe(writtenMs + 2);
+    const first = time.stamp();
+    clock.pass(10_000);
+    assert.equal(time.stamp() - first, 10_000);
+  }
+});
+
+test('a time that was long on its way does not leave a new process behind its right clock', () => {
+  const heard = restarted(() => undefined);
+  heard.time.hear(heard.clock.wallMs() - 2_000);
+  const agreed = restarted(() => agreed.clock.wallAheadMs - 2_000);
+  for (const { clock, time } of [heard, agreed]) assert.equal(time.stamp(), clock.wallMs());
+});
+
+test('a round trip sets log time back only as far as it proves, and never below an applied stamp', () => {
+  const clock = new HandClock();
+  const time = new LogTime(clock);
+  const first = time.stamp();
+  clock.pass(10_000);
+  time.correct(first + 7_000, 3_000);
+  assert.equal(time.nowMs(), first + 10_000, 'the response may have been late');
+  time.correct(first + 5_000, 99);
+  assert.equal(time.nowMs(), first + 5_100);
+  time.observe(first + 5_050);
+  time.correct(first + 4_000, 0);
+  assert.equal(time.stamp(), first + 5_050);
 });
 
 test('stamps never decrease, whatever the clocks do, and nowMs has no side effects', () => {

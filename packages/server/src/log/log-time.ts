@@ -1,33 +1,38 @@
-import type { Clock } from '@dcache/base';
+import type { TimeSource } from './waking-clock.js';
 
 /** To approach the wall clock, log time can run faster or slower than real time by these factors. */
 const slewFaster = 1;
 const slewSlower = 0.5;
-/** The minimum speed of log time, as measured by any node. Includes the differences between their clocks. */
-const slowestPace = 0.8 * slewSlower;
 /** If a stamp is at most this old according to the voters' clocks, its leader is still running. */
 const freshMs = 1_000;
+/** A time from another node may have been this long on its way. A wall clock that is at most this far ahead of it counts as right. */
+const maxTravelMs = 5_000;
 
 /**
  * The time in the stamps of log entries. It is the last stamp plus the elapsed monotonic time. It approaches the
  * leader's wall clock with at most twice, and at least half, the speed of real time. So log time never decreases or
  * jumps when a clock is set, and it waits for a clock that was wrongly in the future.
  *
- * Every node follows the applied stamps, so that a new leader continues where the old one ended. A process that has
- * just started does not know the age of the last stamp. It gets log time from a running peer. If there is none, log
+ * Every node follows the applied stamps, so that a new leader continues where the old one ended. A stamp may arrive late, so it only
+ * moves log time forward. Otherwise the node would be behind, and as the leader it would catch up at double speed, which ends TTLs
+ * early. Only a round trip to the leader can set it back (`TimeProbe`).
+ *
+ * A process that has just started does not know the age of the last stamp. It gets log time from a running peer. If there is none, log
  * time jumps to the time on which a majority of the voters' clocks agree (`VoterClocks`).
  */
 export class LogTime {
-  readonly #clock: Clock;
+  readonly #clock: TimeSource;
   readonly #agreedMs: () => number | undefined;
   /** Log time at `#atMonotonicMs`. 0 before the first stamp of the cluster. */
   #lastMs = 0;
   #atMonotonicMs = 0;
+  /** The latest stamp that this node has applied or given. Invariant: at most `#lastMs`. */
+  #stampMs = 0;
   /** Whether this process knows the current log time, and not only that of the last entry. */
   #isKnown = false;
 
   /** `agreedMs` returns the wall time that a majority of the voters has reached. Undefined if too few are known. */
-  constructor(clock: Clock, agreedMs: () => number | undefined = () => undefined) {
+  constructor(clock: TimeSource, agreedMs: () => number | undefined = () => undefined) {
     this.#clock = clock;
     this.#agreedMs = agreedMs;
   }
@@ -40,25 +45,24 @@ export class LogTime {
   /** Log time from a peer. Ignored if this process already knows it. */
   hear(logMs: number): void {
     if (this.#isKnown || logMs === 0) return;
-    this.observe(logMs);
+    this.#set(this.#arrived(logMs));
     this.#isKnown = true;
   }
 
-  /**
-   * Called for each applied entry with its stamp. The time since then is added to it. The stamp is ignored if log time
-   * must be later by now: the entry was then written long ago by an earlier leader, and only now committed. A stamp of
-   * the current leader always counts, even if the leader's clock is slow. Otherwise this node's own clock would count,
-   * at double speed if it is wrong.
-   */
-  observe(stampMs: number, isOfPresentLeader = false): void {
-    const nowMs = this.#clock.monotonicMs();
-    const pace = isOfPresentLeader ? 0 : slowestPace;
-    if (stampMs <= this.#lastMs + pace * (nowMs - this.#atMonotonicMs)) return;
-    // A node that was cut off gets the last stamps of an earlier leader late. They must not set its time back.
-    const passedMs = isOfPresentLeader || !this.#isKnown || this.#lastMs === 0 ? 0 : this.#passed(nowMs);
-    this.#isKnown ||= this.#isFresh(stampMs);
-    this.#lastMs = Math.max(stampMs, passedMs);
-    this.#atMonotonicMs = nowMs;
+  /** Called for each applied entry with its stamp. */
+  observe(stampMs: number): void {
+    this.#stampMs = Math.max(this.#stampMs, stampMs);
+    if (stampMs <= this.#lastMs) return;
+    if (this.#isKnown) return this.#set(this.#passed(this.#clock.monotonicMs()));
+    this.#isKnown = this.#isFresh(stampMs);
+    this.#set(this.#isKnown ? this.#arrived(stampMs) : stampMs);
+  }
+
+  /** The leader's log time was `logMs` at some moment within the last `roundTripMs`. */
+  correct(logMs: number, roundTripMs: number): void {
+    // The leader has rounded its time down.
+    this.#set(Math.min(Math.max(logMs, this.#estimate(this.#clock.monotonicMs())), logMs + 1 + roundTripMs));
+    this.#isKnown = true;
   }
 
   /** The current log time according to this node's clocks, in whole milliseconds. Has no side effects. */
@@ -72,7 +76,19 @@ export class LogTime {
     this.#lastMs = Math.max(this.#lastMs, this.#estimate(nowMs));
     this.#atMonotonicMs = nowMs;
     this.#isKnown = true;
-    return Math.floor(this.#lastMs);
+    this.#stampMs = Math.floor(this.#lastMs);
+    return this.#stampMs;
+  }
+
+  #set(logMs: number): void {
+    this.#lastMs = Math.max(logMs, this.#stampMs);
+    this.#atMonotonicMs = this.#clock.monotonicMs();
+  }
+
+  /** The present time, given one that another node has sent. */
+  #arrived(sentMs: number): number {
+    const wallMs = this.#clock.wallMs();
+    return wallMs > sentMs && wallMs <= sentMs + maxTravelMs ? wallMs : sentMs;
   }
 
   /** Checks this node's clock first, because that is faster, and reading a log again passes a million old stamps. */
@@ -88,7 +104,7 @@ export class LogTime {
 
   #estimate(monotonicMs: number): number {
     const drawnMs = this.#drawn(monotonicMs);
-    return this.#isKnown ? drawnMs : Math.max(drawnMs, this.#agreedMs() ?? 0);
+    return this.#isKnown ? drawnMs : Math.max(drawnMs, this.#arrived(this.#agreedMs() ?? 0));
   }
 
   /** The last stamp plus the elapsed time, adjusted towards the wall clock. */

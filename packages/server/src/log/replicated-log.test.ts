@@ -67,3 +67,29 @@ test('a refused membership change gives an error for the client, and not an inte
   for (const [code, expected] of rows)
     await assert.rejects(refusing(code).changeMember({ type: 'remove', id: 1 }), { code: expected }, code);
 });
+
+test('after an entry was not committed in time, the leader is not settled until it has applied its log', async () => {
+  let lead!: (change: { leader: number; term: number }) => void;
+  let isApplied = true;
+  let stalls = 0;
+  const node = {
+    id: 3,
+    on: (_: string, listener: typeof lead) => (lead = listener),
+    status: () => ({ role: 'leader' }),
+    propose: () => Promise.reject(new RaftError('unknown-outcome', 'late')),
+    applyBarrier: () => (isApplied ? Promise.resolve(1) : Promise.reject(new RaftError('no-leader', 'late'))),
+  };
+  const log = new RaftReplicatedLog(String, () => stalls++);
+  log.attach(node as unknown as RaftNode<readonly Reply[]>);
+  lead({ leader: 3, term: 2 });
+  await log.settled();
+  assert.equal(log.settled(), undefined);
+  isApplied = false;
+  for (let count = 0; count < 2; count++) {
+    await assert.rejects(log.append(Uint8Array.of(1)), { code: 'unknown-outcome' });
+    await assert.rejects(log.settled()!, NotAppendedError);
+  }
+  isApplied = true;
+  await log.settled();
+  assert.deepEqual([log.settled(), stalls], [undefined, 1]);
+});

@@ -29,8 +29,8 @@ export interface ReplicatedLog {
    */
   readBarrier(level: Exclude<ReadLevel, 'local'>): Promise<void>;
   /**
-   * On a leader that has not yet applied all entries of earlier leaders, a promise that resolves when it has. Otherwise
-   * undefined. Rejects like `append`.
+   * A leader must know the outcome of all earlier entries before it appends more. It does not if they are from earlier leaders, or if
+   * `append` has given up on one of them. Then this returns a promise that resolves when they are applied, and rejects like `append`.
    */
   settled(): Promise<void> | undefined;
   /** Whether the result of a lease read may be used. Always true on a follower, which uses no lease. */
@@ -53,6 +53,7 @@ export interface ReplicatedLog {
  */
 export class RaftReplicatedLog implements ReplicatedLog {
   readonly #nameOf: (id: number) => string | undefined;
+  readonly #onStall: () => void;
   #node: RaftNode<readonly Reply[]> | undefined;
   /** 0 if the leader is unknown. */
   #leader = 0;
@@ -63,9 +64,10 @@ export class RaftReplicatedLog implements ReplicatedLog {
   #barrier: Promise<number> | undefined;
   #readable: Promise<void> = Promise.resolve();
 
-  /** `nameOf` returns the name of a member, for error messages. */
-  constructor(nameOf: (id: number) => string | undefined) {
+  /** `nameOf` returns the name of a member, for error messages. `onStall` is called when this leader cannot commit an entry in time. */
+  constructor(nameOf: (id: number) => string | undefined, onStall: () => void = nothing) {
     this.#nameOf = nameOf;
+    this.#onStall = onStall;
   }
 
   /** Must be called before the node starts, so that no change of the leader is missed. */
@@ -120,7 +122,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
   }
 
   append(data: Uint8Array): Promise<readonly Reply[]> {
+    const term = this.#leaderTerm;
     return this.node.propose(data).catch((error: unknown) => {
+      if (error instanceof RaftError && error.code === 'unknown-outcome' && term === this.#leaderTerm) this.#stalled();
       if (error instanceof RaftError && error.code === 'disk-full')
         throw new DcacheError('disk-full', `${this.#shortOfRoom(error)}; nothing was done`, { cause: error });
       rethrow(error);
@@ -136,14 +140,16 @@ export class RaftReplicatedLog implements ReplicatedLog {
   settled(): Promise<void> | undefined {
     if (this.#isSettled || this.#leader !== this.id) return undefined;
     if (this.#settling) return this.#settling;
-    // The read index of a leader requires an applied entry of its own term. (Thesis §6.4)
-    const settling = this.readBarrier(ReadLevel.linearizable).then(
+    // The log of a new leader ends with an entry of its own term. (Raft §8)
+    const settling = this.node.applyBarrier().then(
       () => {
-        if (this.#settling === settling) this.#isSettled = true;
+        if (this.#settling !== settling) return;
+        this.#isSettled = true;
+        this.#settling = undefined;
       },
       (error) => {
         if (this.#settling === settling) this.#settling = undefined;
-        throw error;
+        rethrow(error);
       },
     );
     this.#settling = settling;
@@ -213,6 +219,13 @@ export class RaftReplicatedLog implements ReplicatedLog {
     const call = (): void => listener();
     this.node.on('leader-change', call);
     return () => void this.node.off('leader-change', call);
+  }
+
+  /** The entry is still in the log, and can be applied at any time. */
+  #stalled(): void {
+    if (!this.#isSettled || this.node.status().role !== 'leader') return;
+    this.#isSettled = false;
+    this.#onStall();
   }
 
   /** Names the nodes with full disks, because the client may be connected to another node. */

@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import type { TimeSource } from './waking-clock.js';
 
 /** Maximum number of stored clocks. It is larger than a cluster, because it includes replaced nodes. */
 const maxPeers = 256;
@@ -12,7 +12,7 @@ const maxPeers = 256;
  * here.
  */
 export class VoterClocks {
-  readonly #clock: Clock;
+  readonly #clock: TimeSource;
   readonly #ownAheadMs: number;
   /**
    * For each Raft id, the difference between that node's wall clock and the monotonic clock of this node. The most
@@ -20,7 +20,7 @@ export class VoterClocks {
    */
   readonly #aheadMs = new Map<number, number>();
 
-  constructor(clock: Clock) {
+  constructor(clock: TimeSource) {
     this.#clock = clock;
     this.#ownAheadMs = clock.wallMs() - clock.monotonicMs();
   }

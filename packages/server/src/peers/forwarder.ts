@@ -31,6 +31,9 @@ export const ForwardFrame = {
   farewell: 78,
   /** A piece of large results of jobs: see `JobLink`. */
   jobPiece: 79,
+  /** A follower asks for the log time of the leader: see `TimeProbe`. */
+  timeRequest: 90,
+  timeResponse: 91,
 } as const;
 
 /** The methods of the peer connections that the forwarder needs. */

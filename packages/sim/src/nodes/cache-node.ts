@@ -134,6 +134,7 @@ export class CacheNode {
       watchSegmentBytes,
       observeRead: () => {},
       clock,
+      uptimeMs: process.uptimeMs,
       logger: silentLogger,
       onFatal: parts.onFatal,
     });

@@ -21,6 +21,8 @@ export interface DriverSettings {
   readonly usesLease: boolean;
   /** The node whose wall clock is wrong by an hour. 0 for none. */
   readonly wrongClock: NodeId;
+  /** Whether all clocks show the real time. */
+  readonly hasRightClocks?: boolean;
   /** Size of the changes that a node keeps for watches. */
   readonly watchBytes: number;
   readonly mutation: DriverMutation | undefined;
@@ -62,6 +64,8 @@ export class DriverCluster {
   onElected: () => void = () => {};
   /** Called when the first node has removed all entries, because the cluster begins again. */
   onRenewed: () => void = () => {};
+  /** Called for each change that a node applies. It may throw a `Violation`. */
+  onChange: (change: Change) => void = () => {};
   readonly #trace: TraceLog;
   /** Hash of the state at each index. */
   readonly #states = new Map<number, string>();
@@ -126,7 +130,11 @@ export class DriverCluster {
       removeFailedAfterMs: settings.removeFailedAfterMs,
       mutation: settings.mutation,
       // The lease of the driver allows clock speeds to differ by a fifth.
-      clockRate: () => (settings.usesLease ? scheduler.between(0.92, 1.08) : scheduler.between(0.6, 1.6)),
+      clockRate: () => {
+        if (settings.hasRightClocks) return 1;
+        return settings.usesLease ? scheduler.between(0.92, 1.08) : scheduler.between(0.6, 1.6);
+      },
+      wallErrorMs: () => (settings.hasRightClocks ? 0 : scheduler.between(-1000, 1000)),
       syncMs: () => scheduler.between(0.1, this.maxSyncMs),
       limits:
         settings.maxPending === undefined
@@ -178,6 +186,7 @@ export class DriverCluster {
 
   #changed(id: NodeId, change: Change): void {
     this.log.take(id, change);
+    this.onChange(change);
     if (change.kind !== 'replaced' || !this.renewals.replaced(id, change.revision)) return;
     this.count('renewal');
     this.note(`node ${id} begins again, empty`);
@@ -300,12 +309,14 @@ export class DriverCluster {
     this.log.fork(this.members.get(leader)!.node!.group.stateMachine.appliedIndex);
   }
 
-  /** While a leader can serve lease reads, there must be no other leader with a later term. */
+  /** While a leader can serve lease reads or has lent its lease, there must be no other leader with a later term. */
   #checkLeases(elected: NodeId): void {
     const term = this.members.get(elected)?.node?.group.log.status().term ?? 0;
-    for (const { id, node } of this.members.values()) {
+    for (const member of this.members.values()) {
+      const { id, node } = member;
       const raft = node?.group.log.node;
-      if (raft === undefined || raft.status().term >= term || !raft.isLeaseValid()) continue;
+      const hasLease = raft !== undefined && raft.status().term < term && raft.isLeaseValid();
+      if (!hasLease && (id === elected || !member.hasLentBefore(term))) continue;
       const what = `node ${elected} was elected in term ${term} while node ${id} had a valid lease`;
       this.fail(new Violation('lease', what));
     }

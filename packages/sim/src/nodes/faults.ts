@@ -7,6 +7,7 @@ import { Losses, type LossFault } from './losses.js';
 import type { Member } from './member.js';
 import type { DriverOperator } from './operator.js';
 import { type StagedFault, StagedFaults } from './staged-faults.js';
+import { StalledDisks } from './stalled-disks.js';
 
 export type DriverFault =
   | 'heal'
@@ -31,6 +32,7 @@ export type DriverFault =
   | 'blackout'
   | 'sleep'
   | 'hung disk'
+  | 'stalled disks'
   | 'damage'
   | LossFault
   | StagedFault;
@@ -66,7 +68,7 @@ const faultMixes: readonly (readonly DriverFault[])[] = [
   ['flap', 'flap', 'votes'],
   ['full', 'full', 'full-one', 'crash', 'split', 'isolate', 'heal', 'pause', 'transfer'],
   ['blackout', 'kill', 'heal', 'jump', 'isolate', 'transfer'],
-  ['lag', 'deaf transfer', 'rebel'],
+  ['lag', 'deaf transfer', 'rebel', 'usurper'],
   ['flicker', 'flicker', 'kill'],
   ['slander', 'stranger', 'isolate', 'heal'],
 ];
@@ -76,7 +78,7 @@ export const scriptFaults: readonly DriverFault[] = ['comeback', 'comeback', 'co
 
 /** Faults of machines. Wall clocks are not set: no clock can detect that this and a sleep happened together. */
 export const machineFaults: readonly DriverFault[] = [
-  ...(['sleep', 'sleep', 'hung disk', 'hung disk', 'damage', 'isolate', 'heal', 'kill'] as const),
+  ...(['sleep', 'sleep', 'hung disk', 'hung disk', 'stalled disks', 'damage', 'isolate', 'heal', 'kill'] as const),
 ];
 
 /** Restarts of single nodes and of majorities, among faults that only look like them. */
@@ -120,6 +122,7 @@ export class DriverFaults {
   #isOver = false;
   readonly #staged: StagedFaults;
   readonly #losses: Losses;
+  readonly stalls: StalledDisks;
   /** The node whose disk `full-one` has filled, and the time of the last change. */
   #full: Member | undefined;
   #fullSinceMs = Number.NEGATIVE_INFINITY;
@@ -130,6 +133,7 @@ export class DriverFaults {
     this.#operator = operator;
     this.#kinds = kinds;
     this.#staged = new StagedFaults(cluster, () => this.#isOver);
+    this.stalls = new StalledDisks(cluster);
     this.#losses = new Losses(cluster, operator);
   }
 
@@ -156,6 +160,7 @@ export class DriverFaults {
     for (const member of members.values()) {
       member.process?.resume();
       member.setRoom(undefined);
+      member.hangDisk(0);
       this.#cluster.restart(member);
     }
   }
@@ -228,6 +233,7 @@ export class DriverFaults {
       case 'full-one':
         return this.#fillOrEmptyOne(member);
       case 'jump':
+        if (settings.hasRightClocks) return false;
         member.process?.setWall(scheduler.between(-5_000, 5_000));
         return true;
       case 'transfer':
@@ -251,6 +257,8 @@ export class DriverFaults {
       case 'hung disk':
         member.hangDisk(scheduler.between(500, 4_000));
         return settings.isDurable;
+      case 'stalled disks':
+        return this.stalls.make();
       case 'damage':
         return this.#damage(member);
       case 'busy':

@@ -4,6 +4,9 @@ import {
   DiskStorage,
   type LogStorage,
   MemoryStorage,
+  type Message,
+  MessageType,
+  makeMessage,
   type NodeId,
   RaftError,
   type RaftErrorCode,
@@ -50,6 +53,8 @@ export interface MemberWorld {
   counted(what: string): void;
   /** Called when Raft has refused a proposal with this code. */
   told(code: RaftErrorCode): void;
+  /** The error of the wall clock for a new process. */
+  wallErrorMs(): number;
   /** How far the wall clock of a machine is permanently ahead. */
   wallAheadMs(id: NodeId): number;
   /**
@@ -89,6 +94,9 @@ export class Member {
   #damagedFile: string | undefined;
   #downSinceMs = 0;
   #hasLeft = false;
+  #receive: (from: NodeId, messages: readonly Message[]) => void = () => {};
+  /** The last part of its lease that it has lent to near caches. */
+  #lent: { readonly process: VirtualProcess; readonly term: number; readonly untilMs: number } | undefined;
   /** Whether it was asked to leave and is still running. */
   isLeaving = false;
   /** How far the wall clock of its machine is ahead. */
@@ -126,10 +134,16 @@ export class Member {
     return this.#hasLeft;
   }
 
+  /** Whether near caches still rely on its leadership of a term before this one. */
+  hasLentBefore(term: number): boolean {
+    const lent = this.#lent;
+    return lent !== undefined && lent.term < term && lent.process.uptimeMs() < lent.untilMs;
+  }
+
   /** Starts a process with the data on the disk. */
   start(isFounder: boolean): void {
     const { scheduler, clockRate, note, fail } = this.#world;
-    const process = new VirtualProcess(scheduler, clockRate(), this.#wallAheadMs + scheduler.between(-1000, 1000));
+    const process = new VirtualProcess(scheduler, clockRate(), this.#wallAheadMs + this.#world.wallErrorMs());
     this.#process = process;
     note(`start ${this.id}`);
     this.#open(process, isFounder).catch((error: unknown) => {
@@ -148,6 +162,13 @@ export class Member {
   /** Blocks all syncs for this time. (Pitfall 21) */
   hangDisk(durationMs: number): void {
     this.#hangsUntilMs = this.#world.scheduler.nowMs + durationMs;
+  }
+
+  /** Gives the node a later term without a leader, as an election does that it begins and nobody else hears of. */
+  hearOfLaterTerm(from: NodeId): void {
+    const term = (this.#node?.group.log.status().term ?? 0) + 1;
+    const refusal = makeMessage(MessageType.preVoteResponse, this.id, { from, term, reject: true });
+    if (this.#node) this.#process?.post(() => this.#receive(from, [refusal]));
   }
 
   /** Flips a bit in the log. The node must continue to work, or end with an error that names the file. (Pitfall 6) */
@@ -283,6 +304,12 @@ export class Member {
         if (error instanceof RaftError) this.#world.told(error.code);
         throw error;
       });
+    const lendLease = raft.lendLease.bind(raft);
+    raft.lendLease = () => {
+      const ms = lendLease();
+      if (ms > 0) this.#lent = { process, term: raft.status().term, untilMs: clock.monotonicMs() + ms };
+      return ms;
+    };
     const lead = (): void => {
       if (!process.isEnded && raft.status().role === 'leader') this.#world.elected(this.id);
     };
@@ -306,15 +333,17 @@ export class Member {
   #watched(transport: Transport, storage: LogStorage, clock: Clock): Transport {
     return {
       ...transport,
-      start: (handler) =>
-        transport.start({
+      start: (handler) => {
+        this.#receive = (from, messages) => handler.onMessages(from, messages);
+        return transport.start({
           ...handler,
           onMessages: (from, messages) => {
             const term = (): number => this.#node?.group.log.status().term ?? 0;
             for (const message of messages) this.#promises.received(message, term, clock.monotonicMs());
             handler.onMessages(from, messages);
           },
-        }),
+        });
+      },
       send: (to, messages) => {
         try {
           for (const message of messages) this.#promises.sent(message, storage, clock.monotonicMs());

@@ -26,6 +26,8 @@ export interface DriverRunOptions {
   readonly faultEveryMs?: number;
   /** Whether many Redis connections send commands without waiting for replies. Default: a few, in some runs. */
   readonly hasPipelines?: boolean;
+  /** Whether all clocks show the real time. Default: in one of four runs. */
+  readonly hasRightClocks?: boolean;
   /** Default: none. */
   readonly mutation?: DriverMutation | undefined;
 }

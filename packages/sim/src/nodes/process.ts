@@ -19,6 +19,7 @@ export class VirtualProcess {
   #isEnded = false;
   #isPaused = false;
   #asleepSinceMs: number | undefined;
+  #sleptMs = 0;
   /** The time at which it started or last resumed. */
   #awakeSinceMs: number;
   #backlog: (() => void)[] = [];
@@ -71,6 +72,9 @@ export class VirtualProcess {
     },
   };
 
+  /** The monotonic time with the suspensions of its machine. */
+  readonly uptimeMs = (): number => this.#monotonicMs() + this.#sleptMs;
+
   /** Calls `run` in a later turn of the event loop. */
   defer(run: () => void): void {
     this.#scheduler.after(0, () => this.post(run));
@@ -100,7 +104,9 @@ export class VirtualProcess {
     if (!this.#isPaused) return;
     this.#isPaused = false;
     this.#awakeSinceMs = this.#scheduler.nowMs;
-    if (this.#asleepSinceMs !== undefined) this.#sinceMs -= (this.#scheduler.nowMs - this.#asleepSinceMs) * this.#rate;
+    const sleptMs = (this.#scheduler.nowMs - (this.#asleepSinceMs ?? this.#scheduler.nowMs)) * this.#rate;
+    this.#sinceMs -= sleptMs;
+    this.#sleptMs += sleptMs;
     this.#asleepSinceMs = undefined;
     const backlog = this.#backlog;
     this.#backlog = [];

@@ -8,11 +8,22 @@ import { pipelineEvents, pipelineRuns } from './pipelines.js';
 import { publisherEvents } from './publishers.js';
 import { simulateDriver } from './run.js';
 import { counted, hold, runApart, sum } from './runs.test.helper.js';
+import { stallRuns } from './stalled-disks.js';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
   const summaries = await hold(40, pipelineRuns);
   for (const event of [...pipelineEvents, ...publisherEvents])
     assert.ok(counted(summaries, event) > summaries.length, event);
+});
+
+test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
+  const summaries = await hold(15, stallRuns);
+  assert.ok(counted(summaries, 'stall checked') > 3 * summaries.length);
+});
+
+test('while all clocks are right, no TTL ends early after pauses, suspensions and restarts', async () => {
+  const faults = ['pause', 'pause', 'sleep', 'isolate', 'heal', 'kill', 'blackout', 'hung disk', 'transfer'] as const;
+  await hold(20, { size: 3, hasRightClocks: true, faults });
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {

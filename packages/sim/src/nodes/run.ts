@@ -18,6 +18,7 @@ import { DriverClient } from './clients.js';
 import { DriverCluster, type DriverSettings } from './cluster.js';
 import { Expiry, type ExpiryWorld } from './expiry.js';
 import { DriverFaults, drawFaults, machineFaults, scriptFaults } from './faults.js';
+import { Locks } from './locks.js';
 import { Messages } from './messages.js';
 import { DriverOperator } from './operator.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
@@ -72,6 +73,7 @@ class DriverRun {
   readonly #history = new HistoryRecorder<CacheAction>(() => this.scheduler.nowMs);
   readonly #messages: Messages;
   readonly #expiry: Expiry;
+  readonly #locks: Locks | undefined;
   readonly #pipelines: Pipelines;
   readonly #publishers: Publishers | undefined;
   readonly #applications: Applications;
@@ -99,6 +101,7 @@ class DriverRun {
     const isOfScripts = options.faults ? options.faults.includes('comeback') : !isOfMachines && special.below(16) === 0;
     const faultEveryMs = scheduler.pick([1_000, 3_000, 6_000]);
     const usesLease = scheduler.chance(0.6) || mutation === 'lease-with-wild-clocks';
+    const hasRightClocks = options.hasRightClocks ?? (options.seed % 4 === 0 && mutation !== 'lease-with-wild-clocks');
     this.scheduler = scheduler;
     this.trace = new TraceLog(options.traceLines ?? 0);
     this.#valueLength = scheduler.pick([0, 500, 4000]);
@@ -116,6 +119,7 @@ class DriverRun {
       ...(isOfScripts || this.#hasPipelines ? { usesScripts: true } : {}),
       ...(this.#hasPipelines && special.below(4) === 0 ? { maxPending: 2 + special.below(3) } : {}),
       ...(options.faults?.includes('lost majority') ? { reusesNames: true } : {}),
+      ...(hasRightClocks ? { hasRightClocks, wrongClock: 0 } : {}),
       overloadPausesMs: options.overloadPausesMs,
     };
     this.#cluster = new DriverCluster(scheduler, this.#settings, this.trace);
@@ -130,6 +134,8 @@ class DriverRun {
       fail: (violation) => this.#cluster.fail(violation),
     };
     this.#expiry = new Expiry(world);
+    this.#locks = hasRightClocks ? new Locks(world) : undefined;
+    this.#cluster.onChange = (change) => this.#locks?.changed(change);
     const ofPipelines: PipelineWorld = {
       ...world,
       leader: () => this.#cluster.leader()?.member,
@@ -295,6 +301,7 @@ class DriverRun {
       this.#publish();
       if (this.#isQuiet) return;
       if (scheduler.chance(0.1)) this.#expiry.write();
+      if (this.#locks && scheduler.chance(0.2)) this.#locks.take(scheduler.pick(this.#cluster.staying()));
       const { node, process } = scheduler.pick([...this.#cluster.members.values()]);
       if (node === undefined || process?.isPaused) return;
       for (let count = 1 + scheduler.below(3); count > 0; count--) this.#cluster.watch(this.#messages.publish(node));
@@ -329,6 +336,7 @@ class DriverRun {
     const world = this.#requestWorld;
     const key = this.scheduler.pick(registers);
     const elected = this.#cluster.leader()?.member;
+    if (elected !== undefined) this.#locks?.take(elected);
     if (elected !== undefined) await this.#newClient().send(write(world, key), elected);
     for (const member of this.#cluster.members.values())
       if (member.node?.group.log.status().role === 'leader')
@@ -336,6 +344,7 @@ class DriverRun {
   }
 
   async #recover(): Promise<void> {
+    await this.#await(this.scheduler.nowMs + 3 * recoveryMs, 'the disks to work', () => this.#faults.stalls.open === 0);
     const deadline = this.scheduler.nowMs + recoveryMs;
     await this.#await(deadline, 'the clients to finish', () => this.#clients.every((client) => client.isIdle));
     const client = this.#newClient();

@@ -8,7 +8,7 @@ import { newAccounts } from './requests.js';
  * Faults with several steps. Random faults rarely cause such sequences, but they have occurred in practice. Some bugs
  * of `scripts/zoo` are only found by these.
  */
-export type StagedFault = 'lag' | 'deaf transfer' | 'rebel' | 'flicker' | 'comeback';
+export type StagedFault = 'lag' | 'deaf transfer' | 'rebel' | 'usurper' | 'flicker' | 'comeback';
 
 export class StagedFaults {
   readonly #cluster: DriverCluster;
@@ -32,6 +32,8 @@ export class StagedFaults {
         return this.#transferDeaf(leader);
       case 'rebel':
         return this.#rebel(leader);
+      case 'usurper':
+        return this.#usurper(leader);
       case 'flicker':
         return this.#flicker(4);
       case 'comeback':
@@ -87,6 +89,22 @@ export class StagedFaults {
         this.#later(scheduler.between(1, 4), () => this.#cluster.restart(other));
       });
     this.#later(quietMs, () => connections.heal());
+    return true;
+  }
+
+  /**
+   * With three nodes, one gets a later term while it is cut off, and asks for votes again and again. The leader learns of this term
+   * while the third node still renews its lease, and steps down. Clients do not write, so all logs are equal.
+   */
+  #usurper(leader: Member): boolean {
+    const { scheduler, connections } = this.#cluster;
+    const [usurper, ...rest] = this.#others(leader).map((id) => this.#cluster.members.get(id)!);
+    const quietMs = 3_500;
+    if (!usurper?.node || rest.length !== 1 || !this.#begin(2 * quietMs)) return false;
+    this.#cluster.quietUntilMs = scheduler.nowMs + quietMs;
+    this.#later(300, () => connections.partition([usurper.id], [leader.id, rest[0]!.id]));
+    this.#later(400, () => usurper.hearOfLaterTerm(rest[0]!.id));
+    this.#later(scheduler.between(1_000, 2_500), () => connections.heal());
     return true;
   }
 

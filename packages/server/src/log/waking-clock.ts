@@ -1,0 +1,33 @@
+import type { Clock } from '@dcache/base';
+
+export type TimeSource = Pick<Clock, 'monotonicMs' | 'wallMs'>;
+
+/** Smaller differences between two clocks are errors of their readings, in milliseconds. */
+const noiseMs = 50;
+
+/**
+ * A clock whose monotonic time includes the time in which the machine was suspended. On Linux, the monotonic clock stops then, and
+ * the wall clock seems to jump ahead. The uptime of the machine tells this from a wall clock that was set. It is slow to read, so it
+ * is read only after such a jump.
+ */
+export function wakingClock(clock: TimeSource, uptimeMs: () => number): TimeSource {
+  /** How far the wall clock and the uptime were ahead of the monotonic clock at the last jump. */
+  let wallAheadMs = clock.wallMs() - clock.monotonicMs();
+  // The order of the readings matters: a pause of the process between two of them must not look like a suspension.
+  let uptimeAheadMs = -clock.monotonicMs() + uptimeMs();
+  let suspendedMs = 0;
+  return {
+    wallMs: () => clock.wallMs(),
+    monotonicMs: () => {
+      const jumpMs = clock.wallMs() - clock.monotonicMs() - wallAheadMs;
+      if (Math.abs(jumpMs) > noiseMs) {
+        const missedMs = Math.max(0, uptimeMs() - clock.monotonicMs() - uptimeAheadMs);
+        wallAheadMs += jumpMs;
+        uptimeAheadMs += missedMs;
+        // The wall clock is more precise than the uptime.
+        if (missedMs > noiseMs) suspendedMs += Math.abs(jumpMs - missedMs) < noiseMs ? jumpMs : missedMs;
+      }
+      return clock.monotonicMs() + suspendedMs;
+    },
+  };
+}

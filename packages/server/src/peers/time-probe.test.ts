@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { timeProbeLevel } from '@dcache/protocol/commands';
+import { HandClock } from '@dcache/testing';
+import { LogTime } from '../log/log-time.js';
+import { TimeProbe } from './time-probe.js';
+
+/** A leader and its follower, which begin with the same log time. */
+function pair(leaderLevel = timeProbeLevel) {
+  const requests: Uint8Array[] = [];
+  const [leader, follower] = [true, false].map((isLeader) => {
+    const clock = new HandClock();
+    const time = new LogTime(clock);
+    const sendFrame = (_to: number, _kind: number, frame: Uint8Array) => (requests.push(frame) > 0 ? 'sent' : 'busy');
+    const links = { featureOf: () => leaderLevel, sendFrame };
+    time.stamp();
+    return { clock, time, probe: new TimeProbe({ links, log: { isLeader, leader: () => 1 }, time, clock }) };
+  });
+  return {
+    ...{ leader: leader!, follower: follower!, requests },
+    pass: (ms: number): void => {
+      for (const { clock } of [leader!, follower!]) clock.pass(ms);
+    },
+    apply: (stampMs: number): void => {
+      follower!.time.observe(stampMs);
+      follower!.probe.check(stampMs);
+    },
+  };
+}
+
+test('a follower adopts the log time of a leader whose clock was set back', () => {
+  const { leader, follower, requests, pass, apply } = pair();
+  leader.clock.wallAheadMs -= 3_600_000;
+  pass(600_000);
+  const stampMs = leader.time.stamp();
+  apply(stampMs);
+  apply(stampMs);
+  assert.equal(requests.length, 1);
+  follower.probe.receive(1, leader.probe.answer(requests[0]!));
+  assert.equal(follower.time.stamp(), stampMs + 1);
+});
+
+test('a late entry and a late response leave a right clock as it is', () => {
+  const { leader, follower, requests, pass, apply } = pair();
+  pass(10);
+  const stampMs = leader.time.stamp();
+  pass(5_000);
+  apply(stampMs);
+  const response = leader.probe.answer(requests[0]!);
+  pass(5_000);
+  follower.probe.receive(1, response);
+  assert.equal(follower.time.stamp(), follower.clock.wallMs());
+});
+
+test('a follower asks nothing about a recent stamp, and never asks a leader of version 0.3.0', () => {
+  for (const [level, lateMs] of [
+    [timeProbeLevel, 100],
+    [8, 5_000],
+  ]) {
+    const { leader, requests, pass, apply } = pair(level);
+    const stampMs = leader.time.stamp();
+    pass(lateMs!);
+    apply(stampMs);
+    assert.deepEqual(requests, []);
+  }
+});

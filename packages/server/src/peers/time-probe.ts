@@ -1,0 +1,61 @@
+import { ByteReader, ByteWriter } from '@dcache/base';
+import { timeProbeLevel } from '@dcache/protocol/commands';
+import type { LogTime } from '../log/log-time.js';
+import type { TimeSource } from '../log/waking-clock.js';
+import { ForwardFrame, type FrameSender } from './forwarder.js';
+
+/*
+ *   request    number:varint
+ *   response   number:varint | logMs:varint      (0 if the node does not know log time)
+ */
+
+/** A stamp that is further behind the log time of this node causes a probe, in milliseconds. */
+const maxBehindMs = 250;
+/** Minimum time between two probes, in milliseconds. */
+const intervalMs = 1_000;
+
+export interface TimeProbeParts {
+  readonly links: FrameSender & { featureOf(id: number): number | undefined };
+  readonly log: { readonly isLeader: boolean; leader(): number };
+  readonly time: LogTime;
+  readonly clock: TimeSource;
+}
+
+/**
+ * Finds out why a stamp is behind the log time of this follower. Either the entry was applied late, or one of the two clocks is
+ * wrong. A round trip to the leader tells them apart (ADR 1). Nodes with right clocks and short delays send nothing.
+ */
+export class TimeProbe {
+  readonly #parts: TimeProbeParts;
+  #number = 0;
+  #sentMs = Number.NEGATIVE_INFINITY;
+
+  constructor(parts: TimeProbeParts) {
+    this.#parts = parts;
+  }
+
+  /** Call it for each applied stamp, after `LogTime.observe`. */
+  check(stampMs: number): void {
+    const { links, log, time, clock } = this.#parts;
+    const leader = log.leader();
+    if (leader === 0 || log.isLeader || time.nowMs() - stampMs <= maxBehindMs) return;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#sentMs < intervalMs || (links.featureOf(leader) ?? 0) < timeProbeLevel) return;
+    this.#sentMs = nowMs;
+    links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#number).finish());
+  }
+
+  /** Returns the response to a request. Throws a `BytesError`. */
+  answer(request: Uint8Array): Uint8Array {
+    return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#parts.time.tell()).finish();
+  }
+
+  /** Handles a response. Throws a `BytesError`. */
+  receive(from: number, response: Uint8Array): void {
+    const { log, time, clock } = this.#parts;
+    const reader = new ByteReader(response);
+    const [number, logMs] = [reader.varint(), reader.varint()];
+    if (number === this.#number && from === log.leader() && logMs > 0)
+      time.correct(logMs, clock.monotonicMs() - this.#sentMs);
+  }
+}
