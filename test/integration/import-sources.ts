@@ -27,6 +27,14 @@ export class Importer {
     });
   }
 
+  /** Waits without a limit, because a large import can take minutes. */
+  async saysOrEnds(pattern: RegExp): Promise<void> {
+    const said = new Promise<void>((resolve) =>
+      this.#child.stderr.on('data', () => pattern.test(this.stderr) && resolve()),
+    );
+    if (!pattern.test(this.stderr)) await Promise.race([said, this.#ended]);
+  }
+
   /** Sends a signal if there is one, and waits for the end. */
   async end(signal?: NodeJS.Signals): Promise<{ code: number | null; text: string }> {
     if (signal) this.#child.kill(signal);
@@ -36,6 +44,12 @@ export class Importer {
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal);
   }
+}
+
+/** The environment for a Node.js whose clock is ahead. */
+export function withClock(aheadMs: number): Record<string, string> {
+  const code = `const now = Date.now; Date.now = () => now() + ${aheadMs};`;
+  return aheadMs === 0 ? {} : { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(code)}` };
 }
 
 const range = (count: number): string[] => Array.from({ length: count }, (_, at) => String(at));

@@ -6,6 +6,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, type TestContext, test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { eventually, freePort, TestCa } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../fuzz/newer.js';
@@ -304,6 +305,91 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(importer, 0, 'SIGINT'), /compared 2 keys: both sides are equal/);
   });
 
+  test('reads gzip, and names other formats with the next step', async (t) => {
+    const { engine, theirs } = await source(t, ['--appendonly', 'yes']);
+    await theirs.pipeline().set('a', '1').save().exec();
+    const [bytes, file] = [readFileSync(engine.file), join(folder, 'dump.rdb.gz')];
+    const tar = Buffer.concat([Buffer.alloc(257), Buffer.from('ustar')]);
+    writeFileSync(file, gzipSync(bytes));
+    assert.match(await ends(start(t, file), 0), /compared 1 key: both sides are equal/);
+    for (const [content, message] of [
+      [gzipSync(bytes).subarray(0, -9), /gzip is damaged/],
+      [gzipSync(tar), /tar archive; unpack it with "tar xf"/],
+      [Buffer.from('28b52ffd00', 'hex'), /compressed with zstd/],
+      ['*2\r\n$6\r\nSELECT\r\n', /append-only file \(AOF\); start a Redis/],
+    ] as const) {
+      writeFileSync(file, content);
+      assert.match(await ends(start(t, file, '--replace'), 1), message);
+    }
+    const aof = join(engine.file, '..', 'appendonlydir');
+    assert.match(await ends(start(t, aof, '--dry-run'), 1), /folder with append-only files/);
+    assert.match(await ends(start(t, join(aof, 'appendonly.aof.1.base.rdb'), '--merge'), 7), /only the base/);
+  });
+
+  test('lists a key of a file that it cannot read, and takes streams with either form of a size', async (t) => {
+    const { engine, theirs } = await source(t, ['--rdbchecksum', 'no', '--rdbcompression', 'no'], newRedis());
+    await theirs.pipeline().hset('broken', 'field', 'v').xadd('stream', '1', 'f', 'x'.repeat(16_378)).save().exec();
+    writeFileSync(engine.file, readFileSync(engine.file, 'latin1').replace('\x85field', '\xf9field'), 'latin1');
+    assert.match(await ends(start(t, engine.file), 7), /imported 1 key.*db 0 broken: it cannot be read/s);
+    assert.deepEqual(await ours.xrange('stream', '-', '+'), await theirs.xrange('stream', '-', '+'));
+  });
+
+  test('finds the keys that a new node of a cluster has taken from an open slot', async (t) => {
+    const flags = async (): Promise<string[]> => ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`];
+    const [fromFlags, toFlags] = [await flags(), await flags()];
+    const [{ engine, theirs: from }, { engine: other, theirs: to }] = [
+      await source(t, fromFlags),
+      await source(t, toFlags),
+    ];
+    await from.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
+    await to.call('CLUSTER', 'MEET', '127.0.0.1', engine.nodes[0]!.port, fromFlags[3]!);
+    const [fromId, toId] = [await from.cluster('MYID'), await to.cluster('MYID')];
+    await eventually('the cluster works', () => from.mset('{b}1', '1', '{b}2', '2'));
+    await eventually('they know each other', () => to.call('CLUSTER', 'SETSLOT', 3_300, 'IMPORTING', fromId));
+    await eventually('it has moved', () => from.call('MIGRATE', '127.0.0.1', other.nodes[0]!.port, '{b}1', 0, 60_000));
+    await eventually('the owner knows the node', async () => String(await from.cluster('NODES')).includes(toId));
+    assert.match(await ends(start(t, engine.url), 0), /compared 2 keys/);
+    await from.call('CLUSTER', 'SETSLOT', 3_300, 'MIGRATING', toId);
+    assert.match(await ends(start(t, engine.url, '--replace'), 0), /compared 2 keys/);
+  });
+
+  test('deletes nothing for a replica that has never synchronized', async (t) => {
+    const { engine } = await source(t, ['--replicaof', '127.0.0.1', `${await freePort()}`]);
+    await ours.set('a', '1');
+    assert.match(await ends(start(t, engine.url, '--replace'), 4), /no link to its primary/);
+    assert.equal(await ours.get('a'), '1');
+  });
+
+  test('is no replica for min-replicas-to-write or for a Sentinel, and leaves a source that shuts down', async (t) => {
+    const { engine, theirs } = await source(t, ['--min-replicas-to-write', '1', '--shutdown-timeout', '3600']);
+    const importer = start(t, engine.url, '--follow');
+    await importer.says(/count the import for min-replicas-to-write.*all keys are copied/s);
+    await assert.rejects(theirs.set('a', '1'), /NOREPLICAS/);
+    await ends(importer, 0, 'SIGINT');
+
+    await theirs.config('SET', 'min-replicas-to-write', '0');
+    const sentinel = theirs.duplicate();
+    t.after(() => sentinel.disconnect());
+    await sentinel.subscribe('__sentinel__:hello');
+    const second = start(t, engine.url, '--follow');
+    await second.says(/Sentinels would remember the import.*all keys are copied/s);
+    assert.match(await theirs.info('replication'), /connected_slaves:0/);
+    await Promise.all([ends(second, 0, 'SIGINT'), sentinel.unsubscribe()]);
+
+    await start(t, engine.url, '--follow').says(/lists the import as a replica.*all keys are copied/s);
+    await theirs.set('a', '1');
+    engine.nodes[0]!.child.kill('SIGTERM');
+    await eventually('the source has ended', () => engine.nodes[0]!.child.exitCode === 0);
+  });
+
+  test('names the users whose rights no token has', async (t) => {
+    const { engine, theirs } = await source(t);
+    await theirs.acl('SETUSER', 'shop', 'on', '>p', '~shop:*', '&*', '+@all');
+    await theirs.acl('SETUSER', 'careful', 'on', '>p', '~*', '&*', '+@all', '-flushall');
+    await theirs.acl('SETUSER', 'admin', 'on', '>p', '~*', '&*', '+@all');
+    assert.match(await ends(start(t, engine.url, '--dry-run'), 0), /commands: careful, shop\. A token/);
+  });
+
   test('reads a source with TLS, a user and a password', async (t) => {
     const [ca, port] = [new TestCa(folder, 'ca'), await freePort()];
     const [server, client] = [ca.issue('server'), ca.issue('client')];
@@ -322,7 +408,13 @@ describe('an import', { skip: noRedis }, () => {
     await theirs.set('a', '1');
     await theirs.acl('SETUSER', 'mover', 'on', '>p@ss', '~*', '&*', '+@all', '-@admin');
     const tls = ['--source-ca-file', ca.cert, '--source-cert-file', client.cert, '--source-key-file', client.key];
-    assert.match(await ends(start(t, `rediss://127.0.0.1:${port}`), 5), /certificate/);
+    assert.match(await ends(start(t, `rediss://127.0.0.1:${port}`), 5), /certificate with --source-ca-file/);
+    assert.match(await ends(start(t, `redis://127.0.0.1:${port}`), 5), /use rediss:/);
+    assert.match(await ends(start(t, `rediss://127.0.0.1:${port}`, ...tls.slice(0, 2)), 5), /--source-cert-file/);
+    assert.match(
+      await ends(start(t, `rediss://127.0.0.1:${port}`, ...tls, '--source-server-name', 'other'), 5),
+      /with --source-server-name/,
+    );
     assert.match(
       await ends(start(t, `rediss://mover:wrong@127.0.0.1:${port}`, ...tls), 1),
       /WRONGPASS.*DCACHE_SOURCE_PASSWORD/,

@@ -137,7 +137,7 @@ export {
 export { atomicOf } from './marker-checks.js';
 export { crc64 } from './rdb/crc64.js';
 export { type Dumped, type DumpedStream, opened, readDump, visitDump } from './rdb/dump.js';
-export { FileMark, type FileVisitor, type KeyHead, RdbFileReader } from './rdb/file-reader.js';
+export { aofAdvice, FileMark, type FileVisitor, type KeyHead, RdbFileReader } from './rdb/file-reader.js';
 export { packed } from './rdb/packed-lists.js';
 export { PayloadError } from './rdb/payload-reader.js';
 export { doubleBytes, lengthBytes, sealed, stringParts, timeBytes } from './rdb/payload-writer.js';

@@ -22,10 +22,10 @@ export interface Write {
 
 type Batch = { readonly owner: Outgoing; readonly write: Write }[];
 
-const batchCommands = 4_000;
-const batchBytes = 2 * 1_048_576;
+const batchCommands = 1_000;
+const batchBytes = 524_288;
 
-/** Sends the writes of keys in pipelines. One is under way while the next is collected, so a repeated one keeps the order. */
+/** Sends the writes of keys in transactions. One is under way while the next is collected, so a repeated one keeps the order. */
 export class Batches {
   readonly #target: Target;
   readonly #report: Report;
@@ -48,7 +48,7 @@ export class Batches {
     if (this.#open.length >= batchCommands || this.#openBytes >= batchBytes) this.#close();
   }
 
-  /** Waits until the last full pipeline is under way. */
+  /** Waits until the last full transaction is under way. */
   async advance(): Promise<void> {
     for (const batch of this.#full.splice(0)) {
       await this.#sending;
@@ -101,14 +101,11 @@ export class Batches {
 
   /** Runs each write in the database of its key. */
   async #run(batch: Batch): Promise<ServerReply[]> {
-    const commands: RequestArguments[] = [];
-    const places = batch.map(({ owner: { database }, write }, at) => {
-      if (database !== batch[at - 1]?.owner.database) commands.push(['SELECT', String(database)]);
-      return commands.push(write.args) - 1;
-    });
-    const replies = await this.#target.send(commands);
-    for (const [at, reply] of replies.entries()) if (reply instanceof ServerError) checkFatal(commands[at]!, reply);
-    return places.map((place) => replies[place]!);
+    const replies = await this.#target.write(
+      batch.map(({ owner, write }) => ({ database: owner.database, args: write.args })),
+    );
+    for (const reply of replies) if (reply instanceof ServerError) checkFatal(reply);
+    return replies;
   }
 }
 
@@ -122,12 +119,11 @@ function faultOf({ expects, repeated }: Write, reply: ServerReply): string | und
 }
 
 /** Throws for an error that concerns all further keys. */
-function checkFatal([name, database]: RequestArguments, { message }: ServerError): void {
+function checkFatal({ message }: ServerError): void {
   const stop = (code: ClientError['code'], advice: string): never => {
     throw new ClientError(code, `the import is incomplete: ${message}; ${advice}`);
   };
   if (message.startsWith('OOM')) stop('full', '--dry-run tells how much memory it needs');
   if (message.startsWith('MISCONF')) stop('disk-full', 'make room, and repeat it with --replace');
   if (message.startsWith('NOPERM')) stop('forbidden', 'give a token that may write');
-  if (name === 'SELECT') stop('unsupported', `--addr must be a port that has the database ${database}`);
 }

@@ -1,65 +1,112 @@
-import { createHash } from 'node:crypto';
-import { CollectionType, fromLatin1 } from '@dcache/base';
-import { type Dumped, type DumpedStream, PayloadError, readDump, ServerError } from '@dcache/protocol';
-import type { SourceKey } from './source.js';
+import { type KeyHead, PayloadError, ServerError, type ServerReply, visitDump } from '@dcache/protocol';
+import { Digest } from './digest.js';
+import { readLarge } from './large-values.js';
+import { amount, lossText, type Report } from './report.js';
 import type { Target } from './target.js';
+import { librariesIn } from './wire.js';
 
-/** Times that differ by less than this count as equal, and a key or field that expires within it may be missing. */
+/** Times that differ by less than this count as equal, and a key that expires within it may be missing. */
 export const toleranceMs = 2_000;
+/** Fields that expire within this time are not compared, because they could expire between the reads of the two sides. */
+const fieldHorizonMs = 60_000;
+/** A larger collection is read in pages. Smaller values share a request up to this size. */
+const largeBytes = 1_048_576;
+const maxRequestKeys = 1_000;
 
-/** Compares keys of one database with those of the cluster. Returns the difference of each, or undefined. */
-export async function differences(target: Target, keys: readonly SourceKey[]): Promise<(string | undefined)[]> {
-  if (keys.length === 0) return [];
-  const commands = keys.flatMap(({ key }) => ['DUMP', 'PEXPIRETIME'].map((name) => [name, key]));
-  const replies = await target.sendTo(keys[0]!.database, commands);
-  const soonMs = target.nowMs + toleranceMs;
-  return keys.map(({ payload, expiresAtMs }, at) => {
-    const [ours, time] = [replies[2 * at], Math.max(0, Number(replies[2 * at + 1]))];
-    if (ours instanceof ServerError) return `it cannot be compared: ${ours.message}`;
-    if (expiresAtMs !== 0 && expiresAtMs < soonMs && (time !== 0) === (ours !== null)) return undefined;
-    try {
-      const [theirs, mine] = [payload, ours].map((one) => (one instanceof Uint8Array ? digestOf(one, soonMs) : ''));
-      if (theirs !== mine) return ours === null ? 'it is missing in dcache' : 'its value differs';
-    } catch (error) {
-      if (!(error instanceof PayloadError)) throw error;
-      return `it cannot be compared: ${error.message}`;
+/** What the cluster must have. The digest of a missing key is empty. */
+export interface Expected extends KeyHead {
+  readonly digest: Digest;
+}
+
+export function newDigest(target: Target): Digest {
+  return new Digest(target.nowMs + fieldHorizonMs);
+}
+
+/** Compares keys with those of the cluster. Returns the difference of each, or undefined. */
+export async function differences(target: Target, keys: readonly Expected[]): Promise<(string | undefined)[]> {
+  const faults: (string | undefined)[] = [];
+  for (const some of requestsOf(keys)) {
+    const commands = some.flatMap((one) => [
+      [isLarge(one) ? 'EXISTS' : 'DUMP', one.key],
+      ['PEXPIRETIME', one.key],
+    ]);
+    const replies = await target.read(some[0]!.database, commands);
+    for (const [at, one] of some.entries()) {
+      const reply = replies[2 * at]!;
+      const found = reply === 1 ? await readLarge(target, one, one.digest) : digestOf(reply, one.digest);
+      faults.push(differenceOf(one, found, Number(replies[2 * at + 1]), target.nowMs + toleranceMs));
     }
-    return ours === null || Math.abs(time - expiresAtMs) <= toleranceMs ? undefined : 'its expiry time differs';
-  });
+  }
+  return faults;
 }
 
-/** The same for equal values in any encoding. Empty if nothing is left after `soonMs`. */
-function digestOf(payload: Uint8Array, soonMs: number): string {
-  const dumped = readDump(payload);
-  if (!dumped) throw new PayloadError('its checksum is wrong');
-  const lines = linesOf(dumped, soonMs);
-  if (lines.length === 0) return '';
-  if (lines.length === 1) return lines[0]!;
-  const hash = createHash('sha256');
-  for (const text of lines) hash.update(`${text.length} ${text}`, 'latin1');
-  return hash.digest('hex');
+/** Reports the libraries of functions that the cluster lacks, or has with other code. */
+export async function compareLibraries(
+  target: Target,
+  expected: ReadonlyMap<string, Uint8Array>,
+  report: Report,
+): Promise<void> {
+  if (expected.size === 0) return;
+  const found = librariesIn(await target.call(['FUNCTION', 'LIST', 'WITHCODE']));
+  for (const [name, code] of expected)
+    if (Buffer.compare(code, found.get(name) ?? new Uint8Array()) !== 0)
+      report.problems.add(`the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in dcache`);
 }
 
-const named = (bytes: Uint8Array): string => `${bytes.length} ${fromLatin1(bytes)}`;
-
-function linesOf(dumped: Dumped, soonMs: number): string[] {
-  if ('value' in dumped) return [`string ${fromLatin1(dumped.value)}`];
-  if ('stream' in dumped) return streamLines(dumped.stream);
-  const { collection, items } = dumped;
-  const lasting = collection === CollectionType.hash ? items.filter(({ score }) => !score || score > soonMs) : items;
-  const lines = lasting.map(({ member, value, score }) => `${collection} ${score} ${named(member)}${named(value)}`);
-  return collection === CollectionType.list ? lines : lines.sort();
+/** Whether a key stays unless it is deleted. */
+export function isLasting({ expiresAtMs, digest }: Expected): boolean {
+  return expiresAtMs === 0 && digest.isLasting;
 }
 
-/** Without the times of consumers, and without pending entries that were deleted. */
-function streamLines({ about, entries, groups }: DumpedStream): string[] {
-  const ids = new Set(entries.map(({ id }) => id));
-  const ofGroups = groups.flatMap(({ name, lastId, pending }) => [
-    `group ${named(name)} ${lastId}`,
-    ...pending
-      .filter(({ id }) => ids.has(id))
-      .map(({ id, consumer, deliveries }) => `pending ${named(name)} ${id} ${deliveries} ${named(consumer)}`),
-  ]);
-  const ofEntries = entries.map(({ id, fields }) => `${id} ${fields.map(named).join('')}`);
-  return [`stream ${about.lastId}`, ...ofEntries, ...ofGroups.sort()];
+/** Reports keys that the cluster has lost since they were compared. `losses` is the number of earlier losses that were made up for. */
+export async function confirmTarget(target: Target, report: Report, losses: number): Promise<void> {
+  const missing = report.lasting - (await target.size('lasting'));
+  if (missing > 0 && report.isComplete)
+    report.problems.add(
+      `${amount(missing, 'key')} left the cluster during the comparison; no client may use it before the end`,
+    );
+  await target.check();
+  if (target.losses > losses) report.problems.add(`${lossText}; repeat the import with --replace`);
+}
+
+function isLarge({ digest }: Expected): boolean {
+  return digest.type !== undefined && digest.bytes > largeBytes;
+}
+
+function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> {
+  for (let [start, end] = [0, 0]; start < keys.length; start = end) {
+    const isFull = (bytes: number): boolean => bytes > largeBytes || end - start === maxRequestKeys;
+    for (let bytes = 0; keys[end]?.database === keys[start]!.database && !isFull(bytes); end++)
+      bytes += keys[end]!.digest.bytes;
+    yield keys.slice(start, end);
+  }
+}
+
+function digestOf(dump: ServerReply, like: Digest): Digest | Error | ServerError {
+  if (dump instanceof ServerError) return dump;
+  const digest = new Digest(like.horizonMs);
+  try {
+    const isIntact = !(dump instanceof Uint8Array) || visitDump(dump, (part) => digest.add(part));
+    return isIntact ? digest : new Error('its checksum is wrong');
+  } catch (error) {
+    if (error instanceof PayloadError) return error;
+    throw error;
+  }
+}
+
+/** `time` is the reply to `PEXPIRETIME`. */
+function differenceOf(
+  { digest, expiresAtMs }: Expected,
+  found: Digest | Error | ServerError,
+  time: number,
+  soonMs: number,
+): string | undefined {
+  const endsSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
+  const isGone = time === -2 || endsSoon(time);
+  if (isGone && (endsSoon(expiresAtMs) || digest.items === 0)) return undefined;
+  if (time === -2) return 'it is missing in dcache';
+  if (!(found instanceof Digest)) return `it cannot be compared: ${found.message}`;
+  if (found.text !== digest.text) return 'its value differs';
+  const isSame = digest.items === 0 || Math.abs(Math.max(0, time) - expiresAtMs) <= toleranceMs;
+  return isSame ? undefined : 'its expiry time differs';
 }

@@ -33,6 +33,16 @@ export class CopiedKeys {
     return this.#seen < this.#size;
   }
 
+  /** Makes the next `note` of each key report a change. */
+  forgetValues(): void {
+    for (let at = Word.sum; at < this.#words.length; at += slotWords) this.#words[at]!++;
+  }
+
+  /** Whether `note` would report a change. */
+  differs(name: KeyName, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+    return this.#differsAt(this.#find(name), sum, expiresAtMs, toleranceMs);
+  }
+
   beginPass(): void {
     this.#pass++;
     this.#seen = 0;
@@ -46,10 +56,9 @@ export class CopiedKeys {
     if (pass === free) this.#usedSlots++;
     if (pass <= removed) this.#size++;
     if (pass !== this.#pass) this.#seen++;
+    const differs = this.#differsAt(at, sum, expiresAtMs, toleranceMs);
     words[at + Word.pass] = this.#pass;
-    // Only the lowest 32 bits of the time are stored.
-    const shiftMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
-    if (pass > removed && words[at + Word.sum] === (sum | 0) && shiftMs <= toleranceMs) return false;
+    if (!differs) return false;
     words[at + Word.high] = this.#high;
     words[at + Word.low] = this.#low;
     words[at + Word.sum] = sum;
@@ -73,6 +82,13 @@ export class CopiedKeys {
 
   removeUnseen(): void {
     for (let at = 0; at < this.#words.length; at += slotWords) if (this.#isUnseenAt(at)) this.#removeAt(at);
+  }
+
+  #differsAt(at: number, sum: number, expiresAtMs: number, toleranceMs: number): boolean {
+    const words = this.#words;
+    // Only the lowest 32 bits of the time are stored.
+    const shiftMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
+    return words[at + Word.pass]! <= removed || words[at + Word.sum] !== (sum | 0) || shiftMs > toleranceMs;
   }
 
   #isUnseenAt(at: number): boolean {

@@ -2,24 +2,33 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { ServerError } from '@dcache/protocol';
 import { ClientError } from '../errors.js';
 import { Changes, type Feed } from './changes.js';
+import type { Clocks } from './clocks.js';
 import type { Display } from './display.js';
+import { compareSides } from './final-comparison.js';
 import type { Mirror } from './mirror.js';
+import { replicaHarm } from './replica-harm.js';
 import { type Position, ReplicationFeed } from './replication-feed.js';
-import { amount, type Report } from './report.js';
+import { amount, lossText, type Report } from './report.js';
 import type { Source } from './source.js';
+import { linkFault } from './source-replica.js';
+import type { Target } from './target.js';
 import { trackingFeed } from './tracking-feed.js';
-import { LostError } from './wire.js';
+import { LostError, sumOf } from './wire.js';
 
 export interface FollowOptions {
   readonly mirror: Mirror;
+  readonly target: Target;
+  readonly clocks: Clocks;
   readonly report: Report;
   readonly display: Display;
   /** Connects again. It may also try these addresses. */
   readonly reconnect: (known: readonly string[]) => Promise<Source>;
+  /** Otherwise the comparison begins after the first copy. */
+  readonly isFollowing: boolean;
   readonly maySync: boolean;
   /** Whether the cluster has keys of its own. */
   readonly isMerging: boolean;
-  /** Aborts when the user wants the comparison. Before the first copy is complete, it ends the import. */
+  /** Aborts when the user wants the comparison. Before the first copy is complete, and without `isFollowing`, it ends the import. */
   readonly signal: AbortSignal;
 }
 
@@ -27,7 +36,13 @@ export interface FollowOptions {
 const minPauseMs = 50;
 const maxPauseMs = 1_000;
 const reconnectMs = 500;
-const primariesMs = 2_000;
+/** An import that does not follow, or no longer does, gives up after so many attempts to connect. */
+const maxReconnects = 20;
+/** Interval of the checks of both sides. */
+const checkMs = 2_000;
+
+const asReplica =
+  'the source lists the import as a replica without a port. A Sentinel that starts to watch it remembers that until SENTINEL RESET; --no-sync avoids it';
 
 const blindSpots = {
   tracking:
@@ -43,6 +58,13 @@ export class Follower {
   #feeds: Feed[] = [];
   /** Whether every server has a feed. */
   #seesChanges = false;
+  /** Whether the feeds report every kind of change. */
+  #seesAll = false;
+  /** Whether the source is a replica that may lack writes of its primary. */
+  #isStale = false;
+  #clockChanges = 0;
+  /** The number of keys that the source had at the start. */
+  #firstSize = 0;
   /** The cluster has all changes before this time. Undefined until the first copy is complete. */
   #currentAtMs: number | undefined;
   #changedAtMs = 0;
@@ -54,7 +76,9 @@ export class Follower {
 
   /** Rejects with a `ClientError`. */
   async run(first: Source): Promise<void> {
-    const { display, reconnect, signal } = this.#options;
+    const { display, reconnect, isFollowing, signal } = this.#options;
+    let reconnects = 0;
+    this.#firstSize = await sizeOf(first);
     for (let [source, last]: [Source | undefined, Source] = [first, first]; ; source = undefined)
       try {
         if (!source) {
@@ -63,12 +87,12 @@ export class Follower {
           display.tell('connected to the source again');
           last = source;
         }
-        await this.#openFeeds(source);
-        await this.#follow(source);
+        if (isFollowing) await this.#openFeeds(source);
+        await (isFollowing ? this.#follow(source) : this.#pass(source));
         return await this.#finish(source);
       } catch (error) {
         if (!(error instanceof LostError)) throw error;
-        if (signal.aborted)
+        if (this.#ending?.aborted || ((signal.aborted || !isFollowing) && ++reconnects > maxReconnects))
           throw new ClientError(
             'unknown-outcome',
             `${error.message}; the last changes may be missing, and nothing was compared`,
@@ -82,6 +106,11 @@ export class Follower {
       }
   }
 
+  /** The signal, as long as it means to end the import. */
+  get #ending(): AbortSignal | undefined {
+    return this.#currentAtMs === undefined ? this.#options.signal : undefined;
+  }
+
   /** A source that has restarted without its data must not empty the cluster. */
   async #checkSame(source: Source, last: Source): Promise<void> {
     if (source.primaries.join() !== last.primaries.join()) {
@@ -89,10 +118,8 @@ export class Follower {
       this.#positions.clear();
     }
     if (source.info.get('run_id') === last.info.get('run_id')) return;
-    let keys = 0;
-    for (const address of source.primaries)
-      for (const count of (await source.keyCounts(address)).values()) keys += count;
-    const { size } = this.#options.mirror;
+    const keys = await sizeOf(source);
+    const size = this.#currentAtMs === undefined ? this.#firstSize : this.#options.mirror.size;
     if (keys < size / 2)
       throw new ClientError(
         'precondition-failed',
@@ -101,18 +128,23 @@ export class Follower {
   }
 
   async #openFeeds(source: Source): Promise<void> {
-    const { display, maySync, signal } = this.#options;
-    this.#seesChanges = true;
+    const { display, maySync } = this.#options;
+    [this.#seesChanges, this.#seesAll] = [true, true];
     for (const address of source.primaries) {
       display.progress(`asking ${address} for its changes`);
-      const replica = maySync
-        ? await ReplicationFeed.open(source, address, this.#changes, this.#positions.get(address), signal)
-        : undefined;
+      const harm = maySync ? await replicaHarm(source, address) : undefined;
+      if (harm) display.tellOnce(`not connecting as a replica of ${address}, because ${harm}`);
+      const replica =
+        maySync && !harm
+          ? await ReplicationFeed.open(source, address, this.#changes, this.#positions.get(address), this.#ending)
+          : undefined;
       if (replica instanceof ReplicationFeed) {
         this.#positions.set(address, replica.position);
         this.#feeds.push(replica);
+        display.tellOnce(asReplica);
         continue;
       }
+      this.#seesAll = false;
       if (replica) display.tellOnce(`${address} takes no replica: ${shortened(replica)}`);
       const feed = await trackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
@@ -132,13 +164,31 @@ export class Follower {
       if (this.#changes.needsPass || !this.#seesChanges) await this.#pass(source);
       if (this.#currentAtMs === undefined)
         display.tell('all keys are copied. Stop the clients of the source, then press Ctrl-C to compare both sides');
-      if (this.#currentAtMs === undefined || !this.#changes.needsPass) this.#currentAtMs = startMs;
-      this.#showLag();
-      if (startMs - checkedAtMs > primariesMs) {
-        await source.checkPrimaries();
-        checkedAtMs = startMs;
+      if (this.#currentAtMs === undefined || performance.now() - checkedAtMs > checkMs) {
+        this.#currentAtMs ??= startMs;
+        await this.#check(source);
+        checkedAtMs = performance.now();
       }
+      if (!this.#changes.needsPass && !this.#isStale) this.#currentAtMs = startMs;
+      this.#showLag();
       await delay(Math.max(minPauseMs, Math.min(maxPauseMs, performance.now() - startMs)));
+    }
+  }
+
+  async #check(source: Source): Promise<void> {
+    const { mirror, clocks, display } = this.#options;
+    if (await mirror.checkTarget()) {
+      display.tell(`${lossText}; copying all keys again`);
+      this.#changes.needsPass = true;
+    }
+    await source.check();
+    if (clocks.changes !== this.#clockChanges) this.#changes.needsPass = true;
+    this.#clockChanges = clocks.changes;
+    this.#isStale = false;
+    for (const address of source.primaries) {
+      const fault = linkFault(address, await source.infoOf(address, 'replication'));
+      if (fault) display.tell(fault);
+      this.#isStale ||= fault !== undefined;
     }
   }
 
@@ -146,6 +196,7 @@ export class Follower {
     const { mirror, display, signal } = this.#options;
     let copiedAtMs = performance.now();
     this.#changes.needsPass = false;
+    this.#clockChanges = this.#options.clocks.changes;
     const between = async (read: number, total: number): Promise<void> => {
       if (this.#currentAtMs !== undefined) this.#showLag();
       else {
@@ -168,22 +219,23 @@ export class Follower {
     await this.#changes.take((address, keys) => mirror.refresh(source, address, keys));
     if (!this.#changes.needsLibraries) return;
     this.#changes.needsLibraries = false;
-    await mirror.copyLibraries(source);
+    await mirror.copyLibraries(source).catch((error: unknown) => {
+      this.#changes.needsLibraries = true;
+      throw error;
+    });
   }
 
   async #finish(source: Source): Promise<void> {
-    const { mirror, report, display, isMerging } = this.#options;
-    display.tell('copying the last changes, and comparing both sides');
-    await source.checkPrimaries();
-    await this.#copyChanges(source);
-    const between = (read: number, total: number): void =>
-      display.progress(`compared ${amount(read, 'key')}`, read / total);
-    await mirror.pass(source, { between, isComparing: true });
-    if (!isMerging) await mirror.reportOwnKeys();
-    const { writes } = mirror;
-    await this.#copyChanges(source);
-    if (mirror.writes > writes)
-      report.problems.add('keys changed in the source during the comparison, so clients still write to it');
+    const { display, isFollowing } = this.#options;
+    if (isFollowing) display.tell('copying the last changes, and comparing both sides');
+    const copyChanges = async (): Promise<boolean> => {
+      await this.#copyChanges(source);
+      const hasSeenAll = this.#seesAll && !this.#changes.needsPass;
+      // The caller makes the pass.
+      this.#changes.needsPass = false;
+      return hasSeenAll;
+    };
+    await compareSides({ ...this.#options, source, copyChanges, signal: this.#ending });
   }
 
   #showLag(): void {
@@ -198,6 +250,12 @@ export class Follower {
       quietMs: Math.round(nowMs - this.#changedAtMs),
     });
   }
+}
+
+async function sizeOf(source: Source): Promise<number> {
+  let keys = 0;
+  for (const address of source.primaries) keys += sumOf((await source.keyCounts(address)).values());
+  return keys;
 }
 
 function shortened({ message }: ServerError): string {

@@ -19,14 +19,15 @@ import {
   sealed,
   type ValuePart,
   valueSizeFault,
-  visitDump,
 } from '@dcache/protocol';
 import { Batches, type Outgoing, type Write } from './batches.js';
 import type { CopiedKeys } from './copied-keys.js';
 import { MemoryEstimate } from './memory-estimate.js';
 import type { KeyName, Report } from './report.js';
+import { type SourceKey, visitShifted } from './source-key.js';
 import type { Target } from './target.js';
 import { deletedPending, entryWrite, itemWrites, streamEndWrites } from './value-writes.js';
+import { textOf } from './wire.js';
 
 /** A collection is written in pieces of about this size. Each item counts `itemBytes` more than its content. */
 const pieceBytes = 262_144;
@@ -57,8 +58,10 @@ export class KeyWriter implements FileVisitor {
   readonly #target: Target | undefined;
   readonly #batches: Batches | undefined;
   readonly #limits: Limits;
-  /** The code of the libraries of functions that were not sent yet, by their names. */
-  readonly #libraries = new Map<string, Uint8Array>();
+  /** The code of the libraries of functions that were not sent yet. */
+  readonly #libraries: Uint8Array[] = [];
+  /** The libraries that the cluster has taken. */
+  readonly loaded: Map<string, Uint8Array> = new Map();
   #current!: Current;
   /** The keys so far, if several files may have the same one. */
   earlier: CopiedKeys | undefined;
@@ -102,7 +105,7 @@ export class KeyWriter implements FileVisitor {
     else if ('items' in part) this.#addItems(part.collection, part.items);
     else if ('entries' in part) this.#addEntries(part.entries, part.raw);
     else if ('end' in part) this.#endStream(part.end, part.type, part.raw);
-    else this.#drop(`it is ${part.foreign}`);
+    else this.#drop('fault' in part ? `it cannot be read: ${part.fault}` : `it is ${part.foreign}`);
   }
 
   end(): void {
@@ -120,10 +123,10 @@ export class KeyWriter implements FileVisitor {
   }
 
   /** Writes what `DUMP` has returned. Returns false if the key has expired or cannot be imported. */
-  restore(head: KeyHead, payload: Uint8Array): boolean {
+  restore(head: SourceKey, payload: Uint8Array): boolean {
     this.begin(head);
     try {
-      if (!visitDump(payload, (part) => this.add(part))) this.#drop('its checksum is wrong');
+      if (!visitShifted(payload, head.shiftMs, (part) => this.add(part))) this.#drop('its checksum is wrong');
     } catch (error) {
       if (!(error instanceof PayloadError)) throw error;
       this.#drop(error.message);
@@ -142,7 +145,8 @@ export class KeyWriter implements FileVisitor {
   }
 
   library(code: Uint8Array): void {
-    this.#libraries.set(/^#!.*?\bname=(\S+)/.exec(fromLatin1(code))?.[1] ?? '', code);
+    if (this.#libraries.some((other) => Buffer.compare(code, other) === 0)) return;
+    this.#libraries.push(code);
     this.#report.neededBytes += code.length;
   }
 
@@ -162,15 +166,24 @@ export class KeyWriter implements FileVisitor {
 
   /** Loads the libraries of functions that have arrived since the last call. */
   async loadLibraries(): Promise<void> {
-    for (const [name, code] of this.#libraries) {
-      const [reply] = this.#batches ? await this.#target!.send([['FUNCTION', 'LOAD', 'REPLACE', code]]) : [];
-      if (reply instanceof ServerError) this.#report.problems.add(`the library ${name} is left out: ${reply.message}`);
-      else this.#report.libraries++;
+    const report = this.#report;
+    for (const code of this.#libraries.splice(0)) {
+      const title = /^.{0,100}/.exec(fromLatin1(code))![0];
+      const args = ['FUNCTION', 'LOAD', 'REPLACE', code];
+      // The cluster tells the name, so no second parser of the first line can disagree.
+      const [reply] = this.#batches ? await this.#target!.write([{ database: 0, args }]) : [title];
+      const name = textOf(reply);
+      if (reply instanceof ServerError)
+        report.problems.add(`the library ${JSON.stringify(title)} is left out: ${reply.message}`);
+      else if (this.loaded.has(name))
+        report.problems.add(`several files have the library ${name}, and only the last one stays`);
+      if (!(reply instanceof ServerError)) this.loaded.set(name, code);
     }
-    this.#libraries.clear();
+    report.libraries = this.loaded.size;
   }
 
   #nameFault({ database, key }: KeyName): string | undefined {
+    if (this.#target?.isFence({ database, key })) return 'the import uses this name itself';
     if (database >= databaseCount) return `there are only the databases 0 to ${databaseCount - 1}`;
     try {
       if (key.length === 0) checkKey(key, this.#limits);

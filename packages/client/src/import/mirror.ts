@@ -1,11 +1,12 @@
-import { databaseCount, ServerError } from '@dcache/protocol';
-import { differences, toleranceMs } from './compare.js';
+import { PayloadError, ServerError } from '@dcache/protocol';
+import { compareLibraries, differences, type Expected, isLasting, newDigest, toleranceMs } from './compare.js';
 import { CopiedKeys } from './copied-keys.js';
 import type { KeyWriter } from './key-writer.js';
-import type { Report } from './report.js';
-import type { Source, SourceKey } from './source.js';
+import { amount, type Report } from './report.js';
+import type { Source } from './source.js';
+import { type SourceKey, visitShifted } from './source-key.js';
 import type { Target } from './target.js';
-import { keyCounts, pagesOf } from './wire.js';
+import { keyCounts, pagesOf, sumOf } from './wire.js';
 
 export interface MirrorOptions {
   readonly writer: KeyWriter;
@@ -31,6 +32,10 @@ export class Mirror {
   /** The databases that have had keys. */
   readonly #databases = new Set<number>();
   #libraries = new Map<string, Uint8Array>();
+  /** The losses of the cluster that were made up for. */
+  #losses = 0;
+  /** The count of `countChanges`, while it runs. */
+  #changes: number | undefined;
   /** The number of values that were written, and of keys that were deleted. */
   writes = 0;
   deletions = 0;
@@ -44,6 +49,34 @@ export class Mirror {
     return this.#copied.size;
   }
 
+  get hasAllDatabases(): boolean {
+    return this.#options.database === undefined;
+  }
+
+  /** Returns whether the cluster has lost keys since the last call. The next pass then writes all of them again. */
+  async checkTarget(): Promise<boolean> {
+    const { target, writer } = this.#options;
+    await writer.flush();
+    await target!.check();
+    if (target!.losses === this.#losses) return false;
+    this.#losses = target!.losses;
+    this.#copied.forgetValues();
+    this.#libraries = new Map();
+    writer.loaded.clear();
+    return true;
+  }
+
+  /** Runs `copy`, and counts the keys and libraries that have changed in the source. A new checksum alone is no change, nor is an expiry. */
+  async countChanges(copy: () => Promise<void>): Promise<number> {
+    this.#changes = 0;
+    try {
+      await copy();
+      return this.#changes;
+    } finally {
+      this.#changes = undefined;
+    }
+  }
+
   /** Reads all keys, and deletes those that are gone. */
   async pass(source: Source, { between, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
@@ -55,17 +88,23 @@ export class Mirror {
         total += count;
       }
     this.#copied.beginPass();
-    if (isComparing) report.compared = 0;
+    if (isComparing) {
+      [report.compared, report.lasting] = [0, 0];
+      report.different.clear();
+    }
+    const lasting = isComparing ? await this.#countLasting(source) : 0;
     for (const { address, database } of parts)
       for await (const page of source.pages(address, database))
         for await (const keys of source.read(address, database, page)) {
           const fresh = isComparing ? keys.filter((one) => !this.#copied.has(one) || this.#copied.isUnseen(one)) : [];
-          await this.#copy(keys, source.hasExactTimes ? 0 : toleranceMs / 2);
+          await this.#copy(keys, source.hasExactTimes(address) ? 0 : toleranceMs / 2);
           if (isComparing) await this.#compare(source, address, fresh);
           read += keys.length;
           await between(read, total);
         }
     await writer.flush();
+    if (read < lasting && read < (await this.#countLasting(source)))
+      report.problems.add(`SCAN has returned ${amount(read, 'key')}, but the source counts ${lasting} without a TTL`);
     if (this.#copied.hasUnseen) await this.#deleteGone(source);
     await this.copyLibraries(source);
   }
@@ -90,19 +129,29 @@ export class Mirror {
       const code = now.get(name);
       if (code && Buffer.compare(code, before) === 0) continue;
       this.#libraries.delete(name);
-      const [reply] = await target!.send([['FUNCTION', 'DELETE', name]]);
-      if (!(reply instanceof ServerError)) report.libraries--;
+      writer.loaded.delete(name);
+      await target!.write([{ database: 0, args: ['FUNCTION', 'DELETE', name] }]);
+      if (this.#changes !== undefined) this.#changes++;
     }
-    for (const [name, code] of now) if (!this.#libraries.has(name)) writer.library(code);
+    for (const [name, code] of now) {
+      if (this.#libraries.has(name)) continue;
+      writer.library(code);
+      if (this.#changes !== undefined) this.#changes++;
+    }
     this.#libraries = now;
     await writer.loadLibraries();
+  }
+
+  compareLibraries(): Promise<void> {
+    const { target, writer, report } = this.#options;
+    return compareLibraries(target!, writer.loaded, report);
   }
 
   /** Reports the keys that only the cluster has. */
   async reportOwnKeys(): Promise<void> {
     for await (const { database, page } of this.#targetPages())
       for (const key of page)
-        if (!this.#copied.has({ database, key }))
+        if (!this.#copied.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
           this.#options.report.different.add({ database, key }, 'only dcache has it');
   }
 
@@ -119,8 +168,27 @@ export class Mirror {
     return counts;
   }
 
+  /** The number of keys without a TTL that the source counts in the databases that are copied. */
+  async #countLasting(source: Source): Promise<number> {
+    const counts: number[] = [];
+    for (const address of source.primaries) {
+      const info = await source.infoOf(address, 'keyspace');
+      for (const [database, count] of keyCounts(info))
+        if (this.#databases.has(database)) counts.push(count - keyCounts(info, 'expires').get(database)!);
+    }
+    return sumOf(counts);
+  }
+
   async #copy(keys: readonly SourceKey[], expiryToleranceMs: number): Promise<void> {
     const { writer, report } = this.#options;
+    if (this.#changes !== undefined) {
+      const changed = keys.filter((one) =>
+        one.payload
+          ? this.#copied.differs(one, checksumOf(one), one.expiresAtMs, expiryToleranceMs)
+          : this.#copied.has(one),
+      );
+      this.#changes += (await this.#compared(changed)).filter(([, fault]) => fault).length;
+    }
     for (const one of keys) {
       const { payload, database, key } = one;
       if (payload instanceof ServerError) report.skipped.add(one, payload.message);
@@ -131,9 +199,7 @@ export class Mirror {
         this.deletions++;
       } else {
         const wasCopied = this.#copied.has(one);
-        // A payload ends with its checksum.
-        const sum = payload.subarray(-4).reduce((word, byte) => (word << 8) | byte, 0);
-        if (!this.#copied.note(one, sum, one.expiresAtMs, expiryToleranceMs)) continue;
+        if (!this.#copied.note(one, checksumOf(one), one.expiresAtMs, expiryToleranceMs)) continue;
         report.skipped.delete(one);
         if (!writer.restore(one, payload) && wasCopied) writer.delete({ database, key });
         this.writes++;
@@ -143,21 +209,28 @@ export class Mirror {
   }
 
   async #compare(source: Source, address: string, keys: readonly SourceKey[]): Promise<void> {
-    const { writer, report, target } = this.#options;
-    const differing = async (some: readonly SourceKey[]): Promise<(readonly [SourceKey, string])[]> => {
-      await writer.flush();
-      const present = some.filter((one) => one.payload instanceof Uint8Array && !report.skipped.has(one));
-      const comparable = present.filter(({ database }) => database < databaseCount);
-      const faults = await differences(target!, comparable);
-      return comparable.flatMap((one, at) => (faults[at] ? [[one, faults[at]] as const] : []));
-    };
-    const doubtful = (await differing(keys)).map(([{ key }]) => key);
+    const { report } = this.#options;
+    const results = await this.#compared(keys.filter(({ payload }) => payload));
+    const doubtful = results.filter(([, fault]) => fault).map(([{ key }]) => key);
+    report.lasting += results.filter(([one, fault]) => !fault && isLasting(one)).length;
     report.compared! += keys.filter((one) => one.payload && !report.skipped.has(one)).length;
     // A key can have changed between the reads of the two sides.
     for await (const again of source.read(address, keys[0]?.database ?? 0, doubtful)) {
       await this.#copy(again, toleranceMs / 2);
-      for (const [one, fault] of await differing(again)) report.different.add(one, fault);
+      for (const [one, fault] of await this.#compared(again))
+        if (fault) report.different.add(one, fault);
+        else if (isLasting(one)) report.lasting++;
     }
+  }
+
+  /** Each key with its difference, if it has one. It leaves out those that the report has as not whole. */
+  async #compared(keys: readonly SourceKey[]): Promise<(readonly [Expected, string | undefined])[]> {
+    const { writer, report, target } = this.#options;
+    if (keys.length === 0) return [];
+    await writer.flush();
+    const expected = keys.filter((one) => report.isWhole(one)).map((one) => expectedOf(one, target!));
+    const faults = await differences(target!, expected);
+    return expected.map((one, at) => [one, faults[at]]);
   }
 
   /** The names of keys that a pass has not seen are known only to the cluster. */
@@ -175,4 +248,22 @@ export class Mirror {
     for (const database of keyCounts(await target.info()).keys())
       for await (const page of pagesOf((args) => target.call(args, database))) yield { database, page };
   }
+}
+
+/** A payload ends with its checksum. */
+function checksumOf({ payload, shiftMs }: SourceKey): number {
+  return payload instanceof Uint8Array
+    ? payload.subarray(-4).reduce((word, byte) => (word << 8) | byte, 0) ^ shiftMs
+    : 0;
+}
+
+function expectedOf({ database, key, expiresAtMs, payload, shiftMs }: SourceKey, target: Target): Expected {
+  const digest = newDigest(target);
+  try {
+    if (payload instanceof Uint8Array) visitShifted(payload, shiftMs, (part) => digest.add(part));
+  } catch (error) {
+    // The writer reports it.
+    if (!(error instanceof PayloadError)) throw error;
+  }
+  return { database, key, expiresAtMs, digest };
 }

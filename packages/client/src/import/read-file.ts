@@ -1,38 +1,81 @@
-import { addAbortSignal } from 'node:stream';
-import { PayloadError, RdbFileReader } from '@dcache/protocol';
+import { readdir } from 'node:fs/promises';
+import { addAbortSignal, pipeline } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { type FileVisitor, PayloadError, RdbFileReader } from '@dcache/protocol';
 import { FileError, isOfDisk } from '../cli/file-error.js';
 import { openFor, refuseTerminal } from '../cli/files.js';
 import { ClientError } from '../errors.js';
 import { formatBytes } from '../format.js';
 import type { Display } from './display.js';
-import type { KeyWriter } from './key-writer.js';
+import { folderAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
 
-/** Gives the content of an RDB file to `writer`. `-` is standard input. `verb` begins the line of the progress. */
+export interface FileConsumer extends FileVisitor {
+  /** Waits until there is room for more. */
+  advance(): Promise<void>;
+}
+
+const chunkBytes = 131_072;
+
+/** Gives the content of an RDB file, which may be compressed, to `consumer`. `-` is standard input. `verb` begins the line of the progress. */
 export async function readFile(
   file: string,
-  writer: KeyWriter,
+  consumer: FileConsumer,
   { display, verb, signal }: { readonly display: Display; readonly verb: string; readonly signal: AbortSignal },
 ): Promise<void> {
+  const names = file === '-' ? undefined : await readdir(file).catch(() => undefined);
+  if (names) throw new ClientError('bad-argument', `${file} cannot be imported: ${folderAdvice(names)}`);
   const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
   const name = handle ? file : 'standard input';
-  const chunks = addAbortSignal(signal, handle ? handle.createReadStream({ highWaterMark: 131_072 }) : process.stdin);
-  chunks.on('error', () => {});
-  const reader = new RdbFileReader(writer);
+  const stream = handle ? handle.createReadStream({ highWaterMark: chunkBytes }) : process.stdin;
+  addAbortSignal(signal, stream).on('error', () => {});
+  const reader = new RdbFileReader(consumer);
   try {
     refuseTerminal(handle?.fd ?? process.stdin.fd, name, 'read');
     const size = (await handle?.stat())?.size;
-    for await (const chunk of chunks) {
-      reader.push(chunk as Buffer);
-      await writer.advance();
-      display.progress(`${verb} ${formatBytes(reader.position)} of ${name}`, size ? reader.position / size : undefined);
+    for await (const chunk of contentOf(stream)) {
+      reader.push(chunk);
+      await consumer.advance();
+      display.progress(
+        `${verb} ${formatBytes(stream.bytesRead)} of ${name}`,
+        size ? stream.bytesRead / size : undefined,
+      );
     }
     reader.finish();
   } catch (error) {
-    if (isOfDisk(error)) throw new FileError(file, 'read', error);
-    if (!(error instanceof PayloadError)) throw error;
+    const isOfGzip = String((error as NodeJS.ErrnoException).code).startsWith('Z_');
+    if (!isOfGzip && isOfDisk(error)) throw new FileError(file, 'read', error);
+    if (!isOfGzip && !(error instanceof PayloadError)) throw error;
     const place = reader.position > 9 ? ` at byte ${reader.position}` : '';
-    throw new ClientError('bad-argument', `${name} cannot be imported${place}: ${error.message}`, { cause: error });
+    const reason = `${isOfGzip ? 'its compression with gzip is damaged: ' : ''}${(error as Error).message}`;
+    throw new ClientError('bad-argument', `${name} cannot be imported${place}: ${reason}`, { cause: error });
   } finally {
-    chunks.destroy();
+    stream.destroy();
   }
+}
+
+/** The bytes of the RDB file. Throws a `PayloadError` for another known format. */
+async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let [head, chunks] = await withHead(stream);
+  if (isGzip(head))
+    [head, chunks] = await withHead(pipeline(chunks, createGunzip({ chunkSize: chunkBytes }), () => {}));
+  const advice = otherFormat(head);
+  if (advice) throw new PayloadError(advice);
+  yield* chunks;
+}
+
+/** The first bytes, and all bytes including these. */
+async function withHead(stream: AsyncIterable<Buffer>): Promise<[head: Buffer, all: AsyncIterable<Buffer>]> {
+  const rest = stream[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  // A short RDB file in a pipe that stays open is not held back.
+  while (head.length < headBytes && !/^(REDIS|VALKEY)\d{3}/.test(head.toString('latin1'))) {
+    const { done, value } = await rest.next();
+    if (done) break;
+    head = Buffer.concat([head, value]);
+  }
+  async function* all(): AsyncGenerator<Buffer> {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  }
+  return [head, all()];
 }

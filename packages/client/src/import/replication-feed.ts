@@ -1,8 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { maxLimits, ReplyReader, ServerError } from '@dcache/protocol';
 import type { Changes, Feed } from './changes.js';
+import { needsGoodReplicas } from './replica-harm.js';
 import type { Source } from './source.js';
-import { infoOf, listOf, textOf, type Wire } from './wire.js';
+import { type Info, infoOf, LostError, listOf, textOf, type Wire } from './wire.js';
 
 /** A place in the stream of commands that a server sends to its replicas. */
 export interface Position {
@@ -13,12 +14,12 @@ export interface Position {
 /** The places of a command's keys. A negative `last` counts from the end. */
 type KeyPlaces = readonly [first: number, last: number, step: number];
 
-const acknowledgeMs = 1_000;
+const acknowledgeMs = 250;
 /** A server sends something to a replica every ten seconds by default. */
 const maxSilenceMs = 90_000;
 const pollMs = 5;
 const markBytes = 40;
-const withoutKeys = new Set(['select', 'ping', 'multi', 'exec', 'replconf', 'publish', 'spublish', 'script']);
+const withoutKeys = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
 const withAllKeys = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**
@@ -27,7 +28,7 @@ const withAllKeys = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslo
  */
 export class ReplicationFeed implements Feed {
   readonly #wire: Wire;
-  readonly #control: Wire;
+  readonly #source: Source;
   readonly #changes: Changes;
   readonly #places: ReadonlyMap<string, KeyPlaces>;
   readonly #reader = new ReplyReader();
@@ -39,6 +40,8 @@ export class ReplicationFeed implements Feed {
   /** The end of the file: its remaining length, or the bytes that follow it. */
   #fileEnd: number | Buffer = 0;
   #refusal: ServerError | undefined;
+  /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
+  #isAsked = false;
   #heardAtMs = performance.now();
 
   /** Continues from `from` if the server can. Returns the server's refusal if it takes no replica. */
@@ -47,11 +50,11 @@ export class ReplicationFeed implements Feed {
     address: string,
     changes: Changes,
     from: Position | undefined,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
   ): Promise<ReplicationFeed | ServerError> {
-    const control = await source.wire(address);
-    const places = await placesOf(control);
-    const info = infoOf(await control.call('INFO', 'replication'));
+    const places = await placesOf(source, address);
+    const info = await source.infoOf(address);
+    if (isShuttingDown(info)) throw new LostError(`${address} is shutting down`);
     const position = from ?? {
       id: info.get('master_replid') ?? '?',
       offset: Number(info.get('master_repl_offset')) || 0,
@@ -59,13 +62,13 @@ export class ReplicationFeed implements Feed {
     if (!from) changes.needsPass = true;
     const wire = await source.connect(address);
     const [reply] = await wire.send([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
-    const feed = new ReplicationFeed(wire, control, changes, places, position);
+    const feed = new ReplicationFeed(wire, source, changes, places, position);
     try {
       // Without REPLCONF, the server would disconnect a replica as silent.
       if (reply instanceof ServerError) feed.#refusal = reply;
       else wire.tell('PSYNC', position.id, String(position.offset + 1));
-      await feed.#until(() => feed.#state === 'commands' || feed.#refusal !== undefined || signal.aborted);
-      signal.throwIfAborted();
+      await feed.#until(() => feed.#state === 'commands' || feed.#refusal !== undefined || signal?.aborted === true);
+      signal?.throwIfAborted();
       if (!feed.#refusal) return feed;
     } catch (error) {
       feed.close();
@@ -77,13 +80,13 @@ export class ReplicationFeed implements Feed {
 
   private constructor(
     wire: Wire,
-    control: Wire,
+    source: Source,
     changes: Changes,
     places: ReadonlyMap<string, KeyPlaces>,
     position: Position,
   ) {
     this.#wire = wire;
-    this.#control = control;
+    this.#source = source;
     this.#changes = changes;
     this.#places = places;
     this.position = position;
@@ -91,7 +94,9 @@ export class ReplicationFeed implements Feed {
   }
 
   async catchUp(): Promise<void> {
-    const offset = Number(infoOf(await this.#control.call('INFO', 'replication')).get('master_repl_offset'));
+    const info = await this.#source.infoOf(this.#wire.address, 'replication');
+    if (needsGoodReplicas(info)) this.#wire.close('it has min-replicas-to-write now');
+    const offset = Number(info.get('master_repl_offset'));
     await this.#until(() => !(this.position.offset < offset));
   }
 
@@ -106,9 +111,19 @@ export class ReplicationFeed implements Feed {
   }
 
   #acknowledge(): void {
+    // The next request reports a server that cannot be asked.
+    if (this.#isAsked) this.#leaveAtShutdown().catch(() => {});
+    this.#isAsked = false;
     if (performance.now() - this.#heardAtMs > maxSilenceMs) this.#wire.close('it sends nothing to its replica');
     // With the offset 0, WAIT never counts this connection as a copy of a write.
     else if (this.#state === 'commands') this.#wire.tell('REPLCONF', 'ACK', '0');
+  }
+
+  /** A server that shuts down waits for replicas that are behind. The import always seems to be, so it leaves. */
+  async #leaveAtShutdown(): Promise<void> {
+    const wire = await this.#source.connect(this.#wire.address);
+    const info = infoOf(await wire.call('INFO', 'server').finally(() => wire.close()));
+    if (isShuttingDown(info)) this.#wire.close('it is shutting down');
   }
 
   #take(chunk: Buffer): void {
@@ -161,7 +176,8 @@ export class ReplicationFeed implements Feed {
     const sizeOf = (count: number): number => String(count).length + 3;
     this.position.offset += args.reduce((sum, { length }) => sum + sizeOf(length) + length + 2, sizeOf(args.length));
     const name = textOf(args[0]).toLowerCase();
-    if (name === 'function') this.#changes.needsLibraries = true;
+    if (name === 'replconf') this.#isAsked = true;
+    else if (name === 'function') this.#changes.needsLibraries = true;
     else if (withAllKeys.has(name)) this.#changes.needsPass = true;
     else if (!withoutKeys.has(name)) {
       // If the places are unknown, every argument may be a key.
@@ -172,10 +188,14 @@ export class ReplicationFeed implements Feed {
   }
 }
 
+function isShuttingDown(info: Info): boolean {
+  return info.has('shutdown_in_milliseconds');
+}
+
 /** The commands whose keys have fixed places. */
-async function placesOf(wire: Wire): Promise<ReadonlyMap<string, KeyPlaces>> {
+async function placesOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPlaces>> {
   const places = new Map<string, KeyPlaces>([['xgroup', [2, 2, 1]]]);
-  for (const row of listOf((await wire.send([['COMMAND']]))[0])) {
+  for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {
     const [name, , flags, first, last, step] = listOf(row);
     if (Number(first) > 0 && Number(step) > 0 && !listOf(flags).includes('movablekeys'))
       places.set(textOf(name).toLowerCase(), [Number(first), Number(last), Number(step)]);

@@ -1,4 +1,5 @@
 import { fromLatin1 } from '@dcache/base';
+import { databaseCount } from '@dcache/protocol';
 import { formatBytes, formatKey } from '../format.js';
 
 export interface KeyName {
@@ -31,6 +32,11 @@ export class KeyList {
     return this.#rows.size > 0 && this.#rows.has(idOf(name));
   }
 
+  clear(): void {
+    this.#rows.clear();
+    this.#unlisted = 0;
+  }
+
   delete(name: KeyName): void {
     if (this.#rows.size > 0) this.#rows.delete(idOf(name));
   }
@@ -54,6 +60,9 @@ export function amount(count: number, noun: string, plural = `${noun}s`): string
   return `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
 }
 
+export const lossText =
+  'the cluster has lost keys meanwhile: it has restarted without its data, or they were flushed or evicted';
+
 /** The result of an import. */
 export class Report {
   readonly isDryRun: boolean;
@@ -64,6 +73,8 @@ export class Report {
   neededBytes = 0;
   /** The number of keys that were compared. Undefined without a comparison. */
   compared: number | undefined;
+  /** The number of those that never expire. */
+  lasting = 0;
   readonly skipped: KeyList = new KeyList();
   /** Keys that were imported, although something of them is missing. */
   readonly partial: KeyList = new KeyList();
@@ -81,6 +92,11 @@ export class Report {
     return this.skipped.size + this.partial.size + this.different.size + this.problems.size === 0;
   }
 
+  /** Whether a key is not listed as left out or as imported in part. */
+  isWhole(name: KeyName): boolean {
+    return name.database < databaseCount && !this.skipped.has(name) && !this.partial.has(name);
+  }
+
   toJSON(): object {
     const { isDryRun, isComplete, keys, expired, libraries, compared, skipped, partial, different } = this;
     return {
@@ -93,7 +109,11 @@ export class Report {
     const { isDryRun, compared, different, neededBytes } = this;
     const content = `${amount(this.keys, 'key')} and ${amount(this.libraries, 'library', 'libraries')} of functions`;
     const expired = this.expired > 0 ? `; ${amount(this.expired, 'key')} had expired` : '';
-    const outcome = different.size === 0 ? 'both sides are equal' : 'the sides differ';
+    const outcome = this.isComplete
+      ? 'both sides are equal'
+      : different.size > 0
+        ? 'the sides differ'
+        : 'the import is incomplete';
     return [
       `${isDryRun ? 'would import' : 'imported'} ${content}${expired}`,
       ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),

@@ -1,21 +1,23 @@
-import { stat } from 'node:fs/promises';
 import { json, write } from '../cli/output.js';
 import type { ImportAction } from '../command-import.js';
 import { ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { formatBytes } from '../format.js';
 import type { TlsOptions } from '../tls.js';
-import { CopiedKeys } from './copied-keys.js';
+import { Clocks } from './clocks.js';
 import { Display } from './display.js';
 import { Follower } from './follow.js';
+import { importFiles } from './from-files.js';
 import { KeyWriter } from './key-writer.js';
 import { Mirror } from './mirror.js';
-import { readFile } from './read-file.js';
 import { amount, Report } from './report.js';
 import { Source } from './source.js';
+import { hasNeverSynchronized, linkFault } from './source-replica.js';
 import type { SourceUrl } from './source-url.js';
+import { narrowUsers } from './source-users.js';
 import { Target } from './target.js';
-import { type Info, keyCounts } from './wire.js';
+import { sourceTlsFlags, targetTlsFlags } from './tls-advice.js';
+import type { Info } from './wire.js';
 
 export interface ImportSettings {
   readonly addresses: readonly string[];
@@ -39,7 +41,12 @@ export async function runImport(action: ImportAction, settings: ImportSettings):
   try {
     using display = new Display(process.stderr, isJson);
     using target = await openTarget(action, settings, report, display);
-    await new Import(action, settings, report, display, target).run();
+    await new Import(action, settings, report, display, target).run().catch(async (error: unknown) => {
+      // The first error matters. The next import removes a fence that stays.
+      await target?.release(false).catch(() => {});
+      throw error;
+    });
+    await target?.release(true);
   } catch (error) {
     if (!signal.aborted || (error !== signal.reason && (error as Error).name !== 'AbortError')) throw error;
     throw new ClientError('aborted', action.isDryRun ? 'nothing was written' : 'the import is incomplete');
@@ -65,7 +72,13 @@ async function openTarget(
   display: Display,
 ): Promise<Target | undefined> {
   const credentials = token === undefined ? [] : [token];
-  const access = { tls, timeoutMs, credentials, passwordAdvice: 'give a valid token with --token or --token-file' };
+  const access = {
+    tls,
+    tlsFlags: targetTlsFlags,
+    timeoutMs,
+    credentials,
+    passwordAdvice: 'give a valid token with --token or --token-file',
+  };
   try {
     return await Target.open(addresses, access, (text) => display.tell(text));
   } catch (error) {
@@ -97,33 +110,26 @@ class Import {
   async run(): Promise<void> {
     const { url, files, isDryRun, existing } = this.#action;
     const before = await this.#target?.info();
-    const keys = before ? [...keyCounts(before).values()].reduce((sum, count) => sum + count, 0) : 0;
+    const keys = (await this.#target?.size()) ?? 0;
     if (keys > 0 && existing === 'refuse') {
       const message = `the cluster has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
       if (!isDryRun) throw new ClientError('precondition-failed', message);
       this.#report.notes.add(message);
     }
     if (url) await this.#fromServer(url);
-    else await this.#fromFiles(files);
+    else {
+      const [writer, report, display, { signal }] = [this.#writer, this.#report, this.#display, this.#settings];
+      await importFiles({
+        files,
+        writer,
+        report,
+        display,
+        target: isDryRun ? undefined : this.#target,
+        existing,
+        signal,
+      });
+    }
     if (before) await this.#checkMemory(before);
-  }
-
-  async #fromFiles(files: readonly string[]): Promise<void> {
-    const [display, writer, { signal }] = [this.#display, this.#writer, this.#settings];
-    // A damaged file changes nothing. A pipe can be read only once.
-    for (const file of this.#action.isDryRun ? [] : files)
-      if (file !== '-' && !(await stat(file).catch(() => undefined))?.isFIFO())
-        await readFile(file, new KeyWriter(new Report(true), undefined, false), { display, verb: 'checked', signal });
-      else if (this.#action.existing === 'replace')
-        throw new ClientError(
-          'bad-argument',
-          '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
-        );
-    await this.#clear();
-    if (files.length > 1) writer.earlier = new CopiedKeys();
-    for (const file of files) await readFile(file, writer, { display, verb: 'read', signal });
-    await writer.flush();
-    await writer.loadLibraries();
   }
 
   async #fromServer({ address, user, password: inUrl, database }: SourceUrl): Promise<void> {
@@ -134,39 +140,41 @@ class Import {
     // With a name alone, as in redis://secret@host, clients take it for the password.
     const credentials = [user, password].filter((word) => word !== '');
     const passwordAdvice = 'give the password as in redis://user:password@host, or in DCACHE_SOURCE_PASSWORD';
+    const access = { tls, tlsFlags: sourceTlsFlags, timeoutMs, credentials, passwordAdvice };
+    const clocks = new Clocks(target, (text) => report.notes.add(text));
     const reconnect = (known: readonly string[]): Promise<Source> =>
-      Source.open([...new Set([address, ...known])], { tls, timeoutMs, credentials, passwordAdvice }, signal);
+      Source.open([...new Set([address, ...known])], { access, clocks, signal });
     using source = await reconnect([]);
     if (source.info.has('dcache_version') && existing === 'replace')
       throw new ClientError('bad-argument', `${address} is a node of dcache, so --replace might delete the source`);
     // A source that refuses to be read does so before anything is deleted.
     for (const primary of source.primaries) {
+      const info = await source.infoOf(primary, 'replication');
+      const fault = linkFault(primary, info);
+      if (fault && isDryRun) report.problems.add(fault);
+      else if (fault && (existing === 'replace' || hasNeverSynchronized(info)))
+        throw new ClientError('precondition-failed', fault);
       await source.pages(primary, database ?? 0).next();
       await source.read(primary, database ?? 0, [Buffer.from('dcache-import')]).next();
     }
     for (const name of await source.indexes()) report.problems.add(`the index ${JSON.stringify(name)} is left out`);
-    await this.#clear();
     const mirror = new Mirror({ writer, report, target, database });
-    if (isFollowing) {
-      await new Follower({ mirror, report, display, reconnect, maySync, isMerging: existing === 'merge', signal }).run(
-        source,
-      );
-      [report.keys, report.expired] = [report.compared!, 0];
-      return;
-    }
-    const between = (read: number, total: number): void => {
-      signal.throwIfAborted();
-      display.progress(`read ${amount(read, 'key')}`, read / total);
-    };
-    await mirror.pass(source, { between });
-    if (!isDryRun)
-      report.notes.add('what clients have written to the source meanwhile may be missing; --follow copies it');
+    if (isDryRun || !target) return await this.#plan(source, mirror);
+    if (existing === 'replace') await target.clear();
+    const parts = { mirror, target, clocks, report, display, reconnect, signal };
+    await new Follower({ ...parts, isFollowing, maySync, isMerging: existing === 'merge' }).run(source);
+    [report.keys, report.expired] = [report.compared!, 0];
   }
 
-  async #clear(): Promise<void> {
-    if (this.#action.isDryRun || this.#action.existing !== 'replace') return;
-    await this.#target!.call(['FLUSHALL']);
-    await this.#target!.call(['FUNCTION', 'FLUSH']);
+  async #plan(source: Source, mirror: Mirror): Promise<void> {
+    const between = (read: number, total: number): void => {
+      this.#settings.signal.throwIfAborted();
+      this.#display.progress(`read ${amount(read, 'key')}`, read / total);
+    };
+    await mirror.pass(source, { between });
+    for (const text of await source.unreadKeys()) this.#report.problems.add(text);
+    const users = await narrowUsers(source);
+    if (users) this.#report.notes.add(users);
   }
 
   async #checkMemory(before: Info): Promise<void> {

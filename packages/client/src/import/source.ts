@@ -1,13 +1,15 @@
-import { formatAddress } from '@dcache/base';
-import { type KeyHead, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
-import { splitAddress } from '../address.js';
+import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../errors.js';
+import type { Clocks } from './clocks.js';
+import { addressOf, primariesIn, unreadKeys } from './source-cluster.js';
+import { type SourceKey, shifted } from './source-key.js';
 import {
   type Access,
   type Info,
   infoOf,
   keyCounts,
   LostError,
+  librariesIn,
   listOf,
   pagesOf,
   refusal,
@@ -15,9 +17,18 @@ import {
   Wire,
 } from './wire.js';
 
-/** A key as the source has it now. `payload` is null if it is missing. */
-export interface SourceKey extends KeyHead {
-  readonly payload: Uint8Array | ServerError | null;
+export interface SourceOptions {
+  readonly access: Access;
+  readonly clocks: Clocks;
+  /** Ends attempts to connect. */
+  readonly signal: AbortSignal;
+}
+
+/** What the servers of a source have counted. The texts are only for comparing. */
+export interface Counters {
+  readonly writes: string;
+  readonly expiredFields: string;
+  readonly isReplica: boolean;
 }
 
 /** One request reads so many keys that its reply has about this size. */
@@ -27,10 +38,11 @@ const maxRedirections = 5;
 
 /** The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `LostError` if one fails. */
 export class Source {
-  readonly #access: Access;
-  readonly #signal: AbortSignal;
+  readonly #options: SourceOptions;
+  /** The `run_id` of each server when it was first asked. */
+  readonly #runs = new Map<string, string | undefined>();
   readonly #wires = new Map<string, Wire>();
-  readonly #selected = new Map<Wire, number>();
+  readonly #selected = new WeakMap<Wire, number>();
   #requestKeys = 8;
   #isCluster = false;
   /** The addresses of the servers that have the keys. */
@@ -38,12 +50,12 @@ export class Source {
   /** The `INFO` of the first server. */
   info: Info = new Map();
   /** Before Redis 7.0, an expiry time is known only from the remaining time. */
-  hasExactTimes = false;
+  #hasExactTimes = false;
 
-  /** Uses the first of `seeds` that responds. `signal` ends attempts to connect. */
-  static async open(seeds: readonly string[], access: Access, signal: AbortSignal): Promise<Source> {
+  /** Uses the first of `seeds` that responds. */
+  static async open(seeds: readonly string[], options: SourceOptions): Promise<Source> {
     for (const [at, seed] of seeds.entries()) {
-      const source = new Source(access, signal);
+      const source = new Source(options);
       try {
         await source.#learn(seed);
         return source;
@@ -55,34 +67,75 @@ export class Source {
     throw new RangeError('no address');
   }
 
-  private constructor(access: Access, signal: AbortSignal) {
-    this.#access = access;
-    this.#signal = signal;
+  private constructor(options: SourceOptions) {
+    this.#options = options;
   }
 
   /** Opens another connection, which the caller closes. */
   connect(address: string): Promise<Wire> {
-    return Wire.open(address, this.#access, this.#signal);
+    return Wire.open(address, this.#options.access, this.#options.signal);
   }
 
-  async wire(address: string): Promise<Wire> {
-    if (!this.#wires.has(address)) this.#wires.set(address, await this.connect(address));
-    return this.#wires.get(address)!;
+  /** Sends a pipeline of reads. Errors are among the replies. */
+  send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    return this.#use(address, async (wire) => {
+      if ((this.#selected.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
+      this.#selected.set(wire, database);
+      return wire.send(commands);
+    });
+  }
+
+  async infoOf(address: string, ...section: string[]): Promise<Info> {
+    return infoOf(await this.#use(address, (wire) => wire.call('INFO', ...section)));
   }
 
   async keyCounts(address: string): Promise<Map<number, number>> {
-    return keyCounts(infoOf(await (await this.wire(address)).call('INFO', 'keyspace')));
+    return keyCounts(await this.infoOf(address, 'keyspace'));
   }
 
-  /** Rejects with a `LostError` if the cluster has other primaries now. */
-  async checkPrimaries(): Promise<void> {
+  /** Whether expiry times are read as such. Otherwise they are computed from the remaining time. */
+  hasExactTimes(address: string): boolean {
+    return this.#hasExactTimes && this.#options.clocks.shiftOf(address) !== undefined;
+  }
+
+  /** Reads the clocks again. Rejects with a `LostError` if the cluster has other primaries now. */
+  async check(): Promise<void> {
     const now = await this.#primariesOf(this.primaries[0]!);
     if (now.join() !== this.primaries.join()) throw new LostError('the source has other primaries now');
+    for (const address of now) await this.#use(address, (wire) => this.#options.clocks.measure(wire));
+  }
+
+  /** Undefined if a server does not count its writes. */
+  async counters(): Promise<Counters | undefined> {
+    const infos: Info[] = [];
+    for (const address of this.primaries) infos.push(await this.infoOf(address));
+    if (infos.some((info) => !info.has('rdb_changes_since_last_save') || info.has('dcache_version'))) return undefined;
+    const of = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
+    return {
+      // Saving a file resets the first number.
+      writes: of('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
+      expiredFields: of('expired_subkeys', 'expired_fields'),
+      isReplica: of('role').includes('slave'),
+    };
+  }
+
+  /** Tells which keys of a cluster may be on nodes that are not read. */
+  async unreadKeys(): Promise<string[]> {
+    const texts: (string | undefined)[] = [];
+    for (const address of this.#isCluster ? this.primaries : []) {
+      const [nodes, slots, info] = await this.send(
+        address,
+        0,
+        ['NODES', 'SLOTS', 'INFO'].map((name) => ['CLUSTER', name]),
+      );
+      texts.push(unreadKeys(address, nodes!, slots!, info!));
+    }
+    return texts.filter((text) => text !== undefined);
   }
 
   pages(address: string, database: number): AsyncGenerator<readonly Uint8Array[]> {
     return pagesOf(async (args) => {
-      const [reply] = await this.#send(address, database, [args]);
+      const [reply] = await this.send(address, database, [args]);
       if (reply instanceof ServerError) throw refusal(address, 'SCAN', reply);
       return reply!;
     });
@@ -103,18 +156,15 @@ export class Source {
 
   /** The code of the libraries of functions by their names, or the refusal. */
   async libraries(): Promise<Map<string, Uint8Array> | ServerError> {
-    const [reply] = await this.#send(this.primaries[0]!, 0, [['FUNCTION', 'LIST', 'WITHCODE']]);
+    const [reply] = await this.send(this.primaries[0]!, 0, [['FUNCTION', 'LIST', 'WITHCODE']]);
     if (reply instanceof ServerError)
       return Number.parseInt(this.info.get('redis_version')!, 10) < 7 ? new Map() : reply;
-    const field = (row: readonly ServerReply[], name: string): ServerReply =>
-      row[row.findIndex((one, at) => at % 2 === 0 && textOf(one) === name) + 1]!;
-    const rows = listOf(reply).map(listOf);
-    return new Map(rows.map((row) => [textOf(field(row, 'library_name')), field(row, 'library_code') as Uint8Array]));
+    return librariesIn(reply);
   }
 
   /** The names of the indexes of the module for search. They are no keys. */
   async indexes(): Promise<string[]> {
-    const [reply] = await this.#send(this.primaries[0]!, 0, [['FT._LIST']]);
+    const [reply] = await this.send(this.primaries[0]!, 0, [['FT._LIST']]);
     return listOf(reply).map(textOf);
   }
 
@@ -122,30 +172,49 @@ export class Source {
     for (const wire of this.#wires.values()) wire.close();
   }
 
+  /** A server may close a connection that is idle. Its next one continues, also with the cursor of `SCAN`, unless it has restarted. */
+  async #use<Result>(address: string, use: (wire: Wire) => Promise<Result>): Promise<Result> {
+    const known = this.#wires.get(address);
+    try {
+      if (known) return await use(known);
+    } catch (error) {
+      if (!known?.failure) throw error;
+    }
+    const wire = await this.connect(address);
+    this.#wires.get(address)?.close();
+    this.#wires.set(address, wire);
+    try {
+      const run = infoOf(await wire.call('INFO', 'server')).get('run_id');
+      if (!this.#runs.has(address)) this.#runs.set(address, run);
+      if (run !== this.#runs.get(address)) throw new LostError(`${address} has restarted`);
+      await this.#options.clocks.measure(wire);
+    } catch (error) {
+      wire.close();
+      throw error;
+    }
+    return use(wire);
+  }
+
   async #learn(seed: string): Promise<void> {
-    const wire = await this.wire(seed);
-    this.info = infoOf(await wire.call('INFO'));
+    this.info = await this.infoOf(seed);
     if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
       throw new ClientError('bad-argument', `${seed} is a Sentinel; give the address of its primary`);
     this.#isCluster = this.info.get('cluster_enabled') === '1' && !this.info.has('dcache_version');
     this.primaries = await this.#primariesOf(seed);
-    const [time] = await wire.send([['PEXPIRETIME', 'dcache-import']]);
-    this.hasExactTimes = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
+    const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
+    this.#hasExactTimes = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
+    await this.check();
   }
 
   async #primariesOf(address: string): Promise<string[]> {
     if (!this.#isCluster) return [address];
-    const ranges = listOf(await (await this.wire(address)).call('CLUSTER', 'SLOTS')).map(listOf);
-    if (ranges.length === 0) throw new LostError(`${address} knows no slots of its cluster`);
-    const places = ranges.map((range) => listOf(range[2]));
-    return [...new Set(places.map(([host, port]) => addressOf(textOf(host ?? ''), textOf(port), address)))].sort();
-  }
-
-  async #send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    const wire = await this.wire(address);
-    if ((this.#selected.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
-    this.#selected.set(wire, database);
-    return wire.send(commands);
+    const [slots, nodes] = await this.send(
+      address,
+      0,
+      ['SLOTS', 'NODES'].map((name) => ['CLUSTER', name]),
+    );
+    if (slots instanceof ServerError) throw refusal(address, 'CLUSTER SLOTS', slots);
+    return primariesIn(slots!, nodes!, address);
   }
 
   async #read(
@@ -156,12 +225,15 @@ export class Source {
     redirections: number,
   ): Promise<SourceKey[]> {
     if (redirections > maxRedirections) throw new LostError(`${address} and its cluster disagree about their slots`);
-    const names = ['DUMP', this.hasExactTimes ? 'PEXPIRETIME' : 'PTTL'];
+    const isExact = this.hasExactTimes(address);
+    const names = ['DUMP', isExact ? 'PEXPIRETIME' : 'PTTL'];
     const commands = keys.flatMap((key) =>
       names.flatMap((name) => (isAsking ? [['ASKING'], [name, key]] : [[name, key]])),
     );
-    const all = await this.#send(address, database, commands);
+    const all = await this.send(address, database, commands);
     const replies = isAsking ? all.filter((_, at) => at % 2 === 1) : all;
+    const { clocks } = this.#options;
+    const [shiftMs, nowMs] = [clocks.shiftOf(address) ?? 0, clocks.nowMs];
     const found: SourceKey[] = [];
     const elsewhere = new Map<string, Uint8Array[]>();
     for (const [at, key] of keys.entries()) {
@@ -170,31 +242,38 @@ export class Source {
       const error = payload instanceof ServerError ? payload : time instanceof ServerError ? time : undefined;
       if (error && /unknown command|to run the/.test(error.message)) throw refusal(address, names.join(' or '), error);
       const place = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
-      if (place) elsewhere.get(place)?.push(key) ?? elsewhere.set(place, [key]);
+      // This server is not receiving the slot, so its owner was right.
+      if (place && isAsking && redirections === 0)
+        found.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
+      else if (place) elsewhere.get(place)?.push(key) ?? elsewhere.set(place, [key]);
       else
         found.push({
           database,
           key,
-          expiresAtMs: this.#expiryOf(time),
+          shiftMs,
+          expiresAtMs: this.#expiryOf(time, isExact ? shiftMs : nowMs),
           payload: error ?? (time === -2 ? null : payload),
         });
     }
     for (const [place, moved] of elsewhere) {
       const [kind, host, port] = place.split(' ');
-      found.push(
-        ...(await this.#read(addressOf(host!, port!, address), database, moved, kind === 'ASK', redirections + 1)),
+      const there = await this.#read(
+        addressOf(host!, port!, address),
+        database,
+        moved,
+        kind === 'ASK',
+        redirections + 1,
       );
+      // The owner of a slot may not know that this server has taken some of its keys.
+      const isAskedHere = kind === 'MOVED' && redirections === 0 && !isAsking;
+      const missing = isAskedHere ? there.filter(({ payload }) => payload === null).map(({ key }) => key) : [];
+      found.push(...there.filter(({ payload }) => payload !== null || !isAskedHere));
+      if (missing.length > 0) found.push(...(await this.#read(address, database, missing, true, 0)));
     }
     return found;
   }
 
-  #expiryOf(time: ServerReply | undefined): number {
-    if (!(Number(time) >= 0)) return 0;
-    return Math.min(Number(time) + (this.hasExactTimes ? 0 : Date.now()), Number.MAX_SAFE_INTEGER);
+  #expiryOf(time: ServerReply | undefined, shiftMs: number): number {
+    return Number(time) >= 0 ? shifted(Number(time), shiftMs) : 0;
   }
-}
-
-/** A server that names no host means its own. */
-function addressOf(host: string, port: string, from: string): string {
-  return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
 }

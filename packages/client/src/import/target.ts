@@ -1,11 +1,26 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { defaultLimits, type Limits, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
+import {
+  defaultLimits,
+  type Limits,
+  nullArray,
+  type RequestArguments,
+  ServerError,
+  type ServerReply,
+} from '@dcache/protocol';
 import { ClientError } from '../errors.js';
-import { type Access, type Info, infoOf, LostError, listOf, refusal, textOf, Wire } from './wire.js';
+import { type ClockReading, readClock } from './clocks.js';
+import { Fence, fenceKey } from './fence.js';
+import type { KeyName } from './report.js';
+import { type Access, type Info, infoOf, keyCounts, LostError, listOf, refusal, sumOf, textOf, Wire } from './wire.js';
 
 /** An import waits this long for a cluster that has stopped serving. */
 const patienceMs = 120_000;
 const retryMs = 200;
+
+export interface TargetWrite {
+  readonly database: number;
+  readonly args: RequestArguments;
+}
 
 /** The cluster that receives the keys. Commands are repeated on any of its nodes, so running one twice must do no harm. */
 export class Target {
@@ -14,7 +29,12 @@ export class Target {
   readonly #tell: (text: string) => void;
   #wire: Wire;
   #attempts = 0;
-  #clockOffsetMs = 0;
+  #fence!: Fence;
+  /** Whether the cluster may have the key of the fence. */
+  #isFenced = false;
+  #clock!: ClockReading;
+  /** Pipelines run one after the other. */
+  #turn: Promise<unknown> = Promise.resolve();
   limits: Limits = defaultLimits;
   /** Ends the waiting for a cluster that does not serve. */
   signal: AbortSignal | undefined;
@@ -44,40 +64,76 @@ export class Target {
     this.#access = access;
     this.#tell = tell;
     this.#wire = wire;
+    this.#attempts = addresses.indexOf(wire.address);
   }
 
-  /** The time of the cluster. */
+  /** The clock of the cluster. */
+  get clock(): ClockReading {
+    return this.#clock;
+  }
+
+  /** The time of the cluster. It is never ahead, so that no key counts as expired too early. */
   get nowMs(): number {
-    return Date.now() + this.#clockOffsetMs;
+    return Math.floor(performance.now() + this.#clock.offsetMs);
   }
 
-  /** Sends a pipeline, until all of it has run. Errors are among the replies. */
-  async send(commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    for (let failedAtMs: number | undefined; ; await delay(retryMs))
-      try {
-        if (this.#wire.failure)
-          this.#wire = await Wire.open(this.#addresses[++this.#attempts % this.#addresses.length]!, this.#access);
-        return await this.#wire.send(commands);
-      } catch (error) {
-        if (!(error instanceof LostError)) throw error;
-        this.#wire.close();
-        if (failedAtMs === undefined) this.#tell(`${error.message}; trying the cluster again`);
-        failedAtMs ??= performance.now();
-        if (this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
-          throw new ClientError('unknown-outcome', `${error.message}; the import is incomplete`, { cause: error });
-      }
+  /** How often the cluster was found without the data that it had acknowledged. */
+  get losses(): number {
+    return this.#fence.losses;
   }
 
-  /** Sends a pipeline to one database. */
-  async sendTo(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    const [selected, ...replies] = await this.send([['SELECT', String(database)], ...commands]);
+  /** Whether this is the key of the fence. */
+  isFence({ database, key }: KeyName): boolean {
+    return database === this.#fence.database && key.length === fenceKey.length && textOf(key) === fenceKey;
+  }
+
+  /** Applies writes, and returns their replies. An attempt that is given up has no effect after the next one has begun. */
+  async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
+    if (writes.length === 0) return [];
+    const commands: RequestArguments[] = [['MULTI']];
+    const places = writes.map(({ database, args }, at) => {
+      if (database !== 0 && this.#fence.database === 0)
+        throw new ClientError(
+          'unsupported',
+          `the import is incomplete: --addr must be a port with the database ${database}`,
+        );
+      if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
+      return commands.push(args) - 2;
+    });
+    this.#isFenced = true;
+    let replies: ServerReply[];
+    do replies = await this.read(writes[0]!.database, [...commands, ['EXEC']]);
+    while (replies.at(-1) === nullArray);
+    const result = replies.at(-1);
+    if (Array.isArray(result)) return places.map((place) => result[place]!);
+    // The cluster has refused the whole transaction. Halving it finds the write that is the cause.
+    const error = replies.find((reply) => reply instanceof ServerError)!;
+    if (writes.length === 1 || /^(OOM|MISCONF|NOPERM) /.test(error.message)) return writes.map(() => error);
+    const half = writes.length >> 1;
+    return [...(await this.write(writes.slice(0, half))), ...(await this.write(writes.slice(half)))];
+  }
+
+  /** Deletes all keys and functions. */
+  async clear(): Promise<void> {
+    const { database } = this.#fence;
+    const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.mark(), ['PERSIST', fenceKey]];
+    for (const reply of await this.write(commands.map((args) => ({ database, args }))))
+      if (reply instanceof ServerError) throw refusal(this.#wire.address, 'FLUSHALL', reply);
+  }
+
+  /** Sends a pipeline to one database. Errors are among the replies. */
+  async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    const all = [['SELECT', String(database)], ...commands];
+    const [selected, ...replies] = await this.#repeat((wire) =>
+      this.#isFenced ? this.#fence.send(wire, all) : wire.send(all),
+    );
     if (selected instanceof ServerError) throw refusal(this.#wire.address, `SELECT ${database}`, selected);
     return replies;
   }
 
-  /** Rejects with a `ClientError` for an error reply. */
+  /** Sends a read. Rejects with a `ClientError` for an error reply. */
   async call(args: RequestArguments, database = 0): Promise<ServerReply> {
-    const [reply] = await this.sendTo(database, [args]);
+    const [reply] = await this.read(database, [args]);
     if (reply instanceof ServerError) throw refusal(this.#wire.address, String(args[0]), reply);
     return reply!;
   }
@@ -88,17 +144,60 @@ export class Target {
     return infoOf(await this.call(['INFO']));
   }
 
+  /** The number of keys in all databases, or of those without a TTL. */
+  async size(kind: 'all' | 'lasting' = 'all'): Promise<number> {
+    const fences = Number(await this.call(['EXISTS', fenceKey], this.#fence.database));
+    const info = await this.info();
+    return sumOf(keyCounts(info).values()) - fences - (kind === 'all' ? 0 : sumOf(keyCounts(info, 'expires').values()));
+  }
+
+  /** Brings `losses` and the clock up to date. It creates the fence, so it is not for a dry run. */
+  async check(): Promise<void> {
+    this.#isFenced = true;
+    // The first one finds that the key has changed, and the second one looks why.
+    for (let left = 2; left > 0; left--) await this.read(0, []);
+    this.#clock = (await this.#repeat(readClock)) ?? this.#clock;
+  }
+
+  /** Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `isPatient` is false. */
+  async release(isPatient: boolean): Promise<void> {
+    if (!this.#isFenced) return;
+    this.#isFenced = false;
+    const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmark()];
+    await this.#repeat((wire) => wire.send(commands), isPatient ? undefined : this.#addresses.length + 1);
+  }
+
   [Symbol.dispose](): void {
     this.#wire.close();
+  }
+
+  /** Runs `attempt` until a node has answered it. */
+  #repeat<Result>(attempt: (wire: Wire) => Promise<Result>, maxAttempts?: number): Promise<Result> {
+    const result = this.#turn.then(async () => {
+      for (let count = 1, failedAtMs: number | undefined; ; count++, await delay(retryMs))
+        try {
+          if (this.#wire.failure)
+            this.#wire = await Wire.open(this.#addresses[++this.#attempts % this.#addresses.length]!, this.#access);
+          return await attempt(this.#wire);
+        } catch (error) {
+          if (!(error instanceof LostError)) throw error;
+          this.#wire.close();
+          if (failedAtMs === undefined) this.#tell(`${error.message}; trying the cluster again`);
+          failedAtMs ??= performance.now();
+          if (maxAttempts ? count >= maxAttempts : this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
+            throw new ClientError('unknown-outcome', `${error.message}; the import is incomplete`, { cause: error });
+        }
+    });
+    this.#turn = result.catch(() => {});
+    return result;
   }
 
   async #learn(): Promise<void> {
     const wire = this.#wire;
     if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
       throw new ClientError('bad-argument', `${wire.address} is no node of dcache; --addr names the new cluster`);
-    const [seconds] = listOf(await wire.call('TIME'));
-    // Rounded down, so that no key counts as expired too early.
-    this.#clockOffsetMs = 1_000 * Number(textOf(seconds)) - Date.now();
+    this.#clock = (await readClock(wire))!;
+    this.#fence = await Fence.open(wire);
     const [, maxValueBytes] = listOf(await wire.call('CONFIG', 'GET', 'proto-max-bulk-len'));
     if (maxValueBytes) this.limits = { ...defaultLimits, maxValueBytes: Number(textOf(maxValueBytes)) };
   }

@@ -3,6 +3,8 @@ import type { Changes, Feed } from './changes.js';
 import type { Source } from './source.js';
 import { listOf, textOf } from './wire.js';
 
+const pingMs = 500;
+
 /** Learns of changed keys as a cache of a client does. This needs Redis 6, and no right of an administrator. Returns a refusal. */
 export async function trackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
   const wire = await source.connect(address);
@@ -26,10 +28,15 @@ export async function trackingFeed(source: Source, address: string, changes: Cha
   }
   // The source does not report keys that have changed while there was no connection.
   changes.needsPass = true;
+  // Proxies close a connection that is idle. `catchUp` reports a failure.
+  const timer = setInterval(() => wire.send([['PING']]).catch(() => {}), pingMs);
   return {
     catchUp: async () => {
       await wire.call('PING');
     },
-    close: () => wire.close(),
+    close: () => {
+      clearInterval(timer);
+      wire.close();
+    },
   };
 }

@@ -5,10 +5,12 @@ import { ReplyReader, type RequestArguments, requestBytes, ServerError, type Ser
 import { splitAddress } from '../address.js';
 import { ClientError } from '../errors.js';
 import { secureContext, type TlsOptions } from '../tls.js';
+import { type Stage, type TlsFlags, tlsAdvice } from './tls-advice.js';
 
 /** How to connect to the servers of one side. */
 export interface Access {
   readonly tls: TlsOptions | undefined;
+  readonly tlsFlags: TlsFlags;
   /** The arguments of `AUTH`. Empty if there is no password. */
   readonly credentials: readonly string[];
   /** Tells the user how to give a password. */
@@ -34,6 +36,9 @@ export class Wire {
   readonly #socket: Socket;
   readonly #reader = new ReplyReader();
   readonly #waiting: { count: number; replies: ServerReply[]; settle(error?: Error): void }[] = [];
+  readonly #tlsFlags: TlsFlags;
+  /** Undefined after the first reply. */
+  #stage: Stage | undefined = 'connecting';
   /** Set when the connection has ended. */
   failure: LostError | undefined;
   /** Sees each reply first, and returns true for one that answers no command. */
@@ -64,7 +69,8 @@ export class Wire {
     }
   }
 
-  private constructor(address: string, { tls, timeoutMs }: Access) {
+  private constructor(address: string, { tls, tlsFlags, timeoutMs }: Access) {
+    this.#tlsFlags = tlsFlags;
     this.address = address;
     const { host, port } = splitAddress(address);
     const name = tls?.serverName ?? host;
@@ -76,8 +82,16 @@ export class Wire {
         })
       : connect(port, host);
     this.#socket.setNoDelay().setKeepAlive(true, 10_000).setTimeout(timeoutMs);
+    this.#socket.on('connect', () => {
+      this.#stage = tls ? 'handshake' : 'plain';
+    });
+    this.#socket.on('secureConnect', () => {
+      this.#stage = 'secured';
+    });
     this.#socket.on('timeout', () => this.#waiting.length > 0 && this.close('it does not respond'));
-    this.#socket.on('error', (error: NodeJS.ErrnoException) => this.close(error.message || error.code));
+    this.#socket.on('error', (error: NodeJS.ErrnoException & { reason?: string }) =>
+      this.close(error.reason ?? (error.message || error.code), error.code),
+    );
     this.#socket.on('close', () => this.close());
     this.#socket.on('data', (chunk: Buffer) => {
       try {
@@ -116,8 +130,9 @@ export class Wire {
     this.#socket.write(requestBytes(args));
   }
 
-  close(reason = 'the connection was closed'): void {
-    this.failure ??= new LostError(`${this.address}: ${reason}`);
+  close(reason = 'the connection was closed', code = ''): void {
+    const advice = this.#stage && tlsAdvice(this.#stage, code, this.#tlsFlags);
+    this.failure ??= new LostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
     this.#socket.destroy();
     for (const { settle } of this.#waiting.splice(0)) settle(this.failure);
   }
@@ -125,6 +140,7 @@ export class Wire {
   #read(chunk: Buffer): void {
     this.#reader.push(chunk);
     for (let reply = this.#reader.next(); reply !== undefined; reply = this.#reader.next()) {
+      this.#stage = undefined;
       if (this.takeMessage?.(reply)) continue;
       const first = this.#waiting[0];
       if (!first) throw new Error(reply instanceof ServerError ? reply.message : 'it sent a reply without a command');
@@ -134,8 +150,8 @@ export class Wire {
 }
 
 export function refusal(address: string, command: string, { message }: ServerError): ClientError {
-  const code = message.startsWith('NOPERM') ? 'forbidden' : 'unsupported';
-  return new ClientError(code, `${address} refuses ${command}: ${message}`);
+  const codes: Record<string, ClientError['code']> = { NOPERM: 'forbidden', OOM: 'full', MISCONF: 'disk-full' };
+  return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} refuses ${command}: ${message}`);
 }
 
 /** A string or number of a reply, with one character for each byte. */
@@ -147,6 +163,21 @@ export function listOf(reply: ServerReply | undefined): readonly ServerReply[] {
   return Array.isArray(reply) ? reply : [];
 }
 
+/** The value that follows this name in a list of names and values. */
+export function fieldOf(row: readonly ServerReply[], name: string): ServerReply | undefined {
+  return row.find((_, at) => at % 2 === 1 && textOf(row[at - 1]) === name);
+}
+
+/** The code of the libraries by their names, from the reply to `FUNCTION LIST WITHCODE`. */
+export function librariesIn(reply: ServerReply | undefined): Map<string, Uint8Array> {
+  const rows = listOf(reply).map(listOf);
+  return new Map(rows.map((row) => [textOf(fieldOf(row, 'library_name')), fieldOf(row, 'library_code') as Uint8Array]));
+}
+
+export function sumOf(numbers: Iterable<number>): number {
+  return [...numbers].reduce((sum, number) => sum + number, 0);
+}
+
 /** The fields of a reply to `INFO`. */
 export type Info = ReadonlyMap<string, string>;
 
@@ -154,10 +185,12 @@ export function infoOf(reply: ServerReply | undefined): Info {
   return new Map(Array.from(textOf(reply).matchAll(/^(\w+):(.*?)\r?$/gm), ([, name, value]) => [name!, value!]));
 }
 
-/** The number of keys in each database that has some. */
-export function keyCounts(info: Info): Map<number, number> {
+/** The number of keys in each database that has some, or of those with an expiry time. */
+export function keyCounts(info: Info, kind: 'keys' | 'expires' = 'keys'): Map<number, number> {
   const rows = [...info].filter(([name]) => /^db\d+$/.test(name));
-  return new Map(rows.map(([name, value]) => [Number(name.slice(2)), Number(/keys=(\d+)/.exec(value)?.[1])]));
+  return new Map(
+    rows.map(([name, value]) => [Number(name.slice(2)), Number(new RegExp(`${kind}=(\\d+)`).exec(value)?.[1])]),
+  );
 }
 
 /** All keys of a database, in pages. `scan` sends a command to it. */

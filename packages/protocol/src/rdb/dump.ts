@@ -56,6 +56,7 @@ export function readDump(payload: Uint8Array): Dumped | undefined {
   const entries: DumpedEntry[] = [];
   let dumped = undefined as Dumped | undefined;
   const isIntact = visitDump(payload, (part) => {
+    if ('fault' in part) throw new PayloadError(part.fault);
     if ('foreign' in part) throw new PayloadError(`${part.foreign} is not supported`);
     if ('value' in part) dumped = part;
     else if ('end' in part) dumped = { stream: { ...part.end, entries } };

@@ -44,6 +44,9 @@ export interface FileVisitor {
   leaveOut(text: string): void;
 }
 
+/** The next step for a user who has append-only files. */
+export const aofAdvice = 'start a Redis with its append-only files, and import that server, or the file of its BGSAVE';
+
 /** `redis-cli --rdb -` leaves the end mark of replication behind the file. */
 const replicationMark = /^[0-9a-f]{0,40}$/;
 
@@ -132,7 +135,7 @@ export class RdbFileReader {
     if (stored !== 0n && stored !== sum) throw new PayloadError('its checksum is wrong');
     this.#isComplete = true;
     for (; replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41))); ) yield;
-    throw new PayloadError('more follows its end, as in an append-only file; save an RDB file with BGSAVE');
+    throw new PayloadError(`more follows its end, as in an append-only file (AOF); ${aofAdvice}`);
   }
 
   #header(reader: PayloadReader): number {
@@ -157,6 +160,13 @@ export class RdbFileReader {
     return steps;
   }
 
+  #about(name: string, value: string): void {
+    if (name === 'aof-base' && value !== '0')
+      this.#visitor.leaveOut(
+        `the file is only the base of an appendonlydir, so all later writes are missing; ${aofAdvice}`,
+      );
+  }
+
   #mark(reader: PayloadReader, mark: number): void {
     const { isValkey, templates } = this.#context;
     if (mark === FileMark.expiry) this.#expiresAtMs = expiryOf(reader.integer(8));
@@ -165,7 +175,7 @@ export class RdbFileReader {
     else if (mark === FileMark.library) this.#visitor.library(reader.string());
     else if (mark === FileMark.frequency) reader.u8();
     else if (mark === FileMark.idleTime) reader.wideLength();
-    else if (mark === FileMark.about) for (let left = 2; left > 0; left--) reader.string();
+    else if (mark === FileMark.about) this.#about(fromLatin1(reader.string()), fromLatin1(reader.string()));
     else if (mark === FileMark.sizes || mark === FileMark.slotSizes)
       for (let left = mark === FileMark.sizes ? 2 : 3; left > 0; left--) reader.wideLength();
     else if (mark === FileMark.module)

@@ -17,18 +17,20 @@ export function listpack(reader: PayloadReader): Uint8Array[] {
   for (let first = reader.u8(); first !== end; first = reader.u8()) {
     const [element, bytes] = listpackElement(reader, first);
     elements.push(counted(element));
-    reader.take(sizeLength(bytes));
+    // A size with one byte too many begins with 0.
+    reader.take(sizeLength(bytes) - (reader.u8() === 0 ? 0 : 1));
   }
   return elements;
 }
 
+/** Redis 7 takes one byte more for the highest size of each length from 2 on. Redis 8.8 and Valkey 9.1 do not. */
 function sizeLength(size: number): number {
-  return size < 128 ? 1 : size < 16_383 ? 2 : size < 2_097_151 ? 3 : size < 268_435_455 ? 4 : 5;
+  return size < 2 ** 7 ? 1 : size < 2 ** 14 ? 2 : size < 2 ** 21 ? 3 : size < 2 ** 28 ? 4 : 5;
 }
 
 /** The size of an element as it follows it, so that it can be read backwards. */
 function sizeBytes(size: number): Uint8Array {
-  const count = sizeLength(size);
+  const count = sizeLength(size < 128 ? size : size + 1);
   return Uint8Array.from({ length: count }, (_, at) => {
     const part = Math.floor(size / 128 ** (count - 1 - at)) % 128;
     return at === 0 ? part : part | 128;

@@ -3,6 +3,21 @@ import { objectBytes, spend, utf8 } from '@dcache/base';
 /** The bytes are not a value that Redis has dumped. */
 export class PayloadError extends Error {}
 
+/** A value that cannot be read, although its end is known. */
+export interface Unreadable {
+  readonly fault: string;
+}
+
+/** `read` must use only bytes that were taken from the file already. Then the keys after a value that it refuses can still be read. */
+export function orUnreadable<Part>(read: () => Part): Part | Unreadable {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof PayloadError) return { fault: error.message };
+    throw error;
+  }
+}
+
 /** Throws a `PayloadError` if the number is negative or too large. */
 function exact(value: bigint): number {
   if (value < 0n || value > Number.MAX_SAFE_INTEGER) throw new PayloadError(`the number ${value} is out of range`);

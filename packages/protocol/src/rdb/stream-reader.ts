@@ -1,7 +1,7 @@
 import { fromLatin1 } from '@dcache/base';
 import { idOf, msOf, type StreamId, sequenceOf } from '../stream-id.js';
 import { listpack } from './packed-lists.js';
-import { PayloadError, PayloadReader } from './payload-reader.js';
+import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './payload-reader.js';
 
 /*
  * A dumped stream. Numbers are lengths (see `payload-writer.ts`), and ids are two of them, unless something else is given:
@@ -71,34 +71,37 @@ export class StreamReader {
     this.#type = type;
   }
 
-  node(reader: PayloadReader): StreamPart {
+  node(reader: PayloadReader): StreamPart | Unreadable {
     const start = reader.position;
-    const entries = readNode(reader);
+    const [key, part] = [reader.string(), reader.part()];
+    const entries = orUnreadable(() => readNode(key, part));
+    if ('fault' in entries) return entries;
     for (const { id } of entries) {
-      if (id <= this.#topId) throw new PayloadError('ids without order');
+      if (id <= this.#topId) return { fault: 'ids without order' };
       if (this.#length++ === 0) this.#firstId = id;
       this.#topId = id;
     }
     return { entries, raw: reader.since(start) };
   }
 
-  end(reader: PayloadReader): StreamPart {
+  end(reader: PayloadReader): StreamPart | Unreadable {
+    const faults: string[] = [];
     const [start, type] = [reader.position, this.#type];
     const isOld = type === streamTypes.old;
-    if (reader.length() !== this.#length) throw new PayloadError('another number of entries');
+    if (reader.length() !== this.#length) faults.push('another number of entries');
     const lastId = readId(reader);
-    if (this.#topId > lastId) throw new PayloadError('an entry behind the last id');
+    if (this.#topId > lastId) faults.push('an entry behind the last id');
     if (!isOld) readId(reader);
     const highestDeletedId = isOld ? 0n : readId(reader);
     const about = { lastId, highestDeletedId, added: isOld ? this.#length : reader.length() };
     const groups = reader.many((): DumpedGroup => {
       const [name, last] = [reader.string(), readId(reader)];
       const read = isOld ? this.#estimated(lastId, last) : knownOf(reader.wideLength());
-      return { name, lastId: last, read, ...readConsumers(reader, type) };
+      return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
     });
-    if (new Set(groups.map(({ name }) => fromLatin1(name))).size < groups.length)
-      throw new PayloadError('a group twice');
+    if (new Set(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('a group twice');
     const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
+    if (faults.length > 0) return { fault: faults[0]! };
     return { end: { about, groups, hasProducers }, type, raw: reader.since(start) };
   }
 
@@ -125,11 +128,10 @@ function countProducers(reader: PayloadReader): number {
   return length;
 }
 
-function readNode(reader: PayloadReader): readonly DumpedEntry[] {
-  const key = reader.string();
+function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
   if (key.length !== 16) throw new PayloadError('an id with a wrong length');
   const first = readRawId(new PayloadReader(key));
-  const elements = listpack(reader.part()).values();
+  const elements = listpack(part).values();
   const next = (): Uint8Array => {
     const { done, value } = elements.next();
     if (done) throw new PayloadError('an entry ends too early');
@@ -161,7 +163,11 @@ function readNode(reader: PayloadReader): readonly DumpedEntry[] {
   return entries;
 }
 
-function readConsumers(reader: PayloadReader, type: number): Pick<DumpedGroup, 'pending' | 'consumers'> {
+function readConsumers(
+  reader: PayloadReader,
+  type: number,
+  faults: string[],
+): Pick<DumpedGroup, 'pending' | 'consumers'> {
   const times = new Map(
     reader.many(() => [readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }] as const),
   );
@@ -170,9 +176,9 @@ function readConsumers(reader: PayloadReader, type: number): Pick<DumpedGroup, '
     reader.many(() => {
       const id = readRawId(reader);
       const time = times.get(id);
-      if (!time) throw new PayloadError('a consumer with an entry that is not pending');
+      if (time) pending.push({ id, consumer, ...time });
+      else faults.push('a consumer with an entry that is not pending');
       times.delete(id);
-      pending.push({ id, consumer, ...time });
     }).length;
   const consumers = reader.many((): Consumer => {
     const [name, seenMs] = [reader.string(), reader.time()];
@@ -186,7 +192,7 @@ function readConsumers(reader: PayloadReader, type: number): Pick<DumpedGroup, '
   const hasReleased = type >= streamTypes.withReleased && readOwned(noName) > 0;
   if (hasReleased && consumers.every((one) => one.name.length > 0))
     consumers.push({ name: noName, seenMs: 0, activeMs: undefined });
-  if (times.size > 0) throw new PayloadError('a pending entry without a consumer');
+  if (times.size > 0) faults.push('a pending entry without a consumer');
   return { pending, consumers };
 }
 

@@ -2,7 +2,7 @@ import { CollectionType, fromLatin1, type Item, item } from '@dcache/base';
 import { parseDouble } from '../resp/double.js';
 import { skipArrayElement, skipModule } from './foreign-values.js';
 import { intset, listpack, ziplist, zipmap } from './packed-lists.js';
-import { PayloadError, type PayloadReader } from './payload-reader.js';
+import { orUnreadable, PayloadError, type PayloadReader, type Unreadable } from './payload-reader.js';
 import { type StreamPart, StreamReader, streamTypes } from './stream-reader.js';
 
 /** The types that this server writes. Redis reads them, although it packs small collections itself. */
@@ -16,7 +16,8 @@ export type ValuePart =
   | { readonly value: Uint8Array }
   | { readonly collection: CollectionType; readonly items: readonly Item[] }
   | StreamPart
-  | { readonly foreign: string };
+  | { readonly foreign: string }
+  | Unreadable;
 
 /** A value is read in steps, so that a large one needs little memory. A step that throws can be repeated with more bytes. */
 export interface ValueSteps {
@@ -40,6 +41,15 @@ type Read = (reader: PayloadReader) => ValuePart;
 const once = (read: Read): ValueSteps => ({ count: 1, read });
 const aString = once((reader) => ({ value: reader.string() }));
 
+/** Reads a string that contains a structure of its own. */
+const inner =
+  (read: Read): Read =>
+  (reader) => {
+    const part = reader.part();
+    return orUnreadable(() => read(part));
+  };
+const listNode = inner((part) => listOf(listpack(part)));
+
 /** Values that begin with the number of their steps. */
 const repeated: Readonly<Record<number, Read>> = {
   [ValueType.list]: (reader) => listOf([reader.string()]),
@@ -47,22 +57,22 @@ const repeated: Readonly<Record<number, Read>> = {
   3: (reader) => sortedSetOf([item(reader.string(), undefined, oldScore(reader))]),
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
-  14: (reader) => listOf(ziplist(reader.part())),
+  14: inner((part) => listOf(ziplist(part))),
   // Each node is one long element, or several that are packed.
-  18: (reader) => listOf(reader.length() === 1 ? [reader.string()] : listpack(reader.part())),
+  18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
 
 /** Values of one step. */
 const whole: Readonly<Record<number, Read>> = {
   7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  9: (reader) => hashOf(paired(zipmap(reader.part()))),
-  10: (reader) => listOf(ziplist(reader.part())),
-  11: (reader) => setOf(intset(reader.part())),
-  12: (reader) => sortedSetOf(scored(ziplist(reader.part()))),
-  13: (reader) => hashOf(paired(ziplist(reader.part()))),
-  16: (reader) => hashOf(paired(listpack(reader.part()))),
-  17: (reader) => sortedSetOf(scored(listpack(reader.part()))),
-  20: (reader) => setOf(listpack(reader.part())),
+  9: inner((part) => hashOf(paired(zipmap(part)))),
+  10: inner((part) => listOf(ziplist(part))),
+  11: inner((part) => setOf(intset(part))),
+  12: inner((part) => sortedSetOf(scored(ziplist(part)))),
+  13: inner((part) => hashOf(paired(ziplist(part)))),
+  16: inner((part) => hashOf(paired(listpack(part)))),
+  17: inner((part) => sortedSetOf(scored(listpack(part)))),
+  20: inner((part) => setOf(listpack(part))),
 };
 
 /** Reads the beginning of a value of this type. Throws a `PayloadError`. */
@@ -71,7 +81,7 @@ export function openValue(reader: PayloadReader, type: number, context: ValueCon
   if (repeated[type]) return { count: reader.length(), read: repeated[type] };
   if (whole[type]) return once(whole[type]);
   const steps = context.isValkey && type >= 22 ? ofValkey(reader, type) : ofRedis(reader, type, context);
-  if (!steps) throw new PayloadError(`values of the type ${type} are not supported`);
+  if (!steps) throw new PayloadError(`values of the type ${type} are not supported, and their end is unknown`);
   return steps;
 }
 
@@ -113,7 +123,7 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
     case 23:
     case 25:
       if (type === 25) header.take(8);
-      return once((reader) => hashOf(timed(listpack(reader.part()))));
+      return once(inner((part) => hashOf(timed(listpack(part)))));
     case 28: {
       const count = header.length();
       // The place of the next insertion.
@@ -128,12 +138,14 @@ function ofRedis(header: PayloadReader, type: number, { templates }: ValueContex
     case 29:
     case 30: {
       const own = type === 29 ? ownTemplate(header) : undefined;
-      return once((reader) => {
-        const [id, ...values] = listpack(reader.part());
-        const fields = own ?? template(integerOf(id));
-        if (values.length !== fields.length) throw new PayloadError('a hash that does not fit its template');
-        return hashOf(fields.map((field, at) => item(field, values[at]!)));
-      });
+      return once(
+        inner((part) => {
+          const [id, ...values] = listpack(part);
+          const fields = own ?? template(integerOf(id));
+          if (values.length !== fields.length) throw new PayloadError('a hash that does not fit its template');
+          return hashOf(fields.map((field, at) => item(field, values[at]!)));
+        }),
+      );
     }
     case 31:
     case 32: {
@@ -167,7 +179,7 @@ function hashOf(items: readonly Item[]): ValuePart {
 }
 
 function sortedSetOf(items: readonly Item[]): ValuePart {
-  if (items.some(({ score }) => Number.isNaN(score))) throw new PayloadError('a score that is no number');
+  if (items.some(({ score }) => Number.isNaN(score))) return { fault: 'a score that is no number' };
   return { collection: CollectionType.sortedSet, items };
 }
 

@@ -1,0 +1,115 @@
+import { CollectionType, type Item, utf8 } from '@dcache/base';
+import { idText, type ValuePart } from '@dcache/protocol';
+
+const score = new Float64Array(1);
+const scoreWords = new Int32Array(score.buffer);
+/** What an item counts in `bytes` besides its content. */
+const itemBytes = 32;
+
+/**
+ * A checksum of 64 bits that is the same for equal values in any encoding. It is the sum of the hashes of the items, so they may arrive in
+ * any order and in pieces. It leaves out the times of a stream's consumers and deliveries, and fields that expire until `horizonMs`.
+ */
+export class Digest {
+  readonly horizonMs: number;
+  /** Undefined for a string. */
+  type: CollectionType | undefined;
+  items = 0;
+  /** About the size of the replies that return the value. */
+  bytes = 0;
+  /** The earliest expiry time of the fields that count. */
+  firstExpiryMs: number = Number.POSITIVE_INFINITY;
+  hasTimedFields = false;
+  /** Whether it has an item that never expires. */
+  isLasting = false;
+  #sumHigh = 0;
+  #sumLow = 0;
+  #high = 0;
+  #low = 0;
+
+  constructor(horizonMs: number) {
+    this.horizonMs = horizonMs;
+  }
+
+  /** Empty if the value has nothing that counts. */
+  get text(): string {
+    return this.items === 0 ? '' : `${this.type} ${this.items} ${this.#sumHigh} ${this.#sumLow}`;
+  }
+
+  add(part: ValuePart): void {
+    if ('value' in part) this.#addItem(0, [part.value]);
+    else if ('items' in part) for (const one of part.items) this.addItem(part.collection, one);
+    else if ('entries' in part) for (const { id, fields } of part.entries) this.addEntry(idText(id), fields);
+    else if ('end' in part) {
+      this.addLastId(idText(part.end.about.lastId));
+      for (const { name, lastId, pending } of part.end.groups) {
+        this.addGroup(name, idText(lastId));
+        for (const one of pending) this.addPending(name, idText(one.id), one.consumer, one.deliveries);
+      }
+    }
+  }
+
+  /** The items of a list must arrive in their order. */
+  addItem(type: CollectionType, { member, value, score }: Item): void {
+    this.type = type;
+    const isTimed = type === CollectionType.hash && score !== 0;
+    if (isTimed) {
+      this.hasTimedFields = true;
+      if (score <= this.horizonMs) {
+        this.bytes += member.length + value.length + itemBytes;
+        return;
+      }
+      this.firstExpiryMs = Math.min(this.firstExpiryMs, score);
+    }
+    if (type === CollectionType.list) this.#addItem(this.items, [value]);
+    else this.#addItem(score, type === CollectionType.hash ? [member, value] : [member], isTimed);
+  }
+
+  addEntry(id: string, fields: readonly Uint8Array[]): void {
+    this.#addItem(-1, [utf8(id), ...fields]);
+  }
+
+  addLastId(id: string): void {
+    this.type = CollectionType.stream;
+    this.#addItem(-2, [utf8(id)]);
+  }
+
+  addGroup(name: Uint8Array, lastId: string): void {
+    this.#addItem(-3, [name, utf8(lastId)]);
+  }
+
+  addPending(group: Uint8Array, id: string, consumer: Uint8Array, deliveries: number): void {
+    this.#addItem(deliveries, [group, utf8(id), consumer]);
+  }
+
+  #addItem(number: number, parts: readonly Uint8Array[], isTimed = false): void {
+    this.isLasting ||= !isTimed;
+    // The sum makes 0 of -0.
+    score[0] = number + 0;
+    this.#high = 0x243f_6a88;
+    this.#low = 0x1319_8a2e;
+    this.#mix(scoreWords[0]!);
+    this.#mix(scoreWords[1]!);
+    for (const part of parts) {
+      this.#mix(part.length);
+      let at = 0;
+      for (; at + 4 <= part.length; at += 4)
+        this.#mix(part[at]! | (part[at + 1]! << 8) | (part[at + 2]! << 16) | (part[at + 3]! << 24));
+      for (; at < part.length; at++) this.#mix(part[at]!);
+      this.bytes += part.length;
+    }
+    for (let left = 2; left > 0; left--) this.#mix(left);
+    this.#sumHigh = (this.#sumHigh + this.#high) | 0;
+    this.#sumLow = (this.#sumLow + this.#low) | 0;
+    this.items++;
+    this.bytes += itemBytes;
+  }
+
+  #mix(word: number): void {
+    let high = Math.imul(this.#high ^ word, 0x85eb_ca6b);
+    high ^= high >>> 15;
+    const low = Math.imul(this.#low ^ high, 0xc2b2_ae35);
+    this.#low = low ^ (low >>> 13);
+    this.#high = (high + this.#low) | 0;
+  }
+}

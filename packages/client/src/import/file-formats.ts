@@ -1,0 +1,44 @@
+import { fromLatin1 } from '@dcache/base';
+import { aofAdvice } from '@dcache/protocol';
+
+/** The number of first bytes that tell the format of a file. */
+export const headBytes = 512;
+
+const packedWith = (name: string, command: string): string =>
+  `it is compressed with ${name}; unpack it with "${command}", and import the RDB file`;
+const archiveOf = (name: string, command: string): string =>
+  `it is a ${name} archive; unpack it with "${command}", and import the RDB files in it`;
+
+/** The format, by its first bytes in hexadecimal. */
+const marks: readonly (readonly [mark: RegExp, advice: string])[] = [
+  [/^504b0[35]0[46]/, archiveOf('zip', 'unzip')],
+  [/^377abcaf271c/, archiveOf('7z', '7z x')],
+  [/^.{514}7573746172/, archiveOf('tar', 'tar xf')],
+  [/^1f8b/, packedWith('gzip twice', 'gunzip')],
+  [/^425a68/, packedWith('bzip2', 'bunzip2')],
+  [/^fd377a585a00/, packedWith('xz', 'unxz')],
+  [/^28b52ffd/, packedWith('zstd', 'unzstd')],
+  [/^04224d18/, packedWith('lz4', 'unlz4')],
+];
+
+export function isGzip(head: Uint8Array): boolean {
+  return head[0] === 0x1f && head[1] === 0x8b;
+}
+
+/** Names a format that is not RDB, and the next step. Undefined for RDB and for unknown formats. */
+export function otherFormat(head: Buffer): string | undefined {
+  const text = fromLatin1(head.subarray(0, headBytes));
+  if (/^(REDIS|VALKEY)\d{3}/.test(text)) return undefined;
+  if (/^(\*\d+\r?\n\$|#TS:)/.test(text)) return `it is an append-only file (AOF); ${aofAdvice}`;
+  if (/^file .* seq \d+ type /.test(text)) return `it is the manifest of append-only files (AOF); ${aofAdvice}`;
+  const hex = head.toString('hex', 0, headBytes);
+  return marks.find(([mark]) => mark.test(hex))?.[1];
+}
+
+/** The next step for a folder with these entries. */
+export function folderAdvice(names: readonly string[]): string {
+  if (names.some((name) => /\.aof(\.manifest)?$|^appendonlydir$/.test(name)))
+    return `it is a folder with append-only files (AOF); ${aofAdvice}`;
+  const file = names.find((name) => /\.rdb(\.gz)?$/.test(name));
+  return `it is a folder; name the RDB files in it${file ? `, such as ${file}` : ''}`;
+}
