@@ -2,6 +2,8 @@ import { type Collection, type CollectionType, type Item, item, utf8 } from '@dc
 import {
   atomically,
   CommandType,
+  type Condition,
+  ConditionType,
   databaseOf,
   ExpireOnly,
   ExpiryType,
@@ -32,14 +34,15 @@ export interface SavedCollection {
 }
 
 /**
- * Writes a collection of a snapshot into the cluster if its key is missing. Returns whether it did. A large one is written in
- * several commands to a temporary key, and then moved. So no client sees a part of it.
+ * Writes a collection of a snapshot into the cluster if its key is missing. A large one is written in several commands to a temporary
+ * key, and then moved. So no client sees a part of it. `disturbed` means that the temporary key was changed, deleted or evicted meanwhile,
+ * or that the key itself exists now.
  */
 export async function restoreCollection(
   saved: SavedCollection,
   maxItemBytes: number,
   write: (command: StampedCommand) => Promise<Reply>,
-): Promise<boolean> {
+): Promise<'restored' | 'skipped' | 'disturbed'> {
   const { key, collection, expiresAtMs, name } = saved;
   const temporary = keyIn(databaseOf(key), utf8(`dcache-restore-${name}`));
   const expire = (at: Uint8Array, type: ExpiryType, ms: number): TransactionWrite => ({
@@ -50,40 +53,44 @@ export async function restoreCollection(
   const timed = (at: Uint8Array): readonly TransactionWrite[] =>
     expiresAtMs === 0 ? [] : [expire(at, ExpiryType.at, expiresAtMs)];
   const checks = [{ key, condition: ifAbsent }];
+  const giveUp = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
+    await write({ type: CommandType.delete, key: temporary });
+    return type === ReplyType.preconditionFailed ? 'disturbed' : 'skipped';
+  };
   let isFirst = true;
+  let condition: Condition = ifAbsent;
   for (const items of batchesOf(collection)) {
     if (items.some(({ member, value }) => Math.max(member.length, value.length) > maxItemBytes)) {
       if (!isFirst) await write({ type: CommandType.delete, key: temporary });
-      return false;
+      return 'skipped';
     }
     const isWhole = isFirst && items.length === collection.size;
     const writes = [put(isWhole ? key : temporary, collection.type, items)];
     if (isWhole) {
       const reply = await write({ type: CommandType.transaction, checks, writes: [...writes, ...timed(key)] });
-      return wasWritten(reply);
+      return wasWritten(reply) ? 'restored' : 'skipped';
     }
     if (isFirst) writes.push(expire(temporary, ExpiryType.after, incompleteMs));
     // A full cache can refuse the items, or evict the earlier ones. The rest alone would be a wrong value.
-    const started = isFirst ? [] : [{ key: temporary, condition: ifPresent }];
+    const started = [{ key: temporary, condition }];
     const reply = await write({ type: CommandType.transaction, checks: started, writes, atomic: atomically });
-    if (!wasWritten(reply)) {
-      await write({ type: CommandType.delete, key: temporary });
-      return false;
-    }
+    if (!wasWritten(reply)) return giveUp(reply);
+    // A field that expires changes the revision, too.
+    condition =
+      collection.expiring > 0 ? ifPresent : { type: ConditionType.revision, revision: reply.results!.at(-1)!.revision };
     isFirst = false;
   }
   const move = { type: UpdateType.move, to: key, isCareful: true } as const;
   const reply = await write({
     type: CommandType.transaction,
-    checks,
+    checks: [...checks, { key: temporary, condition }],
     writes: [
       expire(temporary, ExpiryType.never, 0),
       ...timed(temporary),
       { type: CommandType.update, key: temporary, update: move },
     ],
   });
-  if (!wasWritten(reply)) await write({ type: CommandType.delete, key: temporary });
-  return wasWritten(reply);
+  return wasWritten(reply) ? 'restored' : giveUp(reply);
 }
 
 function wasWritten({ type, results }: Reply): boolean {

@@ -222,3 +222,34 @@ test('if a part of a collection was evicted during the restore, the rest of it i
   assert.equal(result.restored, 0);
   assert.equal(machine.store.stats().entries, 0);
 });
+
+test('a collection begins again if a client changes its temporary key, and the restore fails if that goes on', async () => {
+  const saved = new Store();
+  saved.edit(utf8('queue'), CollectionType.list, 1, (draft) => {
+    for (let i = 0; i < 3_000; i++) draft.insert(i, utf8(`element ${i}`));
+    return true;
+  });
+  const bytes = Buffer.concat([...writeSnapshotFile(saved.snapshot().chunks())]);
+  const disturbed = (isDue: (transaction: number) => boolean, isDeleting: boolean) => {
+    let transactions = 0;
+    const cluster = target(2_000, (command) => {
+      if (command.type !== CommandType.transaction || !isDue(++transactions)) return undefined;
+      const { key } = cluster.machine.store.scan({ limit: 1 }).entries[0]!;
+      const other: Command = isDeleting
+        ? { type: CommandType.delete, key }
+        : { type: CommandType.set, key, value: utf8('other'), ttlMs: 0, flags: 0 };
+      cluster.machine.apply({ data: encodeLogEntry({ stampMs: 2_000, commands: [other] }) });
+      return undefined;
+    });
+    return cluster;
+  };
+  for (const isDeleting of [true, false]) {
+    for (const when of [2, 4]) {
+      const { machine, restore } = disturbed((count) => count === when, isDeleting);
+      assert.equal((await restore.run(read(bytes), false)).restored, 1);
+      assert.deepEqual([machine.read(utf8('queue'))?.collection?.size, machine.store.stats().entries], [3_000, 1]);
+    }
+    const { restore } = disturbed((count) => count % 2 === 0, isDeleting);
+    await assert.rejects(restore.run(read(bytes), false), /the restore is incomplete/);
+  }
+});

@@ -18,7 +18,7 @@ import {
   withSession,
 } from '@dcache/protocol/commands';
 import { hasExpired, type ScanEntry, type Store } from '@dcache/store';
-import { restoreCollection } from './restore-collection.js';
+import { restoreCollection, type SavedCollection } from './restore-collection.js';
 
 /** The cluster that a snapshot is restored into. */
 export interface RestoreTarget {
@@ -39,6 +39,8 @@ const batchEntries = 1_024;
 /** How long a batch is retried while there is no leader, in milliseconds. */
 const retryTimeoutMs = 60_000;
 const retryMs = 100;
+/** How often a collection is begun whose temporary key clients change. */
+const maxAttempts = 3;
 const sessionTtlMs = 300_000;
 
 /**
@@ -85,13 +87,7 @@ export class SnapshotRestore {
         else if (collectionTypeOf(flags) !== undefined) {
           const { collection } = saved.get(key)!;
           const name = `${session}-${restored + skipped}`;
-          const { maxValueBytes } = this.#target;
-          const isRestored = await restoreCollection(
-            { key, collection: collection!, expiresAtMs, name },
-            maxValueBytes,
-            (command) => this.#write(command),
-          );
-          if (isRestored) restored++;
+          if (await this.#restoreCollection({ key, collection: collection!, expiresAtMs, name })) restored++;
           else skipped++;
         } else {
           if (bytes + valueBytes > batchBytes && batch.length > 0) await flush();
@@ -109,6 +105,24 @@ export class SnapshotRestore {
     });
     const evicted = Math.min(restored, await this.#countMissing(saved, evictions));
     return { restored: restored - evicted, expired, skipped, evicted };
+  }
+
+  /** Returns false if the collection is left out for a reason that the result names: it exists, or does not fit. */
+  async #restoreCollection(saved: SavedCollection): Promise<boolean> {
+    const { maxValueBytes, settled } = this.#target;
+    for (let attempt = 1, evictions = 0; attempt <= maxAttempts; attempt++) {
+      const outcome = await restoreCollection(saved, maxValueBytes, (command) => this.#write(command));
+      if (outcome !== 'disturbed') return outcome === 'restored';
+      const store = await settled();
+      if (store.has(saved.key)) return false;
+      // In a cache that evicts, the last attempt may have failed for lack of room.
+      if (attempt === maxAttempts && store.stats().evictions > evictions) return false;
+      evictions = store.stats().evictions;
+    }
+    throw new DcacheError(
+      'precondition-failed',
+      'the restore is incomplete: a client deletes or changes its temporary keys "dcache-restore-…"; stop that client, and restore again',
+    );
   }
 
   /** Takes the libraries of functions out of the snapshot, because they are no key. Returns 1 if they are too large. */
