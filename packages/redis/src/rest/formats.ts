@@ -13,9 +13,12 @@ export interface Format extends ReplyVisitor {
   readonly isDone: boolean;
 }
 
-/** The text of a line that has one character for each byte. */
+/** An error can repeat an argument of many megabytes. Its JSON is created in one step, so the rest is left out. */
+const maxErrorBytes = 1_048_576;
+
+/** The text of an error that has one character for each byte. */
 function decodeUtf8(line: string): string {
-  return Buffer.from(line, 'latin1').toString();
+  return Buffer.from(line.slice(0, maxErrorBytes), 'latin1').toString();
 }
 
 /** One `{"result"}` or `{"error"}` for each command; in an array unless the request has a single command. */

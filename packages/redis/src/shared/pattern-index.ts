@@ -1,9 +1,23 @@
-import { literalsOf } from '../syntax/glob.js';
+import { literalsOf, type Work } from '../syntax/glob.js';
 
 /** Maximum length of an anchor, in bytes. */
 const anchorBytes = 5;
 /** Up to this number of patterns, testing all is faster than the search. */
 const fewPatterns = 16;
+/** The cost of the search for each byte of a text, in the steps of `Work`. */
+const byteSteps = 16;
+const filterBits = 20;
+
+/** Adds a byte to the hash of an anchor. */
+function extended(hash: number, byte: number): number {
+  return Math.imul(hash + byte + 1, 0x9e3779b1);
+}
+
+function placeOf(anchor: string): number {
+  let hash = 0;
+  for (let at = 0; at < anchor.length; at++) hash = extended(hash, anchor.charCodeAt(at));
+  return hash >>> (32 - filterBits);
+}
 
 /**
  * Finds the patterns that can match a text, in a time that depends on the text and not on the number of patterns. Each pattern is
@@ -15,8 +29,8 @@ export class PatternIndex {
   readonly #anchors = new Map<string, string>();
   /** Most anchors have one pattern, which needs no set. */
   readonly #patterns = new Map<string, string | Set<string>>();
-  /** The number of patterns for each length of an anchor. */
-  readonly #lengths = new Int32Array(anchorBytes + 1);
+  /** The number of patterns for each hash of an anchor. It spares most lookups. Undefined before the first pattern. */
+  #filter: Int32Array | undefined;
 
   /** The pattern must be new. */
   add(pattern: string): void {
@@ -25,7 +39,8 @@ export class PatternIndex {
     const others = this.#patterns.get(anchor);
     if (typeof others === 'object') others.add(pattern);
     else this.#patterns.set(anchor, others === undefined ? pattern : new Set([others, pattern]));
-    this.#lengths[anchor.length]!++;
+    this.#filter ??= new Int32Array(2 ** filterBits);
+    this.#filter[placeOf(anchor)]!++;
   }
 
   /** The pattern must exist. */
@@ -35,21 +50,23 @@ export class PatternIndex {
     const patterns = this.#patterns.get(anchor)!;
     if (sizeOf(patterns) === 1) this.#patterns.delete(anchor);
     else (patterns as Set<string>).delete(pattern);
-    this.#lengths[anchor.length]!--;
+    this.#filter![placeOf(anchor)]!--;
   }
 
-  /** All patterns that match, and some others. */
-  candidates(text: string): readonly string[] {
-    if (this.#anchors.size <= fewPatterns) return [...this.#anchors.keys()];
-    const groups = new Set<string | Set<string>>();
-    for (let length = 0; length <= anchorBytes; length++)
-      for (let at = 0; this.#lengths[length]! > 0 && at + length <= text.length; at++) {
-        const group = this.#patterns.get(text.slice(at, at + length));
-        if (group !== undefined) groups.add(group);
-        if (length === 0) break;
+  /** All patterns that match, and some others. If the work does not suffice for the search, these are all patterns. */
+  candidates(text: string, work: Work = { left: Number.POSITIVE_INFINITY }): readonly string[] {
+    if (this.#anchors.size <= fewPatterns || byteSteps * text.length > work.left) return [...this.#anchors.keys()];
+    work.left -= byteSteps * text.length;
+    const filter = this.#filter!;
+    const groups = new Set([this.#patterns.get('')]);
+    for (let from = 0; from < text.length; from++)
+      for (let to = from, hash = 0; to < text.length && to < from + anchorBytes; ) {
+        hash = extended(hash, text.charCodeAt(to++));
+        if (filter[hash >>> (32 - filterBits)] !== 0) groups.add(this.#patterns.get(text.slice(from, to)));
       }
     const found: string[] = [];
-    for (const group of groups) for (const pattern of typeof group === 'string' ? [group] : group) found.push(pattern);
+    for (const group of groups)
+      for (const pattern of typeof group === 'string' ? [group] : (group ?? [])) found.push(pattern);
     return found;
   }
 

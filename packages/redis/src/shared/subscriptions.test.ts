@@ -64,3 +64,23 @@ test('a client whose patterns would block the node is disconnected, and the othe
   assert.match(events.join('|'), /^modest message\|costly ERR matching your patterns[^|]*\|costly ends$/);
   assert.deepEqual(subscriptions.names('pattern'), ['*']);
 });
+
+test('the limit for matching also counts the messages of one turn together, but not those of a client with few patterns', async () => {
+  const subscriptions = new Subscriptions();
+  const [costly, modest] = [client(), client()];
+  const patterns = new Set(Array.from({ length: 2_000 }, (_, n) => `[${n}]${'?'.repeat(1_000)}`));
+  subscriptions.reserve('pattern', patterns, costly);
+  for (const pattern of patterns) subscriptions.add('pattern', pattern, costly);
+  for (const pattern of ['*', '*:x', 'news:*']) subscriptions.add('pattern', pattern, modest);
+  const publish = (count: number): void => {
+    for (let n = 0; n < count; n++)
+      assert.equal(subscriptions.deliver('channel', Buffer.from('news:1'), Buffer.of(1)), 2);
+  };
+  for (let turn = 0; turn < 3; turn++) {
+    publish(100);
+    await new Promise(setImmediate);
+  }
+  assert.equal(costly.subscriptions.pattern.size, 2_000);
+  publish(10_000);
+  assert.deepEqual([costly.subscriptions.pattern.size, modest.subscriptions.pattern.size], [0, 3]);
+});

@@ -25,8 +25,15 @@ const nameOverheadBytes = 200;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
 const maxChannelBytes = 131_072;
 
-/** The steps for matching one message with all patterns, and those that each pattern costs in addition to its bytes. */
+/**
+ * Limits for matching messages with patterns, in the steps of `Work`. Each message has steps of its own, which are enough for a few
+ * patterns. It takes further ones from those of the turn of the event loop, because one write can cause many notifications.
+ */
+const ownSteps = 2_000;
+const ownStepsPerByte = 16;
 const messageSteps = 30_000_000;
+const turnSteps = 120_000_000;
+/** The cost of each pattern, in addition to its bytes. */
 const patternSteps = 64;
 
 /** Throws a `RespError` for a name that is too long. */
@@ -43,6 +50,8 @@ export class Subscriptions {
     shard: new Map(),
   };
   readonly #patterns = new PatternIndex();
+  /** The part of `turnSteps` that is used. */
+  #usedSteps = 0;
   /** A pending change of a name, for which later subscribers wait, too. */
   readonly #pending = new Map<string, Promise<void>>();
   readonly #limit = new FairLimit(maxNameBytes);
@@ -116,8 +125,12 @@ export class Subscriptions {
 
   /** If not all patterns can be tested in time, those of the clients with the fewest bytes of patterns come first. (ADR 138) */
   #match(name: string, channel: Uint8Array): Matched {
-    const candidates = this.#patterns.candidates(name);
-    const first = matchInTime(candidates, channel);
+    const own = ownSteps + ownStepsPerByte * channel.length;
+    const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
+    const work: Work = { left: steps };
+    const candidates = this.#patterns.candidates(name, work);
+    const first = matchInTime(candidates, channel, work);
+    this.#use(steps - work.left - own);
     if (first.untested.length === 0) return first;
     const bytes = new Map<Subscriber, number>();
     const clientsOf = (pattern: string): Subscriber[] => [...this.#clients.pattern.get(pattern)!];
@@ -127,10 +140,14 @@ export class Subscriptions {
       pattern,
       weight: clientsOf(pattern).reduce((least, client) => Math.min(least, bytes.get(client)!), Infinity),
     }));
-    return matchInTime(
-      weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern),
-      channel,
-    );
+    const sorted = weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern);
+    return matchInTime(sorted, channel, { left: steps });
+  }
+
+  #use(steps: number): void {
+    if (steps <= 0) return;
+    if (this.#usedSteps === 0) setImmediate(() => (this.#usedSteps = 0));
+    this.#usedSteps += steps;
   }
 
   /** The client may have missed a message, so it must not stay connected. */
@@ -183,8 +200,7 @@ interface Matched {
   readonly untested: readonly string[];
 }
 
-function matchInTime(patterns: readonly string[], channel: Uint8Array): Matched {
-  const work: Work = { left: messageSteps };
+function matchInTime(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
   const matching: string[] = [];
   for (const [at, pattern] of patterns.entries()) {
     work.left -= patternSteps + (pattern.length >> 2);
