@@ -142,6 +142,29 @@ test('a cluster of the released version can be upgraded node by node under load,
   }
 });
 
+test('the released version and this one exclude each other from a data folder', {
+  skip: whyNotReleased(),
+}, async () => {
+  const flags = ['--in-memory=false', '--standalone', '--data-dir', join(folder, 'locked')];
+  const nodes = [await Node.create('node1', flags), await Node.create('node1', flags)] as const;
+  nodes[0].bin = (await builtRelease()).server;
+  try {
+    for (const [owner, other] of [nodes, [nodes[1], nodes[0]]]) {
+      owner.start();
+      await new Cluster([owner]).formed(1);
+      other.start();
+      assert.notEqual(await other.exited(), 0);
+      assert.match(other.output, /is in use by process \d+/);
+      assert.equal((await owner.set('a', '1')).status, 200);
+      await owner.kill();
+    }
+    nodes[0].start();
+    await new Cluster([nodes[0]]).formed(1);
+  } finally {
+    await Promise.all(nodes.map((node) => node.kill()));
+  }
+});
+
 test('a log has the same replies, changes and states as in the released version', {
   skip: whyNotReleased(),
 }, async () => {

@@ -186,6 +186,7 @@ export class Driver<Reply> {
   /** Some ticks of the clock have passed. Returns whether there was activity since the last call. */
   tick(ticks: number): boolean {
     this.loop.run(() => {
+      if (this.#options.storage.failure) throw this.#options.storage.failure;
       this.loop.tick(ticks);
       this.reads.tick();
       this.supplies.tick();

@@ -19,6 +19,8 @@ export interface LogStorage extends LogReader {
    * Whether the disk is full. Proposals are refused meanwhile, and reads continue. Becomes false when there is space.
    */
   readonly isFull: boolean;
+  /** Set when the storage has noticed, without a write, that it cannot be used any more. The node then stops. */
+  readonly failure?: Error | undefined;
   /** Size of the entries in the log. */
   readonly sizeBytes: number;
   /** The lowest index from which on the entries take at most `maxBytes`. At most `lastIndex() + 1`. */

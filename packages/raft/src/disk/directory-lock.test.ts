@@ -1,25 +1,32 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { Worker } from 'node:worker_threads';
 import { until } from '@dcache/testing';
 import { codeOf } from '../cluster.test.helper.js';
+import { entriesOf } from '../storage.test.helper.js';
 import { lockDirectory } from './directory-lock.js';
+import { DiskStorage } from './disk-storage.js';
 
 const folder = await mkdtemp(join(tmpdir(), 'raft-lock-'));
 after(() => rm(folder, { recursive: true }));
 const lockModule = new URL('./directory-lock.js', import.meta.url).href;
 
 /** Another process that takes the lock, reports it, and runs until it is killed. */
-async function holder(directory: string): Promise<{ said: string; kill: () => Promise<void> }> {
+async function holder(
+  directory: string,
+  wrapper: readonly string[] = [],
+): Promise<{ said: string; kill: () => Promise<void> }> {
   const script = `
     import { lockDirectory } from '${lockModule}';
     try { await lockDirectory(process.argv[1]); process.stdout.write('locked'); setInterval(() => {}, 1000); }
     catch (error) { process.stdout.write(error.code); }`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', script, directory], {
+  const [program, ...args] = [...wrapper, process.execPath, '--input-type=module', '-e', script, directory];
+  const child = spawn(program!, args, {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const [said] = await once(child.stdout, 'data');
@@ -27,7 +34,7 @@ async function holder(directory: string): Promise<{ said: string; kill: () => Pr
     said: String(said),
     kill: async () => {
       child.kill('SIGKILL');
-      await once(child, 'exit');
+      await once(child, 'close');
     },
   };
 }
@@ -106,4 +113,98 @@ test('a lock file of another program is not changed', async () => {
   await writeFile(join(folder, 'lock'), 'mine\n');
   await assert.rejects(lockDirectory(folder), /is not a lock of this program/);
   await rm(join(folder, 'lock'));
+});
+
+const container = ['unshare', '--pid', '--net', '--fork', '--kill-child', '--mount-proc'];
+const hasContainers = spawnSync(container[0]!, [...container.slice(1), 'true']).status === 0;
+
+test('a process in another container sees the lock, also under a long path, and gets it after a kill', {
+  skip: !hasContainers && 'this user cannot create namespaces',
+}, async () => {
+  const directory = join(folder, 'long'.repeat(50));
+  await mkdir(directory);
+  const first = await holder(directory, container);
+  assert.deepEqual([first.said, (await holder(directory, container)).said], ['locked', 'foreign']);
+  await first.kill();
+  const release = await until('the lock is free', () => lockDirectory(directory).catch(() => undefined));
+  await release!();
+  assert.deepEqual(await readdir(directory), []);
+  await rm(directory, { recursive: true });
+});
+
+test('a thread that has ended does not keep its lock', async () => {
+  const script = `import('${lockModule}').then(({ lockDirectory }) => lockDirectory(${JSON.stringify(folder)}))
+    .then(() => { require('node:worker_threads').parentPort.postMessage(1); setInterval(() => {}, 1000); })`;
+  const worker = new Worker(script, { eval: true });
+  await once(worker, 'message');
+  assert.equal(await codeOf(lockDirectory(folder)), 'foreign');
+  await worker.terminate();
+  await (await lockDirectory(folder))();
+  assert.deepEqual(await readdir(folder), []);
+});
+
+test('a lock that a power failure has emptied is stale', async () => {
+  for (const content of ['', '\0'.repeat(120)]) {
+    await writeFile(join(folder, 'lock'), content);
+    await (await lockDirectory(folder))();
+    assert.deepEqual(await readdir(folder), []);
+  }
+});
+
+test('a lock without a socket, as version 0.3.0 writes it, lasts as long as its process', async () => {
+  const other = await holder(folder);
+  const { pid, started, boot, token } = JSON.parse(await readFile(join(folder, 'lock'), 'utf8'));
+  await writeFile(join(folder, 'lock'), JSON.stringify({ pid, started, boot, token }));
+  await assert.rejects(lockDirectory(folder), new RegExp(`in use by process ${pid};`));
+  await other.kill();
+  await (await lockDirectory(folder))();
+});
+
+const losses: Record<string, readonly [RegExp, (directory: string) => Promise<unknown>]> = {
+  'its folder is deleted': [/deleted, moved or unmounted/, (directory) => rm(directory, { recursive: true })],
+  'its folder is replaced by a copy': [
+    /replaced, or another process/,
+    async (directory) => {
+      await rename(directory, `${directory}-old`);
+      await cp(`${directory}-old`, directory, { recursive: true, filter: (path) => !/\.(sock|tmp)$/.test(path) });
+    },
+  ],
+  'its files are deleted': [
+    /the file was deleted/,
+    async (directory) => {
+      for (const name of await readdir(directory)) if (name.endsWith('.wal')) await rm(join(directory, name));
+    },
+  ],
+  // For a process of another machine, nobody listens on the socket.
+  'another machine takes its lock': [
+    /replaced, or another process/,
+    async (directory) => {
+      for (const name of await readdir(directory)) if (name.endsWith('.sock')) await rm(join(directory, name));
+      const other = await holder(directory);
+      assert.equal(other.said, 'locked');
+      await other.kill();
+    },
+  ],
+};
+
+for (const [what, [message, cause]] of Object.entries(losses))
+  test(`a log confirms no write after ${what}`, async () => {
+    const directory = join(folder, what);
+    const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
+    await storage.append(entriesOf(1, 1, 1), { term: 1, vote: 1, commit: 0 });
+    await cause(directory);
+    const lock = (): Promise<unknown> => readFile(join(directory, 'lock'), 'utf8').catch(() => undefined);
+    const before = await lock();
+    await assert.rejects(storage.append(entriesOf(2, 1, 1), undefined), message);
+    await storage.close();
+    if (!what.includes('files')) assert.equal(await lock(), before, 'the lock of another process stays');
+  });
+
+test('a log without writes notices that its folder is gone', async () => {
+  const directory = join(folder, 'idle');
+  const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
+  await rename(directory, `${directory}-moved`);
+  await until('it has failed', () => storage.failure !== undefined);
+  assert.match(storage.failure!.message, /idle.lock is gone/);
+  await storage.close();
 });

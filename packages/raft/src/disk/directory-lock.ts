@@ -1,43 +1,98 @@
-import { randomUUID } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
-import { link, open, readFile, unlink } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { closeSync, fstatSync, openSync } from 'node:fs';
+import { link, open, unlink } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { RaftError } from '../errors.js';
+import { fileOf, type LockMark, lossOf } from './lock-mark.js';
+import { isAlive, type Owner, ownerWith, readOwner } from './lock-owner.js';
+import { listenIn, removeSocket } from './lock-socket.js';
 
-/** The owner of a lock, as stored in the lock file. */
-interface Owner {
-  readonly pid: number;
-  /** Start time of the process in units of `/proc`, because process ids are reused. Empty if unknown. */
-  readonly started: string;
-  /** The id of the boot in which the process started. */
-  readonly boot: string;
-  readonly token: string;
+/** Interval of the check whether a lock is lost, in milliseconds. Each write is checked anyway. */
+const checkMs = 3_000;
+
+/** The locks that this thread has, by the absolute paths of their directories. */
+const marks = new Map<string, LockMark>();
+
+/** The lock that this thread has taken for the directory, if there is one. */
+export function markOf(directory: string): LockMark | undefined {
+  return marks.get(resolve(directory));
 }
 
 /**
- * Locks `directory` for this process with a file `lock` that contains the owner. Replaces the lock of a dead process.
+ * Locks `directory` with a file `lock` that names its owner, until the returned function is called or the thread ends. (ADR 132)
  *
- * Node.js has no `flock`. So the file is written under another name and then linked to `lock`, which fails if that
- * exists. A stale lock is removed first, while holding a takeover file that only one process can create. This works for
- * processes of one machine. It does not work across machines that share a file system, nor across containers that
- * cannot see each other's processes.
+ * Node.js has no `flock`. So the file is written under another name and then linked to `lock`, which fails if that exists. The lock
+ * is stale if nobody listens on the socket of its owner. It is removed first, while holding a takeover file that only one process
+ * can create.
+ *
+ * A process on another machine cannot reach the socket, and takes the lock. Then `onLost` is called, and writes fail: see `LockMark`.
  */
-export async function lockDirectory(directory: string): Promise<() => Promise<void>> {
-  const path = `${directory}/lock`;
-  const self: Owner = { pid: process.pid, started: startOf(process.pid), boot: bootId(), token: randomUUID() };
-  const own = `${path}.${self.token}`;
-  await writeWhole(own, `${JSON.stringify(self)}\n`);
+export async function lockDirectory(
+  directory: string,
+  onLost: (error: RaftError) => void = () => {},
+): Promise<() => Promise<void>> {
+  const path = resolve(directory, 'lock');
+  // A process that waits for the lock writes nothing.
+  let stale = await staleOwner(directory, path);
+  const token = randomBytes(8).toString('hex');
+  const stopListening = await listenIn(directory, token);
+  const own = `${path}.${token}`;
   try {
+    await writeWhole(own, `${JSON.stringify(ownerWith(token, stopListening !== undefined))}\n`);
     for (let attempt = 0; attempt < 8; attempt++) {
-      if (await tryLink(own, path)) return async () => release(path, self);
-      const owner = await readOwner(path);
-      if (owner === undefined) continue;
-      if (isAlive(owner)) throw new RaftError('foreign', `${directory} is in use by process ${owner.pid}`);
-      await removeStale(path, path, owner, own);
+      if (stale) await removeStale(directory, path, stale, own);
+      if (await tryLink(own, path)) return hold(directory, path, onLost, stopListening);
+      stale = await staleOwner(directory, path);
     }
     throw new RaftError('foreign', `${directory} is being taken by other processes`);
+  } catch (error) {
+    await stopListening?.();
+    throw error;
   } finally {
-    await unlink(own);
+    await unlink(own).catch(() => {});
   }
+}
+
+/** Undefined if there is no lock. Throws if its owner is alive. */
+async function staleOwner(directory: string, path: string): Promise<Owner | undefined> {
+  const owner = await readOwner(path);
+  if (!owner || !(await isAlive(directory, owner))) return owner;
+  const who = `process ${owner.pid}${owner.host ? ` on ${owner.host}` : ''}`;
+  throw new RaftError('foreign', `${directory} is in use by ${who}; stop that process first, or use another folder`);
+}
+
+/** Watches the lock that this thread has just got. Returns the function that releases it. */
+function hold(
+  directory: string,
+  path: string,
+  onLost: (error: RaftError) => void,
+  stopListening: (() => Promise<void>) | undefined,
+): () => Promise<void> {
+  const key = resolve(directory);
+  const fd = openSync(path, 'r');
+  const mark: LockMark = { path, file: fileOf(fstatSync(fd, { bigint: true })) };
+  marks.set(key, mark);
+  let releasing: Promise<void> | undefined;
+  const check = async (): Promise<void> => {
+    const loss = await lossOf(mark);
+    if (releasing) return;
+    if (loss) onLost(new RaftError('foreign', loss));
+    else timer.refresh();
+  };
+  const timer = setTimeout(() => void check(), checkMs).unref();
+  const release = async (): Promise<void> => {
+    clearTimeout(timer);
+    if (marks.get(key) === mark) marks.delete(key);
+    const loss = await lossOf(mark);
+    closeSync(fd);
+    // While the socket listens, no other process of this machine replaces the file.
+    if (!loss) await unlink(path).catch(() => {});
+    await stopListening?.();
+  };
+  return () => {
+    releasing ??= release();
+    return releasing;
+  };
 }
 
 async function writeWhole(path: string, text: string): Promise<void> {
@@ -59,94 +114,22 @@ async function tryLink(from: string, to: string): Promise<boolean> {
   }
 }
 
-/** Undefined if the file does not exist. */
-async function readOwner(path: string): Promise<Owner | undefined> {
-  let text: string;
-  try {
-    text = await readFile(path, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
-  try {
-    const owner = JSON.parse(text) as Owner;
-    if (Number.isSafeInteger(owner.pid) && typeof owner.token === 'string') return owner;
-  } catch {
-    // The content is invalid, as for an unknown lock.
-  }
-  throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the folder`);
-}
-
-/** Whether the process still runs. A killed process keeps its id until its parent reads the exit status. */
-function isAlive({ pid, started, boot, token: _ }: Owner): boolean {
-  if (boot !== bootId()) return false;
-  if (pid === process.pid) return started === startOf(pid);
-  try {
-    process.kill(pid, 0);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
-  }
-  return (started === '' || started === startOf(pid)) && !isZombie(pid);
-}
-
-/**
- * Whether the process has ended and only its exit status is left. Checks all threads: one of them may still write to
- * the disk after the main thread has ended.
- */
-function isZombie(pid: number): boolean {
-  try {
-    const tasks = `/proc/${pid}/task`;
-    return readdirSync(tasks).every((task) => /^[ZX]/.test(statFields(`${tasks}/${task}/stat`)[0]!));
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Removes a file whose owner is dead. To do so, a process creates a takeover file named after the owner's token, and
  * then reads the file again. Only the holder of this takeover file removes the file, so it cannot belong to another
  * process by then. A takeover file whose own holder is dead is removed in the same way.
  */
-async function removeStale(lock: string, path: string, stale: Owner, own: string): Promise<void> {
-  const guard = `${lock}.takeover.${stale.token}`;
+async function removeStale(directory: string, path: string, stale: Owner, own: string): Promise<void> {
+  const guard = resolve(directory, `lock.takeover.${stale.token}`);
   if (!(await tryLink(own, guard))) {
     const holder = await readOwner(guard);
-    if (holder !== undefined && !isAlive(holder)) await removeStale(lock, guard, holder, own);
+    if (holder !== undefined && !(await isAlive(directory, holder))) await removeStale(directory, guard, holder, own);
     return;
   }
   try {
     if ((await readOwner(path))?.token === stale.token) await unlink(path);
+    await removeSocket(directory, stale.token);
   } finally {
     await unlink(guard);
-  }
-}
-
-async function release(path: string, self: Owner): Promise<void> {
-  const owner = await readOwner(path);
-  if (owner?.token === self.token) await unlink(path);
-}
-
-/** Start time of a process from `/proc`. Empty on systems without it. (proc(5): field 22 of `stat`) */
-function startOf(pid: number): string {
-  try {
-    return statFields(`/proc/${pid}/stat`)[19] ?? '';
-  } catch {
-    return '';
-  }
-}
-
-/**
- * The fields of a `stat` file from the third on. The second is a name in parentheses, which can contain any character.
- */
-function statFields(path: string): string[] {
-  const stat = readFileSync(path, 'utf8');
-  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-}
-
-function bootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-  } catch {
-    return '';
   }
 }

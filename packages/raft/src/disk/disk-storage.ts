@@ -43,11 +43,12 @@ export interface DiskStorageOptions {
  * or sync is final: the state on disk is unknown afterwards, and a later successful sync does not prove that the data
  * is durable. (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020)
  *
- * Files in the directory: `identity.json`, `lock`, `log-….wal` (see `segment.ts`), `snapshot-….snap` (see
+ * Files in the directory: `identity.json`, `lock` and its socket, `log-….wal` (see `segment.ts`), `snapshot-….snap` (see
  * `snapshot-file.ts`).
  */
 export class DiskStorage implements LogStorage {
   readonly isDurable = true;
+  failure: RaftError | undefined;
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #segments: SegmentStore;
@@ -94,13 +95,17 @@ export class DiskStorage implements LogStorage {
     if (!Number.isSafeInteger(segmentBytes) || segmentBytes < 65_536 || segmentBytes > 2 ** 30)
       throw new TypeError(`segmentBytes takes an integer from 65536 to ${2 ** 30}, got ${String(segmentBytes)}`);
     await fileSystem.makeDirectory(directory);
-    const unlock = await fileSystem.lock(directory);
+    let storage: DiskStorage | undefined;
+    const unlock = await fileSystem.lock(directory, (error) => {
+      // Before that, the first write fails.
+      if (storage) storage.failure = error;
+    });
     const segments = new SegmentStore({ fileSystem, directory, segmentBytes, random, clock, logger });
     try {
       await syncFolders(fileSystem, directory);
       const wanted = { nodeId: options.nodeId, clusterId: options.clusterId };
       const identity = await claimDirectory(fileSystem, directory, wanted, random);
-      const storage = new DiskStorage({ ...options, fileSystem }, identity, segments, unlock);
+      storage = new DiskStorage({ ...options, fileSystem }, identity, segments, unlock);
       await storage.#recover();
       return storage;
     } catch (error) {

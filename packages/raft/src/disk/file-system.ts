@@ -1,8 +1,10 @@
 import { readSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { lockDirectory } from './directory-lock.js';
+import { RaftError } from '../errors.js';
+import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
+import { type LockMark, lossOf } from './lock-mark.js';
 import { writeDurably } from './write-worker.js';
 
 /**
@@ -27,9 +29,10 @@ export interface FileSystem {
   syncDirectory(path: string): Promise<void>;
   /**
    * Locks the directory for this process, until the returned function is called or the process ends. Rejects with the
-   * `RaftError` `foreign` if another running process has the lock.
+   * `RaftError` `foreign` if another running process has the lock. If the directory is deleted, replaced or taken by a process of
+   * another machine, `onLost` is called within seconds. Durable writes and changes of names in it fail from that moment on.
    */
-  lock(path: string): Promise<() => Promise<void>>;
+  lock(path: string, onLost?: (error: RaftError) => void): Promise<() => Promise<void>>;
 }
 
 /** An open file. Offsets and sizes are bytes. */
@@ -62,10 +65,17 @@ export const nodeFileSystem: FileSystem = {
   list: (path) => reserve.open(() => readdir(path)),
   async open(path, mode) {
     const flags = { create: 'wx+', read: 'r', write: 'r+' }[mode];
-    return new NodeFile(await reserve.open(() => open(path, flags, 0o600)));
+    if (mode !== 'read') await checkLock(path);
+    return new NodeFile(await reserve.open(() => open(path, flags, 0o600)), markOf(dirname(path)));
   },
-  rename,
-  remove: unlink,
+  async rename(from, to) {
+    await checkLock(to);
+    await rename(from, to);
+  },
+  async remove(path) {
+    await checkLock(path);
+    await unlink(path);
+  },
   async syncDirectory(path) {
     const directory = await reserve.open(() => open(path, 'r'));
     try {
@@ -76,6 +86,13 @@ export const nodeFileSystem: FileSystem = {
   },
   lock: lockDirectory,
 };
+
+/** Rejects if this thread has lost the lock of the file's directory, because its files may belong to another process now. */
+async function checkLock(path: string): Promise<void> {
+  const mark = markOf(dirname(path));
+  const loss = mark && (await lossOf(mark));
+  if (loss) throw new RaftError('foreign', loss);
+}
 
 /** `mkdir` with `recursive` loops forever on file systems without directory creation, such as /proc. */
 async function makeDirectory(path: string): Promise<void> {
@@ -99,9 +116,11 @@ async function makeDirectory(path: string): Promise<void> {
 
 class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
+  readonly #lock: LockMark | undefined;
 
-  constructor(handle: FileHandle) {
+  constructor(handle: FileHandle, lock: LockMark | undefined) {
     this.#handle = handle;
+    this.#lock = lock;
   }
 
   async size(): Promise<number> {
@@ -117,7 +136,7 @@ class NodeFile implements DiskFile {
   }
 
   writeDurably(bytes: Uint8Array, position: number): Promise<void> {
-    return writeDurably(this.#handle.fd, bytes, position);
+    return writeDurably(this.#handle.fd, bytes, position, this.#lock);
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {

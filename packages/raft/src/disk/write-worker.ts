@@ -1,5 +1,6 @@
-import { fdatasyncSync, writeSync } from 'node:fs';
+import { fdatasyncSync, fstatSync, writeSync } from 'node:fs';
 import { Worker, workerData } from 'node:worker_threads';
+import { type LockMark, lossNow } from './lock-mark.js';
 
 /**
  * A separate thread for writes on which responses depend. Node's own pool has only four threads, for DNS lookups, key
@@ -19,6 +20,8 @@ interface Mailbox {
   readonly fields: Int32Array<SharedArrayBuffer>;
   /** The data to write. After a failure, the error message. */
   readonly bytes: Uint8Array<SharedArrayBuffer>;
+  /** The `LockMark` of the file as JSON. */
+  readonly lock: Uint8Array<SharedArrayBuffer>;
 }
 
 const Field = {
@@ -36,10 +39,14 @@ const Field = {
   syncs: 6,
   /** The result, one of `Outcome`. */
   outcome: 7,
+  /** 0 if the file is under no lock. */
+  lockLength: 8,
 } as const;
-const fieldCount = 8;
+const fieldCount = 9;
 const Outcome = { ok: 0, writeFailed: 1, syncFailed: 2 } as const;
 const mailboxBytes = 1024 * 1024;
+/** Enough for the longest path. */
+const lockBytes = 128 * 1024;
 
 /** `Atomics.waitAsync` exists in Node, but not in the types of ES2023. */
 const { waitAsync } = Atomics as unknown as {
@@ -61,6 +68,7 @@ interface Job {
   readonly fd: number;
   readonly bytes: Uint8Array;
   readonly position: number;
+  readonly lock: LockMark | undefined;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
@@ -80,11 +88,11 @@ let isWorking = false;
 /**
  * Writes all of `bytes` at `position` and syncs the file. `bytes` must not change during the call. If the write fails,
  * rejects with the code of the system. If the sync fails, always rejects with `EIO`, because the state on disk is then
- * unknown.
+ * unknown. With a `lock`, it also rejects if that is lost or the file is deleted, because the data would not be found again.
  */
-export function writeDurably(fd: number, bytes: Uint8Array, position: number): Promise<void> {
+export function writeDurably(fd: number, bytes: Uint8Array, position: number, lock?: LockMark): Promise<void> {
   return new Promise((resolve, reject) => {
-    jobs.push({ fd, bytes, position, resolve, reject });
+    jobs.push({ fd, bytes, position, lock, resolve, reject });
     if (!isWorking) void workOff();
   });
 }
@@ -112,7 +120,10 @@ async function workOff(): Promise<void> {
   isWorking = false;
 }
 
-async function write(to: Writer, { fd, bytes, position }: Job): Promise<void> {
+async function write(to: Writer, { fd, bytes, position, lock }: Job): Promise<void> {
+  const encoded = Buffer.from(lock ? JSON.stringify(lock) : '');
+  to.mailbox.lock.set(encoded);
+  to.mailbox.fields[Field.lockLength] = encoded.length;
   for (let at = 0; at === 0 || at < bytes.length; at += mailboxBytes) {
     const part = bytes.subarray(at, at + mailboxBytes);
     const failure = await ask(to, fd, part, position + at, at + part.length === bytes.length);
@@ -158,6 +169,7 @@ function startWriter(): Writer {
   const mailbox: Mailbox = {
     fields: new Int32Array(new SharedArrayBuffer(4 * fieldCount)),
     bytes: new Uint8Array(new SharedArrayBuffer(mailboxBytes)),
+    lock: new Uint8Array(new SharedArrayBuffer(lockBytes)),
   };
   const data: WorkerData = { role, mailbox };
   // The worker does not need the flags of the process, and some would break it.
@@ -181,28 +193,36 @@ function systemError(code: string, message: string): Error {
 // ------------------------------------------------------------------------------------------------- the other thread
 
 /** Waits for requests forever. The thread ends with the process. */
-function serve({ fields, bytes }: Mailbox): never {
+function serve(mailbox: Mailbox): never {
+  const { fields } = mailbox;
   for (let seen = 0; ; ) {
     Atomics.wait(fields, Field.asked, seen);
     const asked = Atomics.load(fields, Field.asked);
     if (asked === seen) continue;
     seen = asked;
-    Atomics.store(fields, Field.outcome, work(fields, bytes));
+    Atomics.store(fields, Field.outcome, work(mailbox));
     Atomics.store(fields, Field.done, seen);
     Atomics.notify(fields, Field.done);
   }
 }
 
-function work(fields: Int32Array, bytes: Uint8Array): number {
+function work({ fields, bytes, lock }: Mailbox): number {
   const fd = fields[Field.fd]!;
   const length = fields[Field.length]!;
   const position = fields[Field.positionHigh]! * 2 ** 31 + fields[Field.positionLow]!;
   let failed: number = Outcome.writeFailed;
   try {
+    const text = Buffer.from(lock.buffer, 0, fields[Field.lockLength]).toString();
+    const mark = text === '' ? undefined : (JSON.parse(text) as LockMark);
+    // Before the write, to keep the log of another owner whole.
+    checkOwned(fd, mark);
     // A POSIX write may write fewer bytes than requested. Repeat it until all are written.
     for (let at = 0; at < length; ) at += writeSync(fd, bytes, at, length - at, position + at);
     failed = Outcome.syncFailed;
     if (fields[Field.syncs] === 1) fdatasyncSync(fd);
+    // After it, because a new owner may have read the log meanwhile.
+    failed = Outcome.writeFailed;
+    checkOwned(fd, mark);
     return Outcome.ok;
   } catch (error) {
     const { code = 'EIO', message } = error as NodeJS.ErrnoException;
@@ -211,6 +231,14 @@ function work(fields: Int32Array, bytes: Uint8Array): number {
     fields[Field.length] = text.length;
     return failed;
   }
+}
+
+function checkOwned(fd: number, lock: LockMark | undefined): void {
+  if (!lock) return;
+  const loss = lossNow(lock);
+  if (loss) throw new Error(loss);
+  if (fstatSync(fd).nlink === 0)
+    throw new Error('the file was deleted or replaced. Restore the folder, and start the node again');
 }
 
 function isWorkerData(data: unknown): data is WorkerData {

@@ -1,7 +1,10 @@
 import { createHash, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { lstat, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { parseAddress } from '@dcache/base';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from '../log/local-log.js';
 import type { Plan } from './plan.js';
@@ -11,6 +14,8 @@ export interface Owner {
   readonly pid: number;
   readonly address: string;
   readonly listen?: string | undefined;
+  /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
+  readonly hasSocketLock?: boolean;
 }
 
 /**
@@ -38,6 +43,8 @@ export class SharedFolder {
 
   /** Returns the function that releases the lock, or undefined if a running process has it. */
   async lock(): Promise<(() => Promise<void>) | undefined> {
+    const owner = await this.owner();
+    if (owner && !owner.hasSocketLock && (await isReachable(owner.address))) return undefined;
     try {
       const release = await nodeFileSystem.lock(this.path);
       await this.withdraw();
@@ -54,7 +61,7 @@ export class SharedFolder {
   }
 
   async announce(owner: Owner): Promise<void> {
-    await writeFile(`${this.#ownerFile}.part`, JSON.stringify(owner));
+    await writeFile(`${this.#ownerFile}.part`, JSON.stringify({ ...owner, hasSocketLock: true }));
     await rename(`${this.#ownerFile}.part`, this.#ownerFile);
   }
 
@@ -62,11 +69,11 @@ export class SharedFolder {
     return rm(this.#ownerFile, { force: true });
   }
 
-  /** Undefined while no node serves. */
+  /** The last process that has served. Undefined if it has stopped in order. */
   async owner(): Promise<Owner | undefined> {
     try {
       const owner = JSON.parse(await readFile(this.#ownerFile, 'utf8')) as Owner;
-      return isRunning(owner.pid) ? owner : undefined;
+      return parseAddress(owner.address) && owner;
     } catch {
       return undefined;
     }
@@ -88,6 +95,16 @@ async function temporaryFolder(listen: string | undefined): Promise<string> {
   // One daemon of PM2 runs several applications.
   const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
   return join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);
+}
+
+async function isReachable(address: string): Promise<boolean> {
+  const socket = connect(parseAddress(address)!);
+  return once(socket, 'connect', { signal: AbortSignal.timeout(1_000) })
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.on('error', () => {}).destroy());
 }
 
 function isRunning(pid: number): boolean {

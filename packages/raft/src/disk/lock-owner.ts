@@ -1,0 +1,119 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { RaftError } from '../errors.js';
+import { isListening } from './lock-socket.js';
+
+/** The owner of a lock, as stored in the lock file. Version 0.3.0 reads and writes the first four fields. */
+export interface Owner {
+  readonly pid: number;
+  /** Start time of the process in units of `/proc`, because process ids are reused. Empty if unknown. */
+  readonly started: string;
+  /** The id of the boot in which the process started. Empty if unknown. */
+  readonly boot: string;
+  readonly token: string;
+  readonly host?: string;
+  /** Whether the owner listens on the socket of its token. */
+  readonly hasSocket?: boolean;
+}
+
+/** How long the folder of an owner without a socket in another container is watched for writes, in milliseconds. */
+const watchMs = 3_000;
+
+export function ownerWith(token: string, hasSocket: boolean): Owner {
+  return { pid: process.pid, started: startOf(process.pid), boot: bootId(), token, host: hostname(), hasSocket };
+}
+
+/** Undefined if the file does not exist. A file that a power failure has emptied has an owner that is dead. */
+export async function readOwner(path: string): Promise<Owner | undefined> {
+  let text: string;
+  try {
+    text = await readFile(path, 'utf8');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw error;
+  }
+  if (text.replaceAll('\0', '') === '') return { pid: 0, started: '', boot: 'earlier', token: 'empty' };
+  try {
+    const owner = JSON.parse(text) as Owner;
+    // The token becomes a part of file names.
+    if (Number.isSafeInteger(owner.pid) && /^[\w-]{1,64}$/.test(owner.token ?? '')) return owner;
+  } catch {
+    // The content is invalid, as for an unknown lock.
+  }
+  throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the folder`);
+}
+
+/** Whether the owner still has its lock of `directory`. An owner on another machine counts as dead. */
+export async function isAlive(directory: string, owner: Owner): Promise<boolean> {
+  if (owner.hasSocket) return isListening(directory, owner.token);
+  if (owner.boot !== bootId()) return false;
+  return isRunning(owner) || (isOfAnotherContainer(owner) && (await isWritten(directory)));
+}
+
+/** Whether the process still runs. A killed process keeps its id until its parent reads the exit status. */
+function isRunning({ pid, started }: Owner): boolean {
+  if (pid === process.pid) return started === startOf(pid);
+  try {
+    process.kill(pid, 0);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
+  }
+  return (started === '' || started === startOf(pid)) && !isZombie(pid);
+}
+
+/** Each container has its own process ids. No process of this one has started before its first process. */
+function isOfAnotherContainer({ started }: Owner): boolean {
+  return started !== '' && Number(started) < Number(startOf(1));
+}
+
+/** Whether a file in the directory or in one below it changes within `watchMs`. */
+async function isWritten(directory: string): Promise<boolean> {
+  const look = async (): Promise<string> => {
+    const names = (await readdir(directory, { recursive: true })).filter((name) => !/(^|\/)lock\./.test(name));
+    const all = await Promise.all(names.map((name) => stat(`${directory}/${name}`).catch(() => undefined)));
+    return all.map((found) => found?.isFile() && found.mtimeMs).join();
+  };
+  const before = await look();
+  await pause(watchMs);
+  return (await look()) !== before;
+}
+
+/**
+ * Whether the process has ended and only its exit status is left. Checks all threads: one of them may still write to
+ * the disk after the main thread has ended.
+ */
+function isZombie(pid: number): boolean {
+  try {
+    const tasks = `/proc/${pid}/task`;
+    return readdirSync(tasks).every((task) => /^[ZX]/.test(statFields(`${tasks}/${task}/stat`)[0]!));
+  } catch {
+    return false;
+  }
+}
+
+/** Start time of a process from `/proc`. Empty on systems without it. (proc(5): field 22 of `stat`) */
+function startOf(pid: number): string {
+  try {
+    return statFields(`/proc/${pid}/stat`)[19] ?? '';
+  } catch {
+    return '';
+  }
+}
+
+/**
+ * The fields of a `stat` file from the third on. The second is a name in parentheses, which can contain any character.
+ */
+function statFields(path: string): string[] {
+  const stat = readFileSync(path, 'utf8');
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+function bootId(): string {
+  try {
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  } catch {
+    return '';
+  }
+}
