@@ -69,10 +69,12 @@ test('if the other voters stop while the last one is paused, it continues with a
     await leader.set('key', 'kept');
     await cluster.converged();
     survivor.signal('SIGSTOP');
-    // No majority can remove the second node, so it stops as a voter.
+    // No member can take over from the second node, so it stops as a voter.
     for (const node of [follower, leader]) {
       node.signal('SIGTERM');
-      await eventually(`${node.name} stops`, () => /left the cluster|stops without leaving/.test(node.output));
+      await eventually(`${node.name} stops`, () =>
+        /left the cluster|last voter|stops without leaving/.test(node.output),
+      );
     }
     survivor.signal('SIGCONT');
     await eventually('a write', async () => (await survivor.set('next', '1')).status === 200);

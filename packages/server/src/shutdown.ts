@@ -39,7 +39,8 @@ export async function depart(
     const result = await group.leave();
     if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeeded);
     else logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
-    const isNeeded = result === 'unheard' && !log?.isDurable;
+    // Also the last voter: a member that was silent continues with its farewell.
+    const isNeeded = result !== 'left' && !log?.isDurable;
     await Promise.all([attempt('leave', () => serf.leave(), logger), isNeeded && group.farewells.deliver()]);
   }
 }

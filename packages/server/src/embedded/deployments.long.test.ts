@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, type TestContext, test } from 'node:test';
+import { after, describe, type TestContext, test } from 'node:test';
 import { eventually, freePort } from '@dcache/testing';
 import { Application } from './application.test.helper.js';
 
@@ -41,101 +41,111 @@ async function startCluster(t: TestContext, { isDurable = false, more = [] as re
   };
 }
 
-test('instances without a handler leave at a signal, and still end by that signal', async (t) => {
-  const { all, add, servesAt } = await startCluster(t);
-  const [next] = [await add(), await add(), await add()];
-  for (const [at, signal] of (['SIGTERM', 'SIGINT', 'SIGHUP'] as const).entries())
-    assert.equal(await all[at]!.signal(signal), signal);
-  await servesAt(next);
-});
+// The tests mostly wait, so some of them run at once.
+describe('deployments', { concurrency: 3 }, () => {
+  test('instances without a handler leave at a signal, and still end by that signal', async (t) => {
+    const { all, add, servesAt } = await startCluster(t);
+    const [next] = [await add(), await add(), await add()];
+    for (const [at, signal] of (['SIGTERM', 'SIGINT', 'SIGHUP'] as const).entries())
+      assert.equal(await all[at]!.signal(signal), signal);
+    await servesAt(next);
+  });
 
-const endings: Record<string, readonly [code: string, end: string | number]> = {
-  'calls process.exit': [`process.on('SIGTERM', () => process.exit(7));`, 7],
-  throws: [`process.on('SIGTERM', () => { throw new Error('a bug'); });`, 1],
-  'sends the signal again if it is the only one': [
-    `process.on('SIGTERM', function again() {
+  const endings: Record<string, readonly [code: string, end: string | number]> = {
+    'calls process.exit': [`process.on('SIGTERM', () => process.exit(7));`, 7],
+    throws: [`process.on('SIGTERM', () => { throw new Error('a bug'); });`, 1],
+    'sends the signal again if it is the only one': [
+      `process.on('SIGTERM', function again() {
       if (process.listenerCount('SIGTERM') === 1) process.off('SIGTERM', again).kill(process.pid, 'SIGTERM');
     });`,
-    'SIGTERM',
-  ],
-};
-test('an instance leaves if its own handler ends the process', async (t) => {
-  const peers = [await newAddress()];
-  const first = new Application(t, { listen: peers[0] });
-  await first.ready();
-  for (const [name, [code, end]] of Object.entries(endings)) {
-    const second = new Application(t, { listen: await newAddress(), peers, expect: 0 }, code);
-    await second.ready();
-    assert.equal(await second.signal('SIGTERM'), end, name);
-    // One of two voters has no majority.
-    assert.equal(await first.call('SET', name, '1'), 'OK', name);
-  }
-});
-
-test('a handler that keeps the process running keeps its node', async (t) => {
-  const one = new Application(t, { listen: await newAddress() }, `process.on('SIGHUP', () => console.log('reloads'));`);
-  await one.ready();
-  void one.signal('SIGHUP');
-  await eventually('the handler has run', () => one.output.includes('reloads'));
-  assert.equal(await one.call('SET', 'key', '1'), 'OK');
-});
-
-test('when the replacement of a killed instance is ready, the cluster survives the next kill', async (t) => {
-  const { all, add, servesAt } = await startCluster(t);
-  await all[0].signal('SIGKILL');
-  const replacement = await add();
-  await all[1].signal('SIGKILL');
-  await servesAt(replacement);
-});
-
-test('after a kill, a rolling deployment and a shrinking, the last instance serves', async (t) => {
-  const { all, add, servesAt } = await startCluster(t);
-  await all[0].signal('SIGKILL');
-  const next: Application[] = [];
-  for (const old of [await add(), all[1], all[2]]) {
-    next.push(await add());
-    await old.stop();
-  }
-  for (const one of next.splice(0, 2)) await one.stop();
-  await servesAt(next[0]!);
-});
-
-test('an instance that stops right after the kill of another one leaves the third one a majority', async (t) => {
-  const { all, servesAt } = await startCluster(t);
-  await all[0].signal('SIGKILL');
-  await all[1].stop();
-  await servesAt(all[2]);
-});
-
-for (const isDurable of [false, true]) {
-  const where = isDurable ? 'on disk' : 'in memory';
-
-  test(`when two clusters ${where} meet, the younger one stops with an error`, async (t) => {
-    const older = await startCluster(t, { isDurable });
-    const second = Math.floor(Date.now() / 1_000);
-    await eventually('the next second begins', () => Date.now() / 1_000 >= second + 1);
-    const bridge = await newAddress();
-    const younger = await startCluster(t, { isDurable, more: [bridge] });
-    older.start(bridge, 0);
-    for (const one of younger.all) {
-      assert.equal(await one.ended, 3);
-      assert.match(one.output, isDurable ? /^error superseded .* move \S+ away/m : /^error superseded .* is saved in/m);
+      'SIGTERM',
+    ],
+  };
+  test('an instance leaves if its own handler ends the process', async (t) => {
+    const peers = [await newAddress()];
+    const first = new Application(t, { listen: peers[0] });
+    await first.ready();
+    for (const [name, [code, end]] of Object.entries(endings)) {
+      const second = new Application(t, { listen: await newAddress(), peers, expect: 0 }, code);
+      await second.ready();
+      assert.equal(await second.signal('SIGTERM'), end, name);
+      // One of two voters has no majority.
+      assert.equal(await first.call('SET', name, '1'), 'OK', name);
     }
-    await older.servesAt(older.all[1]);
-    if (!isDurable) return;
-    const again = younger.start(younger.addresses[0]!);
-    assert.equal(await again.ended, 3);
-    assert.match(again.output, /^error superseded dataDir/m);
   });
 
-  test(`after a majority ${where} is gone, one command lets the last instance continue`, async (t) => {
-    const { all, add, servesAt } = await startCluster(t, { isDurable });
-    const takeOver = (): Promise<unknown> => all[2].call('CLUSTER', 'FAILOVER', 'TAKEOVER');
-    await assert.rejects(takeOver(), /has a leader/);
-    await servesAt(all[2]);
-    await Promise.all([all[0].signal('SIGKILL'), all[1].signal('SIGKILL')]);
-    await eventually('the command succeeds', () => takeOver().then(Boolean, () => false));
-    await servesAt(all[2]);
-    await servesAt(await add());
+  test('a handler that keeps the process running keeps its node', async (t) => {
+    const one = new Application(
+      t,
+      { listen: await newAddress() },
+      `process.on('SIGHUP', () => console.log('reloads'));`,
+    );
+    await one.ready();
+    void one.signal('SIGHUP');
+    await eventually('the handler has run', () => one.output.includes('reloads'));
+    assert.equal(await one.call('SET', 'key', '1'), 'OK');
   });
-}
+
+  test('when the replacement of a killed instance is ready, the cluster survives the next kill', async (t) => {
+    const { all, add, servesAt } = await startCluster(t);
+    await all[0].signal('SIGKILL');
+    const replacement = await add();
+    await all[1].signal('SIGKILL');
+    await servesAt(replacement);
+  });
+
+  test('after a kill, a rolling deployment and a shrinking, the last instance serves', async (t) => {
+    const { all, add, servesAt } = await startCluster(t);
+    await all[0].signal('SIGKILL');
+    const next: Application[] = [];
+    for (const old of [await add(), all[1], all[2]]) {
+      next.push(await add());
+      await old.stop();
+    }
+    for (const one of next.splice(0, 2)) await one.stop();
+    await servesAt(next[0]!);
+  });
+
+  test('an instance that stops right after the kill of another one leaves the third one a majority', async (t) => {
+    const { all, servesAt } = await startCluster(t);
+    await all[0].signal('SIGKILL');
+    await all[1].stop();
+    await servesAt(all[2]);
+  });
+
+  for (const isDurable of [false, true]) {
+    const where = isDurable ? 'on disk' : 'in memory';
+
+    test(`when two clusters ${where} meet, the younger one stops with an error`, async (t) => {
+      const older = await startCluster(t, { isDurable });
+      const second = Math.floor(Date.now() / 1_000);
+      await eventually('the next second begins', () => Date.now() / 1_000 >= second + 1);
+      const bridge = await newAddress();
+      const younger = await startCluster(t, { isDurable, more: [bridge] });
+      older.start(bridge, 0);
+      for (const one of younger.all) {
+        assert.equal(await one.ended, 3);
+        assert.match(
+          one.output,
+          isDurable ? /^error superseded .* move \S+ away/m : /^error superseded .* is saved in/m,
+        );
+      }
+      await older.servesAt(older.all[1]);
+      if (!isDurable) return;
+      const again = younger.start(younger.addresses[0]!);
+      assert.equal(await again.ended, 3);
+      assert.match(again.output, /^error superseded dataDir/m);
+    });
+
+    test(`after a majority ${where} is gone, one command lets the last instance continue`, async (t) => {
+      const { all, add, servesAt } = await startCluster(t, { isDurable });
+      const takeOver = (): Promise<unknown> => all[2].call('CLUSTER', 'FAILOVER', 'TAKEOVER');
+      await assert.rejects(takeOver(), /has a leader/);
+      await servesAt(all[2]);
+      await Promise.all([all[0].signal('SIGKILL'), all[1].signal('SIGKILL')]);
+      await eventually('the command succeeds', () => takeOver().then(Boolean, () => false));
+      await servesAt(all[2]);
+      await servesAt(await add());
+    });
+  }
+});

@@ -27,7 +27,8 @@ test('a vote is needed while a voter is down and the others that stay are no maj
   const all = ['s', 'sr', 'srr', 'srd', 'ssd', 'sdd', 'ssr', 'srrrd', 'srrdd', 'ssrrd'];
   assert.deepEqual(
     all.filter((one) => isVoteNeeded(standingOf(one))),
-    ['srd', 'srrdd', 'ssrrd'],
+    ['srd', 'srrdd'],
   );
   assert.equal(isVoteNeeded(standingOf('rrd', true)), false);
+  for (const two of ['ssr', 'ssrrd', 'ssrdd']) assert.ok(isVoteNeeded({ ...standingOf(two), selfId: 2 }), two);
 });

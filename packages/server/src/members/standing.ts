@@ -21,16 +21,18 @@ export function hasDeadVoter(standing: Standing): boolean {
   return canSurviveMore(confState.voters.length, running, spare, of(leader)?.voterLimit ?? 1);
 }
 
-/** Whether a voter is down, and the cluster has a majority only with this node. It has none if all other voters stop, too. */
+/**
+ * Whether this node must not stop yet: another voter is down or about to be, and the rest is no majority. Of several voters that stop,
+ * those with the lower ids go first. If all of them stop, none waits.
+ */
 export function isVoteNeeded(standing: Standing): boolean {
   const { selfId, confState, gossip } = standing;
   const { voters } = confState;
+  const stops = (id: number): boolean => id === selfId || gossip.some((one) => one.raftId === id && one.isStopping);
   const running = runningVoters(standing);
-  const staying = running.filter((id) => id !== selfId && !gossip.some((one) => one.raftId === id && one.isStopping));
-  const hasMajority = 2 * running.length > voters.length && staying.length > 0;
-  return (
-    voters.includes(selfId) && hasMajority && running.length < voters.length && 2 * staying.length <= voters.length
-  );
+  if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(stops)) return false;
+  const rest = running.filter((id) => id > selfId || !stops(id)).length;
+  return rest + 1 < voters.length && 2 * rest <= voters.length;
 }
 
 function runningVoters({ selfId, confState, gossip, isConnected }: Standing): readonly number[] {

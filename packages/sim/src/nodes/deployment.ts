@@ -63,7 +63,7 @@ class Deployment {
   readonly #scheduler: Scheduler;
   readonly #trace: TraceLog;
   readonly #isDurable: boolean;
-  /** The instances that were killed and have no ready replacement yet, and how many more the cluster must survive. */
+  /** The instances that were killed, and how many more kills the cluster must survive. */
   #killed: Member[] = [];
   #survives = 0;
 
@@ -134,7 +134,10 @@ class Deployment {
         this.#killed.push(member);
         fleet.kill(member);
         await fleet.sleep(scheduler.between(0, 500));
-        if (scheduler.chance(0.6)) await this.#start(1);
+        if (scheduler.chance(0.4)) return true;
+        await this.#start(1);
+        // The moment at which the replacement is ready is the worst one for the next crash.
+        if (scheduler.chance(0.5)) await this.#take('kill');
         return true;
       }
       case 'restart': {
