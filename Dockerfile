@@ -17,7 +17,7 @@ RUN npm ci --ignore-scripts --no-audit --no-fund && npx tsc -b packages/server p
 # The same folder again, with nothing but what runs: with --workspace, npm leaves what is there.
 RUN rm -rf node_modules && npm ci --ignore-scripts --omit=dev --no-audit --no-fund --workspace packages/server --workspace packages/client \
   && find packages -name '*.test.*' -delete \
-  && rm -rf packages/*/src packages/bcache packages/sim packages/testing
+  && rm -rf packages/*/src packages/*/test packages/bcache packages/sim packages/testing
 
 FROM ${NODE_IMAGE}
 ENV NODE_ENV=production DCACHE_DATA_DIR=/data

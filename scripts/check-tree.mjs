@@ -1,7 +1,6 @@
 // Checks rules that the linter does not cover: which package and folder may import which, the size of folders, no deep
-// imports, no test helpers in
-// published code, no Math.random in the pure cores, and no second copy of some rules. Prints each line that breaks a
-// rule, and exits with 1.
+// imports, no test support among the sources, no Math.random in the pure cores, and no second copy of some rules. Prints
+// each line that breaks a rule, and exits with 1.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -103,10 +102,12 @@ const single = [
 ];
 /** Shared test helpers. Only tests may import them. */
 const helpers = '@dcache/testing';
+/** Names of test support, which belongs in the folder `test` of its package. */
+const support = /(^|\/)(tests?|testing)\/|\.test\.(?!ts$)|\.helpers?\./;
 const ours = new Set([...Object.values(arrows).flat(), '@dcache/client', helpers]);
 const faults = [];
 
-/** Returns the folders in `src` that a package does not publish: "!dist/interop" in `files` excludes src/interop. */
+/** Returns the folders in `src` that a package does not publish: "!dist/build" in `files` excludes src/build. */
 function unpublished({ files = [] }) {
   return files.map((pattern) => /^!dist\/([\w-]+)$/.exec(pattern)?.[1]).filter((folder) => folder !== undefined);
 }
@@ -152,11 +153,15 @@ for (const [name, allowed] of Object.entries(arrows)) {
     const path = join(source, file);
     const isForTests = file.includes('.test.') || forTests.includes(file.split(sep)[0]);
     const place = relative(root, path);
+    if (support.test(file.replaceAll(sep, '/')) && !file.includes('redis-visit'))
+      faults.push(`${place} is test support: move it to packages/${name}/test, as CONTRIBUTING.md describes`);
     readFileSync(path, 'utf8')
       .split('\n')
       .forEach((line, at) => {
         const from = /^\s*(?:import|export)\b.*\bfrom '([^']+)'|^} from '([^']+)'|\bimport\('([^']+)'\)/.exec(line);
         const target = from?.[1] ?? from?.[2] ?? from?.[3];
+        if (!isForTests && (target?.startsWith('#') || target === '@dcache/state/testing'))
+          faults.push(`${place}:${at + 1} imports ${target}: only tests may do that`);
         if (target !== undefined && !target.startsWith('.')) {
           const owner = target.startsWith('@') ? target.split('/').slice(0, 2).join('/') : target.split('/')[0];
           if (ours.has(owner) && target !== owner && !entries[target]?.includes(name))

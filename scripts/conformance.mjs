@@ -6,7 +6,7 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const built = join(root, 'packages', 'raft', 'dist', 'testing', 'conformance', 'run.js');
+const built = join(root, 'packages', 'raft', 'test', 'dist', 'conformance', 'run.js');
 if (!existsSync(built)) {
   console.error('packages/raft is not built: run npm run build');
   process.exit(2);

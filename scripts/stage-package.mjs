@@ -52,7 +52,7 @@ function manifestOf(path) {
   return JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'));
 }
 
-/** Copies built files without tests, test helpers, source maps and references to source maps. */
+/** Copies built files without tests, source maps and references to source maps. */
 function copyBuilt(from, to) {
   const { files } = manifestOf(from.startsWith(kept) ? folder : dirname(from));
   const forTests = files.filter((one) => one.startsWith('!dist/')).map((one) => join(from, one.slice('!dist/'.length)));

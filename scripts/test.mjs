@@ -37,7 +37,7 @@ const hooks = /^(before|after)(Each)?\(/m;
  */
 const computing = [
   'raft/disk/crash-states.long.test.ts',
-  'serf/testing/simulation/pool.long.test.ts',
+  'serf/test/simulation/pool.long.test.ts',
   'sim/bcache/story.long.test.ts',
   'sim/cache/run.long.test.ts',
   'sim/nodes/all-faults.long.test.ts',
@@ -67,12 +67,14 @@ function testsBelow(dir) {
 }
 
 const suites = [
-  ...readdirSync(join(root, 'packages')).map((name) => ({
-    name,
-    source: join(root, 'packages', name, 'src'),
-    built: join(root, 'packages', name, 'dist'),
-    isSoon: (file) => !file.endsWith('.long.test.ts'),
-  })),
+  ...readdirSync(join(root, 'packages')).flatMap((name) => {
+    const folder = join(root, 'packages', name);
+    const isSoon = (file) => !file.endsWith('.long.test.ts');
+    return [
+      { name, source: join(folder, 'src'), built: join(folder, 'dist'), isSoon },
+      { name: `${name}/test`, source: join(folder, 'test'), built: join(folder, 'test/dist'), isSoon },
+    ];
+  }),
   ...['integration', 'install'].map((name) => ({
     name,
     source: join(root, 'test', name),
@@ -101,7 +103,7 @@ const named = new Map([
 const places = wanted.filter((place) => !named.has(place)).map((place) => place.replace(/\/?$/, '/'));
 const unknown = places.filter((place) => !tests.some(({ name }) => name.startsWith(place)));
 if (unknown.length > 0) {
-  const known = suites.map((suite) => suite.name).join(', ');
+  const known = [...new Set(suites.map((suite) => suite.name.split('/')[0]))].join(', ');
   console.error(
     `there are no tests in ${unknown.join(', ')}; give ${[...named.keys()].join(', ')}, a package (${known}), or a folder in one`,
   );

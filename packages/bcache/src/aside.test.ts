@@ -1,8 +1,8 @@
 // Records that reach a node outside the sequence of their origin: with a lease, or from the second tier.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Pool } from '#test/pool.js';
 import type { Change } from './core/change.js';
-import { Pool } from './testing/pool.js';
 
 const none = [undefined, undefined, undefined];
 

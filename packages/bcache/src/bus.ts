@@ -1,6 +1,6 @@
 /**
  * The transport between the nodes of a cache. `GossipBus` uses Serf and TCP streams; `MemoryBus` connects caches of one
- * process. Any other transport, for example over a message broker, must pass `testing/bus-suite.ts`.
+ * process. Any other transport, for example over a message broker, must pass `test/bus-suite.ts`.
  *
  * Messages may be lost, duplicated and reordered: the replicator repairs this. They must not be changed or invented.
  */

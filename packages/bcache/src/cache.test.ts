@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
+import { connected, local } from '#test/local.js';
 import { createCache } from './cache.js';
 import { CacheError } from './errors.js';
-import { connected, local } from './testing/local.js';
 
 /** The order of the stamps of two nodes in the same millisecond is arbitrary. */
 async function nextMillisecond(): Promise<void> {

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { turn, until } from '@dcache/testing';
+import { connected, local } from '#test/local.js';
 import { type Cache, CacheError, createCache, type Namespace } from './index.js';
 import { MemoryHub } from './memory-bus.js';
-import { connected, local } from './testing/local.js';
 
 const isClosed = (error: unknown): boolean => error instanceof CacheError && error.code === 'closed';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
+import { connected, local } from '#test/local.js';
+import { Pool } from '#test/pool.js';
 import { createCache } from './cache.js';
-import { connected, local } from './testing/local.js';
-import { Pool } from './testing/pool.js';
 
 const forEver = Number.POSITIVE_INFINITY;
 

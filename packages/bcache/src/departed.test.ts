@@ -1,7 +1,7 @@
 // The writes of a node that has died or restarted reach all nodes, even if an earlier write of it is lost.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Pool } from './testing/pool.js';
+import { Pool } from '#test/pool.js';
 
 /** Nodes a, b and c. No other node has received the last write of a. Its next writes reach only c. */
 function withGap(): Pool {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { local } from '#test/local.js';
 import type { Duration } from './duration.js';
-import { local } from './testing/local.js';
 
 test('every method that stores a value takes a time to live as its last argument, in the same forms', async () => {
   const { cache } = await local<number>();

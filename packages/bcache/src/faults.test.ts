@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
+import { connected, pair } from '#test/local.js';
+import { Pool } from '#test/pool.js';
 import { createCache } from './cache.js';
-import { connected, pair } from './testing/local.js';
-import { Pool } from './testing/pool.js';
 
 test('fault 1: a newer set with a shorter ttl wins on every node', () => {
   const pool = new Pool(['a', 'b', 'c']);

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { turn, until } from '@dcache/testing';
+import { local } from '#test/local.js';
 import { type Cache, createCache } from './cache.js';
 import { CacheError } from './errors.js';
 import type { Bus } from './index.js';
 import { MemoryHub } from './memory-bus.js';
-import { local } from './testing/local.js';
 
 const bug = (): never => {
   throw new Error('a bug in my metrics');

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
+import { local } from '#test/local.js';
 import { KeyvBcache } from './adapters/keyv.js';
 import { nextCacheHandler, nextIsrCacheHandler } from './adapters/next.js';
 import { ExpressRateLimitStore, fastifyRateLimitStore } from './adapters/rate-limit.js';
 import * as library from './index.js';
-import { local } from './testing/local.js';
 
 const { createCache, MemoryHub, RateCounters, RateLimiter } = library;
 /** Has no quotes, so that it looks the same in every format. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
+import { connected } from '#test/local.js';
+import { MapStore } from '#test/map-store.js';
 import { createCache } from './cache.js';
 import { MemoryHub } from './memory-bus.js';
-import { connected } from './testing/local.js';
-import { MapStore } from './testing/map-store.js';
 
 const { setImmediate: realImmediate } = globalThis;
 const turns = async (count = 20): Promise<void> => {

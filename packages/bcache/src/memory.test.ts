@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { local } from '#test/local.js';
 import type { Cache } from './cache.js';
-import { local } from './testing/local.js';
 import { ownText } from './value/own-text.js';
 
 setFlagsFromString('--expose-gc');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
+import { connected, local } from '#test/local.js';
 import { evictionNames } from './eviction/policies.js';
-import { connected, local } from './testing/local.js';
 
 test('a namespace with limits evicts only its own entries, with each policy', async () => {
   for (const eviction of evictionNames) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
+import { connected, local } from '#test/local.js';
 import type { Cache } from './cache.js';
-import { connected, local } from './testing/local.js';
 
 const closed = { name: 'CacheError', code: 'closed' };
 

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { type Clock, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import fastify from 'fastify';
+import { connected, local } from '#test/local.js';
 import { fastifyBcache } from './adapters/fastify.js';
 import { ArgumentError, type CacheOptions, createCache, type Namespace } from './index.js';
 import { MemoryHub } from './memory-bus.js';
-import { connected, local } from './testing/local.js';
 
 /** Checks that the error is an `ArgumentError` and that its message contains all of these words. */
 const refuses =

@@ -1,7 +1,7 @@
 // Writes and deletions on two sides of a partition that lasts longer than deletions are kept.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Pool } from './testing/pool.js';
+import { Pool } from '#test/pool.js';
 
 const options = { deletionDelayMs: 10_000 };
 

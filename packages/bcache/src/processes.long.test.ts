@@ -134,7 +134,7 @@ test('a server of the example reports in one line why it does not start, and how
 test('after eight processes were killed and restarted one by one under load, all have the same data', {
   timeout: 180_000,
 }, async () => {
-  const worker = fileURLToPath(new URL('./testing/worker.js', import.meta.url));
+  const worker = fileURLToPath(import.meta.resolve('#test/worker.js'));
   const names = Array.from({ length: 8 }, (_, i) => `w${i}`);
   const workers = new Map<string, Talker>();
   const addresses = new Map<string, string>();
@@ -176,7 +176,7 @@ test('after eight processes were killed and restarted one by one under load, all
 test('each worker of node:cluster is a separate node, and all have the same data', {
   timeout: 60_000,
 }, async () => {
-  const talker = new Talker([fileURLToPath(new URL('./testing/cluster.js', import.meta.url))]);
+  const talker = new Talker([fileURLToPath(import.meta.resolve('#test/cluster.js'))]);
   try {
     for (const index of [0, 1, 2])
       assert.equal(await talker.ever(new RegExp(`^worker ${index} `)), `worker ${index} has all; errors: none`);

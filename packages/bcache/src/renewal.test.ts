@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
+import { local } from '#test/local.js';
+import { Pool } from '#test/pool.js';
 import { createCache } from './cache.js';
 import { MemoryHub } from './memory-bus.js';
-import { local } from './testing/local.js';
-import { Pool } from './testing/pool.js';
 
 const all = Number.POSITIVE_INFINITY;
 

@@ -1,8 +1,8 @@
 // Recovery after lost messages and long absences.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Pool } from '#test/pool.js';
 import { encodeMessage, MessageType } from './core/message.js';
-import { Pool } from './testing/pool.js';
 
 test('a value whose tag was invalidated on the other side of a long partition does not return', () => {
   const pool = new Pool(['a', 'b', 'c', 'd'], { deletionDelayMs: 10_000 });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
+import { closeAll, local } from '#test/local.js';
 import { createCache } from './cache.js';
 import { MemoryHub } from './memory-bus.js';
-import { closeAll, local } from './testing/local.js';
 import { WakingClock } from './waking-clock.js';
 
 const hourMs = 3_600_000;

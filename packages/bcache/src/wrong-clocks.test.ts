@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter } from '@dcache/base';
+import { Pool } from '#test/pool.js';
 import { ChangeKind } from './core/change.js';
 import { latestStamp } from './core/cluster-time.js';
 import { encodeBatch, encodeMessage, MessageType } from './core/message.js';
 import type { Replica } from './replica.js';
-import { Pool } from './testing/pool.js';
 
 const dayMs = 86_400_000;
 const forEver = Number.POSITIVE_INFINITY;

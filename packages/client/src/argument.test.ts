@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { ArgumentError, show } from '@dcache/base';
+import { FakeServer } from '#test/fake-server.js';
 import { Client } from './client.js';
-import { FakeServer } from './testing/fake-server.js';
 
 /** Calls without type checks, as in a JavaScript program. */
 // biome-ignore lint/suspicious/noExplicitAny: these tests call what the types forbid

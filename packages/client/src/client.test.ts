@@ -4,11 +4,11 @@ import { type AddressInfo, createServer, type Server as NetServer, type Socket }
 import { afterEach, test } from 'node:test';
 import { until } from '@dcache/testing';
 import { ServerCredentials } from '@grpc/grpc-js';
+import { certificate, key } from '#test/certificate.js';
+import { FakeServer } from '#test/fake-server.js';
 import { Caller } from './caller.js';
 import { Client } from './client.js';
 import { type ClientOptions, resolveOptions } from './options.js';
-import { certificate, key } from './testing/certificate.js';
-import { FakeServer } from './testing/fake-server.js';
 
 /** An empty file. */
 async function* nothing(): AsyncGenerator<Uint8Array> {}

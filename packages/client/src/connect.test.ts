@@ -6,11 +6,11 @@ import { afterEach, test } from 'node:test';
 import { createServer as createTlsServer, type TlsOptions as TlsServerOptions } from 'node:tls';
 import { turn } from '@dcache/testing';
 import { ServerCredentials } from '@grpc/grpc-js';
+import { certificate, key } from '#test/certificate.js';
+import { FakeServer } from '#test/fake-server.js';
 import { Client } from './client.js';
 import type { ClientErrorReason } from './connect-fault.js';
 import type { ClientOptions } from './options.js';
-import { certificate, key } from './testing/certificate.js';
-import { FakeServer } from './testing/fake-server.js';
 
 const started: { stop(): Promise<unknown> }[] = [];
 

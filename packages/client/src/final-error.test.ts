@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { freePort, until } from '@dcache/testing';
+import { type Behaviour, FakeServer } from '#test/fake-server.js';
 import type { CallOptions } from './caller.js';
 import { Client } from './client.js';
 import type { ClientError } from './errors.js';
-import { type Behaviour, FakeServer } from './testing/fake-server.js';
 
 const started: { stop(): Promise<void> }[] = [];
 

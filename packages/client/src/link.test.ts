@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, test } from 'node:test';
 import { cacheServiceV1, v1GetRequest } from '@dcache/protocol';
+import { FakeServer } from '#test/fake-server.js';
 import { Client } from './client.js';
 import { Link } from './link.js';
-import { FakeServer } from './testing/fake-server.js';
 
 const started: { stop(): Promise<void> }[] = [];
 

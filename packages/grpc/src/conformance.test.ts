@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { frame, framesOf, hello, literal, start, u32 } from './connection.test.helper.js';
+import { frame, framesOf, hello, literal, start, u32 } from '#test/connection.js';
 import { clientPreface, Flag, FrameType, Setting } from './core/frame.js';
 import { ErrorCode } from './core/http2-error.js';
 

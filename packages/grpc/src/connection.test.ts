@@ -1,17 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import {
-  frame,
-  framesOf,
-  hello,
-  literal,
-  postHeaders,
-  Recorder,
-  start,
-  u32,
-  verdict,
-} from './connection.test.helper.js';
+import { frame, framesOf, hello, literal, postHeaders, Recorder, start, u32, verdict } from '#test/connection.js';
 import { Connection } from './core/connection.js';
 import { clientPreface, Flag, FrameType, Setting } from './core/frame.js';
 import { ErrorCode } from './core/http2-error.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { http2, raw, start } from '#test/server.js';
 import { HeaderDecoder } from './core/header-decoder.js';
 import { type FixedHeader, HeaderEncoder } from './core/header-encoder.js';
-import { http2, raw, start } from './server.test.helper.js';
 
 const type: FixedHeader = { name: 'content-type', value: 'application/grpc' };
 

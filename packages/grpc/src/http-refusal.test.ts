@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { type Frame, frame, framesOf, hello, literal } from './connection.test.helper.js';
+import { type Frame, frame, framesOf, hello, literal } from '#test/connection.js';
+import { cleanups, http2, message, raw, start } from '#test/server.js';
 import { Flag, FrameType, Setting } from './core/frame.js';
-import { cleanups, http2, message, raw, start } from './server.test.helper.js';
 
 const { headers, data, resetStream } = FrameType;
 

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
-import { frame, framesOf, hello, literal, postHeaders, u32 } from './connection.test.helper.js';
+import { frame, framesOf, hello, literal, postHeaders, u32 } from '#test/connection.js';
+import { cleanups, message, start } from '#test/server.js';
 import { FrameType, Setting } from './core/frame.js';
 import { type ClientState, KeepaliveWatch } from './keepalive.js';
-import { cleanups, message, start } from './server.test.helper.js';
 
 /**
  * The result of each tick. A row contains the bytes that were received and accepted until then, and whether more are

@@ -4,21 +4,9 @@ import type { ClientHttp2Session } from 'node:http2';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
+import { both, cleanups, client, echo, gather, http2, message, raw, same, spread, start } from '#test/server.js';
 import type { StreamCall } from './call.js';
 import { GrpcServer } from './server.js';
-import {
-  both,
-  cleanups,
-  client,
-  echo,
-  gather,
-  http2,
-  message,
-  raw,
-  same,
-  spread,
-  start,
-} from './server.test.helper.js';
 
 /** Starts a server without methods that lets `server` run all calls. Returns its port. */
 async function startFront(server: GrpcServer): Promise<number> {

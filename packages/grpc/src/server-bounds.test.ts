@@ -5,10 +5,10 @@ import { test } from 'node:test';
 import { SharedBudget } from '@dcache/base';
 import { HandClock, turn, until } from '@dcache/testing';
 import { Metadata } from '@grpc/grpc-js';
+import { frame, framesOf, hello, literal, postHeaders, u32 } from '#test/connection.js';
+import { cleanups, client, echo, http2, isStuck, message, same, spread, start, unary } from '#test/server.js';
 import type { StreamCall } from './call.js';
-import { frame, framesOf, hello, literal, postHeaders, u32 } from './connection.test.helper.js';
 import { FrameType, Setting } from './core/frame.js';
-import { cleanups, client, echo, http2, isStuck, message, same, spread, start, unary } from './server.test.helper.js';
 
 test('a client that reads slowly slows down its stream, and the server buffers little', async () => {
   const { port, streams } = await start();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { IncomingHttpHeaders } from 'node:http2';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
-import { both, echo, gather, http2, message, raw, start } from './server.test.helper.js';
+import { both, echo, gather, http2, message, raw, start } from '#test/server.js';
 
 test('a call after its deadline fails with DEADLINE_EXCEEDED, and counts towards the limit until its handler finishes', async () => {
   const clock = new HandClock();

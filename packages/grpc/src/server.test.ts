@@ -6,21 +6,8 @@ import { gzipSync } from 'node:zlib';
 import { SeededRandom } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
 import { Metadata } from '@grpc/grpc-js';
-import { hello, u32 } from './connection.test.helper.js';
-import {
-  both,
-  client,
-  echo,
-  failure,
-  gather,
-  http2,
-  message,
-  raw,
-  same,
-  spread,
-  start,
-  unary,
-} from './server.test.helper.js';
+import { hello, u32 } from '#test/connection.js';
+import { both, client, echo, failure, gather, http2, message, raw, same, spread, start, unary } from '#test/server.js';
 
 test('a thousand concurrent calls get their own responses', async () => {
   const { port } = await start();

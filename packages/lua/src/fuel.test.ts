@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { endAfter, newMachine, run as runScript } from './machine.test.helper.js';
+import { endAfter, newMachine, run as runScript } from '#test/machine.js';
 
 const run = (source: string, argument: string, look = endAfter(9)): unknown =>
   runScript(`local s = ARGV[1] ${source}`, { args: [argument], look });

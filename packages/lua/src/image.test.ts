@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
+import { endAfter, newMachine, run as runScript } from '#test/machine.js';
 import type { LuaMachine } from './machine.js';
-import { endAfter, newMachine, run as runScript } from './machine.test.helper.js';
 
 /** Shows what the memory of the interpreter decides: addresses, the order of tables and the memory in use. */
 const show = `local t, out = {}, {} for i = 1, 20 do t[{}] = i t['k' .. i] = i end for _, v in pairs(t) do out[#out + 1] = v end

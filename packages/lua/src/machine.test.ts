@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { endAfter, run } from './machine.test.helper.js';
+import { endAfter, run } from '#test/machine.js';
 
 const fault = (source: string): string => {
   const reply = run(source);

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
+import { TestCluster } from '#test/cluster.js';
 import { largeEntryBytes } from './busy.js';
-import { TestCluster } from './cluster.test.helper.js';
 import { MessageType } from './core/message.js';
 
 /** Four election timeouts, in heartbeats. */

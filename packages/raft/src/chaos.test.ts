@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { retry } from './cluster.test.helper.js';
+import { retry } from '#test/cluster.js';
 import type { ConfChangeV2 } from './core/conf-change.js';
 import type { ConfState } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Clock, systemClock, utf8 } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
-import { TestCluster } from './cluster.test.helper.js';
+import { TestCluster } from '#test/cluster.js';
 import { EntryType, type Message, MessageType, makeMessage } from './core/message.js';
 import { CoreLoop, type CoreLoopHandler } from './core-loop.js';
 import { resolveOptions } from './options.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { codeOf, quiet, retry, TestCluster } from './cluster.test.helper.js';
+import { codeOf, quiet, retry, TestCluster } from '#test/cluster.js';
 import { MessageType } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Logger, utf8 } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
+import { Network } from '#test/network.js';
 import { MessageType, type NodeId, Role } from './core/message.js';
 import { FullDiskPolicy } from './full-disk-policy.js';
-import { Network } from './testing/network.js';
 
 const tickMs = 10;
 /** Ten ticks: the timeout of the network's cores. */

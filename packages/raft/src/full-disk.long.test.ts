@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
-import { codeOf, retry, TestCluster, type TextNode } from './cluster.test.helper.js';
+import { codeOf, retry, TestCluster, type TextNode } from '#test/cluster.js';
 import { MessageType } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';

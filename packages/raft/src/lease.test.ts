@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { HandClock, turn, until } from '@dcache/testing';
-import { codeOf, TextMap, type TextNode } from './cluster.test.helper.js';
+import { codeOf, TextMap, type TextNode } from '#test/cluster.js';
 import { MessageType, makeMessage } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { codeOf, TestCluster } from './cluster.test.helper.js';
+import { codeOf, TestCluster } from '#test/cluster.js';
 import { MessageType, makeMessage, noNode, Role } from './core/message.js';
 import type { PeerStatus, Status } from './core/ready.js';
 import { bestSuccessor, isAlreadySo, refusal } from './membership.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { codeOf, TestCluster } from './cluster.test.helper.js';
+import { codeOf, TestCluster } from '#test/cluster.js';
 
 test('a single node creates a cluster at once, and applies proposals in order', async () => {
   await using cluster = new TestCluster();

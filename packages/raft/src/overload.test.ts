@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
+import { codeOf, TestCluster, TextMap } from '#test/cluster.js';
 import { Applier } from './applier.js';
-import { codeOf, TestCluster, TextMap } from './cluster.test.helper.js';
 import { type Entry, EntryType, MessageType, makeMessage } from './core/message.js';
 
 test('proposals above the limit fail with busy, and the earlier ones still succeed (decision 10)', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { HandClock, turn } from '@dcache/testing';
-import { codeOf } from './cluster.test.helper.js';
+import { codeOf } from '#test/cluster.js';
 import type { ReadIndexResult } from './core/ready.js';
 import type { LeaseMoment } from './lease.js';
 import { ReadBarriers } from './reads.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
-import { retry, TestCluster, type TextNode } from './cluster.test.helper.js';
+import { retry, TestCluster, type TextNode } from '#test/cluster.js';
 import { DiskStorage } from './disk/disk-storage.js';
 import { SimulatedDisk } from './disk/simulated-disk.js';
 import { MemoryStorage } from './storage.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { allOf, entriesOf, testLogStorage } from '#test/storage.js';
 import { MemoryStorage } from './storage.js';
-import { allOf, entriesOf, testLogStorage } from './storage.test.helper.js';
 
 testLogStorage('MemoryStorage', async () => new MemoryStorage());
 

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { sees, start } from './node.test.helper.js';
+import { sees, start } from '#test/node.js';
 
 test('if two members have one name, the second gives it up and the first keeps it', async () => {
   const one = await start('one');

@@ -3,8 +3,8 @@ import dns from 'node:dns/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { afterEach, mock, test } from 'node:test';
+import { sees, start } from '#test/node.js';
 import { listenAddresses } from './host.js';
-import { sees, start } from './node.test.helper.js';
 
 afterEach(() => {
   mock.restoreAll();

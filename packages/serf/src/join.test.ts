@@ -5,8 +5,8 @@ import { syncBuiltinESMExports } from 'node:module';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
+import { sees, start } from '#test/node.js';
 import type { Serf, SerfError } from './index.js';
-import { sees, start } from './node.test.helper.js';
 
 test('a failed join reports the error of each address', async () => {
   const closed = createServer().listen(0, '127.0.0.1');

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { key, nextKey, sees, start } from './node.test.helper.js';
+import { key, nextKey, sees, start } from '#test/node.js';
 
 test('an encrypted pool can change its key without losing a member, and stores the keyring in a file', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'serf-'));

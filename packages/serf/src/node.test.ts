@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { fromUtf8, SeededRandom, silentLogger, utf8 } from '@dcache/base';
+import { key, running, sees, start } from '#test/node.js';
 import { Keyring, local, type Member, Serf, SerfError } from './index.js';
-import { key, running, sees, start } from './node.test.helper.js';
 import { encodeMessage } from './wire/codec.js';
 import { encodePacket } from './wire/packet.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SimulatedPool } from '#test/simulation/pool.js';
+import { aliveOf, endpointOf, Solo } from '#test/simulation/solo.js';
 import { NodeState } from './core/message.js';
-import { SimulatedPool } from './testing/simulation/pool.js';
-import { aliveOf, endpointOf, Solo } from './testing/simulation/solo.js';
 
 /** Common errors in gossip implementations. The numbers refer to the list of pitfalls. */
 

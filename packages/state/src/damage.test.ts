@@ -13,8 +13,8 @@ import {
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
-import { earlierForm } from './earlier-form.test.helper.js';
-import { cut, Machine, set } from './state-machine.test.helper.js';
+import { earlierForm } from '#test/earlier-form.js';
+import { cut, Machine, set } from '#test/state-machine.js';
 
 const put = (key: Uint8Array, value: string): Command => ({ ...(set('', value) as Command & { type: 1 }), key });
 const swap: Command = { type: CommandType.swap, databases: [0, 1], checksKeys: true };

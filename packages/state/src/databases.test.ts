@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { type Command, CommandType, keyIn, ReplyType } from '@dcache/protocol';
+import { cut, Machine, ok, set } from '#test/state-machine.js';
 import type { Change } from './changes.js';
-import { cut, Machine, ok, set } from './state-machine.test.helper.js';
 
 const setIn = (database: number, key: string, value: string, ttlMs = 0): Command => ({
   ...(set(key, value, { ttlMs }) as Command & { type: 1 }),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { type Command, CommandType, levelOf, librariesKey, ReplyType, UpdateType } from '@dcache/protocol';
-import { cut, Machine, set } from './state-machine.test.helper.js';
+import { cut, Machine, set } from '#test/state-machine.js';
 
 const setLibraries = (value: string): Command => ({ ...(set('', value) as Command & { type: 1 }), key: librariesKey });
 const libraries = ({ inner }: Machine): string | undefined => {

@@ -4,8 +4,8 @@ import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
 import { fromUtf8, utf8 } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry, keyIn, type SetCommand } from '@dcache/protocol';
 import { SharedReader, type SharingMessage, StoreSharing } from '@dcache/store';
+import { set } from '#test/state-machine.js';
 import { CacheStateMachine } from './state-machine.js';
-import { set } from './state-machine.test.helper.js';
 
 const sets = ['a', 'b'].map((key) => set(key, 'new') as SetCommand);
 const changesOfSeveralEntries: Readonly<Record<string, Command>> = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Command, CommandType, ConditionType, ReplyType, type SetCommand } from '@dcache/protocol';
-import { cut, failed, Machine, ok, set } from './state-machine.test.helper.js';
+import { cut, failed, Machine, ok, set } from '#test/state-machine.js';
 
 test('a session applies a repeated write once, in later entries and after a snapshot', async () => {
   const machine = new Machine();

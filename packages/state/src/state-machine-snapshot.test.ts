@@ -12,7 +12,7 @@ import {
 } from '@dcache/protocol';
 import { ConfChangeType } from '@dcache/raft';
 import fc from 'fast-check';
-import { confState, cut, del, identity, Machine, ok, set, start } from './state-machine.test.helper.js';
+import { confState, cut, del, identity, Machine, ok, set, start } from '#test/state-machine.js';
 
 /** The snapshot of a node without idempotency keys, for the history in the test below. */
 const format1 =

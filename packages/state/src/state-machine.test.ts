@@ -12,7 +12,7 @@ import {
   typedValue,
 } from '@dcache/protocol';
 import { ConfChangeType } from '@dcache/raft';
-import { confState, cut, del, failed, identity, Machine, ok, set, start } from './state-machine.test.helper.js';
+import { confState, cut, del, failed, identity, Machine, ok, set, start } from '#test/state-machine.js';
 import { workBudget } from './store-room.js';
 
 test('each write that changes something has the next revision, and a read returns it', () => {

@@ -14,8 +14,8 @@ import {
   type Update,
   UpdateType,
 } from '@dcache/protocol';
+import { Machine, set } from '#test/state-machine.js';
 import type { Change } from './changes.js';
-import { Machine, set } from './state-machine.test.helper.js';
 
 const never: Expiry = { type: ExpiryType.never, ms: 0 };
 const after = (ms: number): Expiry => ({ type: ExpiryType.after, ms });

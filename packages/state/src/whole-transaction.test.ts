@@ -12,8 +12,8 @@ import {
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
-import { earlierForm } from './earlier-form.test.helper.js';
-import { del, Machine, set } from './state-machine.test.helper.js';
+import { earlierForm } from '#test/earlier-form.js';
+import { del, Machine, set } from '#test/state-machine.js';
 
 /** A full cache without eviction, with 20 entries of about 240 bytes. */
 function fullMachine(): Machine {

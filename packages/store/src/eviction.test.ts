@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
+import { readSnapshot } from '#test/read-snapshot.js';
 import { ENTRY_OVERHEAD_BYTES, type EvictionPolicy } from './options.js';
 import { Store } from './store.js';
-import { readSnapshot } from './testing/read-snapshot.js';
 
 /** A store with space for `count` entries, with one-letter keys and empty values. */
 function storeOf(eviction: EvictionPolicy, count: number): { put: (keys: string) => void; store: Store } {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { applyToStore, randomOperation } from '#test/operation.js';
 import type { EvictionPolicy } from './options.js';
 import { Store } from './store.js';
-import { applyToStore, randomOperation } from './testing/operation.js';
 
 const groupOf = (bytes: Uint8Array, at: number, keyBytes: number): number => (keyBytes === 0 ? 2 : bytes[at]! & 1);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { keyOf, valueFor } from '#test/operation.js';
 import { ENTRY_OVERHEAD_BYTES } from './options.js';
 import { Store } from './store.js';
-import { keyOf, valueFor } from './testing/operation.js';
 
 const segmentBytes = 16_384;
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import fc from 'fast-check';
+import { Model } from '#test/model.js';
+import { applyToModel, applyToStore, type Operation, randomOperation, valueFlags } from '#test/operation.js';
+import { readSnapshot } from '#test/read-snapshot.js';
 import type { EvictionPolicy } from './options.js';
 import { Store } from './store.js';
-import { Model } from './testing/model.js';
-import { applyToModel, applyToStore, type Operation, randomOperation, valueFlags } from './testing/operation.js';
-import { readSnapshot } from './testing/read-snapshot.js';
 
 const policies: readonly EvictionPolicy[] = ['sieve', 's3fifo', 'fifo', 'none'];
 

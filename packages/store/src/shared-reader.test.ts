@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { CollectionType, item, SeededRandom } from '@dcache/base';
+import { applyToStore, keyOf, randomOperation, valueFor } from '#test/operation.js';
+import { readerOf } from '#test/read-shared.js';
+import type { ReadReport } from '#test/read-worker.js';
 import type { EvictionPolicy } from './options.js';
 import { SharedReader } from './shared-reader.js';
 import { type SharingMessage, StoreSharing } from './sharing.js';
 import { Store } from './store.js';
-import { applyToStore, keyOf, randomOperation, valueFor } from './testing/operation.js';
-import { readerOf } from './testing/read-shared.js';
-import type { ReadReport } from './testing/read-worker.js';
 
 const segmentBytes = 16_384;
 
@@ -167,7 +167,7 @@ async function readWhileWriting(maxBytes: number, keys: number, writes: number):
   const readers = [0, 1].map(() => {
     const { port1, port2 } = new MessageChannel();
     const workerData = { start: sharing.open(port1), port: port2, keys, stop };
-    return new Worker(new URL('./testing/read-worker.js', import.meta.url), { workerData, transferList: [port2] });
+    return new Worker(new URL(import.meta.resolve('#test/read-worker.js')), { workerData, transferList: [port2] });
   });
   const reports = readers.map(async (reader) => (await once(reader, 'message'))[0] as ReadReport);
   await Promise.all(readers.map((reader) => once(reader, 'online')));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
+import { applyToStore, randomOperation } from '#test/operation.js';
 import { StoreError } from './errors.js';
 import { encodeFrame, FrameKind } from './snapshot-format.js';
 import { Store } from './store.js';
-import { applyToStore, randomOperation } from './testing/operation.js';
 
 function filled(operations: number, seed = 1, eviction: 'sieve' | 's3fifo' = 's3fifo'): Store {
   const store = new Store({ eviction, maxBytes: 200_000, segmentBytes: 4096 });

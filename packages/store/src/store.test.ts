@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
+import { applyToStore, keyOf, randomOperation, valueFor } from '#test/operation.js';
+import { readSnapshot } from '#test/read-snapshot.js';
 import { ENTRY_OVERHEAD_BYTES, Store } from './index.js';
-import { applyToStore, keyOf, randomOperation, valueFor } from './testing/operation.js';
-import { readSnapshot } from './testing/read-snapshot.js';
 
 test('an entry can be read until it expires in log time', () => {
   const store = new Store();

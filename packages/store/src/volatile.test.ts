@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, SeededRandom, utf8 } from '@dcache/base';
+import { applyToStore, randomOperation } from '#test/operation.js';
 import { canBeFull, type EvictionPolicy, evictionPolicies } from './options.js';
 import { Store } from './store.js';
-import { applyToStore, randomOperation } from './testing/operation.js';
 
 /** Each entry of `put` takes 100 bytes. */
 function filling(eviction: EvictionPolicy, entries: number) {

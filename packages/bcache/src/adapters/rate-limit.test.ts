@@ -5,8 +5,8 @@ import fastifyRateLimit, { type RateLimitPluginOptions } from '@fastify/rate-lim
 import express from 'express';
 import { type Options, rateLimit } from 'express-rate-limit';
 import fastify, { type FastifyInstance } from 'fastify';
+import { pair } from '#test/local.js';
 import { type Cache, createCache } from '../cache.js';
-import { pair } from '../testing/local.js';
 import { ExpressRateLimitStore, fastifyRateLimitStore, rateLimitHeaders } from './rate-limit.js';
 
 interface Answer {

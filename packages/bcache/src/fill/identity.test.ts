@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { ArgumentError } from '@dcache/base';
 import fc from 'fast-check';
-import { local } from '../testing/local.js';
+import { local } from '#test/local.js';
 import { textOf } from './identity.js';
 
 test('functions with the same name have separate keys, and two with the same source need the option key', async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { turn, until } from '@dcache/testing';
+import { connected, local } from '#test/local.js';
 import type { Cache } from '../cache.js';
-import { connected, local } from '../testing/local.js';
 
 /** A row of a database. Each reader sees the data of the moment at which it asks, and gets it when the test allows. */
 class Row {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { connected, local } from '../testing/local.js';
+import { connected, local } from '#test/local.js';
 
 test('with timeout, an expired value is returned if the filler takes longer, and the filler continues', async () => {
   const { cache, clock } = await local<string>();

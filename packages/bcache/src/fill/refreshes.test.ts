@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, turn, until } from '@dcache/testing';
-import { connected, local } from '../testing/local.js';
+import { connected, local } from '#test/local.js';
 
 const options = { ttl: '1s', grace: '1h' } as const;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
-import { connected, local } from '../testing/local.js';
+import { connected, local } from '#test/local.js';
 
 interface Page {
   readonly list: string[];

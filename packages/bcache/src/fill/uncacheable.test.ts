@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { turn, until } from '@dcache/testing';
-import { connected } from '../testing/local.js';
+import { connected } from '#test/local.js';
 import type { FillContext } from './options.js';
 
 const kinds: Record<string, (context: FillContext<unknown>) => unknown> = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { local, pair } from '#test/local.js';
 import { createCache } from '../cache.js';
-import { local, pair } from '../testing/local.js';
 
 interface User {
   readonly id: number;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
+import { closeAll, connected, local } from '#test/local.js';
+import { MapStore } from '#test/map-store.js';
 import type { Cache } from '../cache.js';
 import { MemoryHub } from '../memory-bus.js';
-import { closeAll, connected, local } from '../testing/local.js';
-import { MapStore } from '../testing/map-store.js';
 import { RateLimiter } from './limiter.js';
 
 const names = ['a', 'b', 'c'];

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { until } from '@dcache/testing';
+import { connected } from '#test/local.js';
 import { createCache } from '../cache.js';
-import { connected } from '../testing/local.js';
 
 async function folder(t: TestContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'bcache-saved-'));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MapStore } from '#test/map-store.js';
 import { createCache } from '../cache.js';
 import type { CacheError } from '../errors.js';
-import { MapStore } from '../testing/map-store.js';
 
 /** A store that can refuse a value. */
 class SlowStore extends MapStore {

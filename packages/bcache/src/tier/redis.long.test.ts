@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { freePort, until } from '@dcache/testing';
 import KeyvRedis from '@keyv/redis';
 import { Keyv } from 'keyv';
+import { RedisServer, skipRedis } from '#test/redis.js';
 import { createCache } from '../cache.js';
 import { MemoryHub } from '../memory-bus.js';
-import { RedisServer, skipRedis } from '../testing/redis.js';
 import type { KeyvStore } from './store.js';
 
 const fails = (): never => assert.fail('a filler ran');

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, turn, until } from '@dcache/testing';
+import { closeAll, connected } from '#test/local.js';
+import { MapStore } from '#test/map-store.js';
 import { type Cache, createCache } from '../cache.js';
 import type { CacheOptions } from '../options.js';
-import { closeAll, connected } from '../testing/local.js';
-import { MapStore } from '../testing/map-store.js';
 
 interface Session {
   readonly user: number;

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { pause, systemClock } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
+import { closeAll, connected, local } from '#test/local.js';
+import { MapStore } from '#test/map-store.js';
 import type { Bus, BusMember } from '../bus.js';
 import { type Cache, createCache } from '../cache.js';
 import { ownerOf } from '../locks/owner.js';
 import { MemoryHub } from '../memory-bus.js';
 import type { CacheOptions } from '../options.js';
-import { closeAll, connected, local } from '../testing/local.js';
-import { MapStore } from '../testing/map-store.js';
 
 const names = ['a', 'b', 'c'];
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext, runInThisContext } from 'node:vm';
 import { until } from '@dcache/testing';
+import { connected } from '#test/local.js';
 import { type Codec, createCache, MemoryHub } from '../index.js';
-import { connected } from '../testing/local.js';
 
 class Money {
   cents: number;

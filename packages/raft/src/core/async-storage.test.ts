@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
-import { MemoryLog } from '../testing/memory-log.js';
+import { MemoryLog } from '#test/memory-log.js';
 import { entrySize } from './entry-size.js';
 import {
   type Entry,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { MemoryLog } from '../testing/memory-log.js';
-import { Network, proposeText } from '../testing/network.js';
+import { MemoryLog } from '#test/memory-log.js';
+import { Network, proposeText } from '#test/network.js';
 import { ConfChangeType } from './conf-change.js';
 import { type Entry, EntryType, MessageType, makeMessage, noBytes, Role } from './message.js';
 import { RawNode } from './raw-node.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
-import { Network } from '../testing/network.js';
+import { Network } from '#test/network.js';
 import { ConfChangeType } from './conf-change.js';
 import { MessageType, makeMessage, Role } from './message.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { MemoryLog } from '../testing/memory-log.js';
+import { MemoryLog } from '#test/memory-log.js';
 import { entriesSize, entrySize } from './entry-size.js';
 import { RaftLog } from './log.js';
 import { type Entry, EntryType, noBytes, type Snapshot } from './message.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type HostOptions, Network, proposeText } from '../testing/network.js';
+import { type HostOptions, Network, proposeText } from '#test/network.js';
 import { type ConfChangeSingle, ConfChangeType, type ConfChangeV2, Transition } from './conf-change.js';
 import { type ConfState, EntryType, MessageType, makeMessage, Role } from './message.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { MemoryLog } from '../testing/memory-log.js';
+import { MemoryLog } from '#test/memory-log.js';
 import { type RawNodeOptions, resolveOptions } from './options.js';
 
 function options(more: Partial<RawNodeOptions>): RawNodeOptions {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Network, proposeText } from '../testing/network.js';
+import { Network, proposeText } from '#test/network.js';
 import { ConfChangeType, Transition } from './conf-change.js';
 import { MessageType, makeMessage, Role } from './message.js';
 

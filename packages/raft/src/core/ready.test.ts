@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Network, proposeText } from '../testing/network.js';
+import { Network, proposeText } from '#test/network.js';
 import { type Message, MessageType, makeMessage, Role } from './message.js';
 import type { RawNode } from './raw-node.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
-import { MemoryLog } from '../testing/memory-log.js';
-import { type HostOptions, Network, proposeText } from '../testing/network.js';
+import { MemoryLog } from '#test/memory-log.js';
+import { type HostOptions, Network, proposeText } from '#test/network.js';
 import { entrySize } from './entry-size.js';
 import { type Entry, EntryType, type Message, MessageType, makeMessage, noBytes, Role } from './message.js';
 import { RawNode } from './raw-node.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type HostOptions, Network, proposeText } from '../testing/network.js';
+import { type HostOptions, Network, proposeText } from '#test/network.js';
 import { ConfChangeType, Transition } from './conf-change.js';
 import { MessageType, Role } from './message.js';
 import { Tracker } from './tracker.js';

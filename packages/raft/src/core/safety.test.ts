@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Chaos } from '../testing/chaos.js';
+import { Chaos } from '#test/chaos.js';
 
 const steps = 4000;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { Network } from '../testing/network.js';
+import { Network } from '#test/network.js';
 import { MessageType } from './message.js';
 
 /** Node 1 leads the voters 1, 2 and 3. Node 4 is a learner. */

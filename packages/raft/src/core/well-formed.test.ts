@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Network } from '../testing/network.js';
+import { Network } from '#test/network.js';
 import { type ConfState, type Entry, EntryType, type Message, MessageType, makeMessage, noBytes } from './message.js';
 
 const confState: ConfState = { voters: [1, 2], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { HandClock, turn } from '@dcache/testing';
+import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import type { Entry, HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
-import { allOf, entriesOf, metadataOf, writeState } from '../storage.test.helper.js';
 import { DiskStorage } from './disk-storage.js';
 import { SimulatedDisk } from './simulated-disk.js';
 

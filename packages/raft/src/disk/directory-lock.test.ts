@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { until } from '@dcache/testing';
-import { codeOf } from '../cluster.test.helper.js';
-import { entriesOf } from '../storage.test.helper.js';
+import { codeOf } from '#test/cluster.js';
+import { entriesOf } from '#test/storage.js';
 import { lockDirectory } from './directory-lock.js';
 import { DiskStorage } from './disk-storage.js';
 

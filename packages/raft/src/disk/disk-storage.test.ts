@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import { SeededRandom } from '@dcache/base';
-import { allOf, entriesOf, metadataOf, testLogStorage, writeState } from '../storage.test.helper.js';
+import { allOf, entriesOf, metadataOf, testLogStorage, writeState } from '#test/storage.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
 import { SimulatedDisk } from './simulated-disk.js';

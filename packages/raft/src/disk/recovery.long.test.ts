@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { turn } from '@dcache/testing';
-import { codeOf } from '../cluster.test.helper.js';
-import { allOf, entriesOf, metadataOf, writeState } from '../storage.test.helper.js';
+import { codeOf } from '#test/cluster.js';
+import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk-storage.js';
 import { SimulatedDisk } from './simulated-disk.js';
 

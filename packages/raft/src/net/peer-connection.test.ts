@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { HandClock, turn, until } from '@dcache/testing';
-import { codeOf } from '../cluster.test.helper.js';
+import { codeOf } from '#test/cluster.js';
 import { encodeMessages } from '../codec.js';
 import { EntryType, type Message, MessageType, makeMessage } from '../core/message.js';
 import { RaftError } from '../errors.js';

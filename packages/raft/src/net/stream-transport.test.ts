@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { codeOf, retry, TextMap, type TextNode } from '../cluster.test.helper.js';
+import { codeOf, retry, TextMap, type TextNode } from '#test/cluster.js';
 import { DiskStorage } from '../disk/disk-storage.js';
 import { RaftNode } from '../node.js';
 import { MemoryStorage } from '../storage.js';

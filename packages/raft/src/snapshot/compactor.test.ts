@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
-import { TextMap } from '../cluster.test.helper.js';
+import { TextMap } from '#test/cluster.js';
+import { confStateOf, entriesOf } from '#test/storage.js';
 import { MemoryStorage } from '../storage.js';
-import { confStateOf, entriesOf } from '../storage.test.helper.js';
 import { Compactor, type CompactorOptions } from './compactor.js';
 
 function compactorOf(

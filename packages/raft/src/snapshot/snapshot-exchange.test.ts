@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
-import { TextMap } from '../cluster.test.helper.js';
+import { TextMap } from '#test/cluster.js';
 import { MemoryStorage } from '../storage.js';
 import { SnapshotExchange } from './snapshot-exchange.js';
 import type { SnapshotPiece } from './snapshot-frame.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { aliveOf, endpointOf, Solo } from '../testing/simulation/solo.js';
+import { aliveOf, endpointOf, Solo } from '#test/simulation/solo.js';
 import { NodeState, type SwimMessage } from './message.js';
 
 const suspect = (node: string, incarnation: number, from: string): SwimMessage => ({

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedPool } from '../testing/simulation/pool.js';
+import { SimulatedPool } from '#test/simulation/pool.js';
 
 /**
  * Starts to leave with all members of a pool within `withinMs`. Returns how long each of them needed, in milliseconds.

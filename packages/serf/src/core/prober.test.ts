@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { aliveOf, endpointOf, Solo } from '../testing/simulation/solo.js';
+import { aliveOf, endpointOf, Solo } from '#test/simulation/solo.js';
 import { type IndirectPing, NodeState, type Ping, type SwimMessage } from './message.js';
 
 /** A pool in which only `self` is real. The test sends the messages of the other members. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { aliveOf, endpointOf, Solo } from '../testing/simulation/solo.js';
+import { aliveOf, endpointOf, Solo } from '#test/simulation/solo.js';
 import type { QueryMessage, SwimMessage, User, UserEventMessage } from './message.js';
 
 const nothing = new Uint8Array(0);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { aliveOf, endpointOf, Solo } from '../testing/simulation/solo.js';
+import { aliveOf, endpointOf, Solo } from '#test/simulation/solo.js';
 import type { JoinIntent, LeaveIntent, SerfState, SwimMessage, User } from './message.js';
 
 const join = (node: string, lTime: number): User => ({ type: 'user', body: { type: 'join', lTime, node } });

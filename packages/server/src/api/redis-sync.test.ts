@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
-import { command, noThreads, portOf, started, Wire } from '../io/thread-node.test.helper.js';
+import { command, noThreads, portOf, started, Wire } from '#test/thread-node.js';
 import { ApiServer } from './api-server.js';
 
 for (const ioThreads of [0, 1])

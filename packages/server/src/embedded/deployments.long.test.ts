@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, type TestContext, test } from 'node:test';
 import { eventually, freePort } from '@dcache/testing';
-import { Application } from './application.test.helper.js';
+import { Application } from '#test/application.js';
 
 const secret = 'a-secret-of-all-instances';
 const folders = mkdtempSync(join(tmpdir(), 'dcache-deployments-'));

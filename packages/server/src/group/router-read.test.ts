@@ -13,7 +13,7 @@ import {
 } from '@dcache/protocol';
 import { asValue } from '@dcache/state';
 import { Store } from '@dcache/store';
-import { make, set } from './router.test.helper.js';
+import { make, set } from '#test/router.js';
 
 test('a linearizable read waits for a barrier and then sees everything that was applied meanwhile', async () => {
   const { log, router } = make();

@@ -3,9 +3,9 @@ import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { type Command, CommandType, DcacheError, encodeLogEntry, ReplyType } from '@dcache/protocol';
 import { latestLevel, NotAppendedError, type WriteOrder } from '@dcache/protocol/commands';
+import { FakeLeader, make, self, set, text, turns, watch } from '#test/router.js';
 import { replyOf } from '../log/write-receiver.js';
 import type { Router } from './router.js';
-import { FakeLeader, make, self, set, text, turns, watch } from './router.test.helper.js';
 
 /** A router that follows node 2, and has a session there. */
 async function following() {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { type DcacheError, ReplyType } from '@dcache/protocol';
 import { NotAppendedError } from '@dcache/protocol/commands';
-import { FakeLeader, make, self, set, text, turns, watch } from './router.test.helper.js';
+import { FakeLeader, make, self, set, text, turns, watch } from '#test/router.js';
 
 test('the leader proposes writes itself', async () => {
   const { log, router } = make();

@@ -12,17 +12,8 @@ import { connect as connectTls } from 'node:tls';
 import type { Worker } from 'node:worker_threads';
 import { SharedBudget, silentLogger } from '@dcache/base';
 import { TestCa, until } from '@dcache/testing';
+import { command, metricOf, noTransfer, portOf, SmallMachine, started, threadWire, Wire } from '#test/thread-node.js';
 import type { ServerOptions } from '../settings/options.js';
-import {
-  command,
-  metricOf,
-  noTransfer,
-  portOf,
-  SmallMachine,
-  started,
-  threadWire,
-  Wire,
-} from './thread-node.test.helper.js';
 
 const hasNoTls = spawnSync('openssl', ['version']).error !== undefined && 'openssl is not on the PATH';
 

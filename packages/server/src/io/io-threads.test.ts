@@ -8,9 +8,6 @@ import { after, before, describe, test } from 'node:test';
 import type { Worker } from 'node:worker_threads';
 import { SeededRandom, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { RequestMetrics } from '../observe/metrics-requests.js';
-import { Server } from '../server.js';
-import type { ServerOptions } from '../settings/options.js';
 import {
   command,
   noThreads,
@@ -20,7 +17,10 @@ import {
   started as startedAlways,
   threadWire,
   Wire,
-} from './thread-node.test.helper.js';
+} from '#test/thread-node.js';
+import { RequestMetrics } from '../observe/metrics-requests.js';
+import { Server } from '../server.js';
+import type { ServerOptions } from '../settings/options.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** Headers that depend on the time, on the order of writes, and on the parser that a connection has reached. */

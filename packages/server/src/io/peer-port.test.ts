@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { freePort, TestCa, until } from '@dcache/testing';
+import { noThreads } from '#test/thread-node.js';
 import { Server } from '../server.js';
 import type { ServerOptions } from '../settings/options.js';
-import { noThreads } from './thread-node.test.helper.js';
 
 const skip = !noThreads && process.platform === 'linux' ? false : 'needs Linux and Node.js 22.12, 23.1 or later';
 const hasNoTls = spawnSync('openssl', ['version']).error !== undefined && 'openssl is not on the PATH';

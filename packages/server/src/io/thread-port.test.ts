@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
+import { metricOf, noThreads, noTransfer, started } from '#test/thread-node.js';
 import { thisMachine } from './load-meter.js';
-import { metricOf, noThreads, noTransfer, started } from './thread-node.test.helper.js';
 
 const fewCores = noTransfer ? ([1, /few cores slower/] as const) : ([0, /^$/] as const);
 

@@ -4,7 +4,7 @@ import { fromUtf8 } from '@dcache/base';
 import { CommandType, DcacheError } from '@dcache/protocol';
 import { del, set } from '@dcache/state/testing';
 import { turn } from '@dcache/testing';
-import { Keeper, Leader } from './leader.test.helper.js';
+import { Keeper, Leader } from '#test/leader.js';
 
 /** A leader with a client that has a valid lease and has cached a key. */
 async function keeping(): Promise<{ readonly leader: Leader; readonly keeper: Keeper }> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { settingsTable } from './settings-table.test.helper.js';
+import { settingsTable } from '#test/settings-table.js';
 
 test('the table in docs/configuration.md equals the settings (UPDATE=1 writes it)', () => {
   const page = new URL('../../../../docs/configuration.md', import.meta.url);

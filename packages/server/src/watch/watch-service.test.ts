@@ -4,8 +4,8 @@ import { fromUtf8, utf8 } from '@dcache/base';
 import type { DcacheError, WatchedNews } from '@dcache/protocol';
 import { set } from '@dcache/state/testing';
 import { turn, until } from '@dcache/testing';
+import { cluster, Watched } from '#test/watched.js';
 import { type OpenWatch, progressMs } from './watch-service.js';
-import { cluster, Watched } from './watched.test.helper.js';
 
 const all = { prefix: new Uint8Array() };
 

@@ -1,9 +1,9 @@
 /** This takes as long as all of `run.long.test.ts`, so it has its own file, and can use another processor. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { hold, sum } from '#test/runs.js';
 import { applicationEvents } from './applications.js';
 import { countedEvents } from './faults.js';
-import { hold, sum } from './runs.test.helper.js';
 
 test('complete nodes keep all guarantees to their clients under all faults, and every promise settles', async () => {
   const summaries = await hold(500);

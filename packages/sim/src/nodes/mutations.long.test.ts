@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { runsApart } from '#test/runs.js';
 import type { Check } from '../violation.js';
 import type { DriverMutation } from './mutation.js';
 import type { DriverRunOptions } from './options.js';
-import { runsApart } from './runs.test.helper.js';
 
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 

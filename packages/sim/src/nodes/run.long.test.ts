@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { turn } from '@dcache/testing';
+import { counted, hold, runApart, sum } from '#test/runs.js';
 import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
 import { publisherEvents } from './publishers.js';
 import { simulateDriver } from './run.js';
-import { counted, hold, runApart, sum } from './runs.test.helper.js';
 import { stallRuns } from './stalled-disks.js';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counted, hold } from './runs.test.helper.js';
+import { counted, hold } from '#test/runs.js';
 
 // Longer runs and more seeds are in `run.long.test.ts`.
 test('complete nodes keep their guarantees in a short run, with pipelines and messages', async () => {

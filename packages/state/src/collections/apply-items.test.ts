@@ -13,8 +13,8 @@ import {
   readItems,
   UpdateType,
 } from '@dcache/protocol';
+import { del, Machine, set } from '#test/state-machine.js';
 import type { Change } from '../changes.js';
-import { del, Machine, set } from '../state-machine.test.helper.js';
 
 const { hash, list, sortedSet, set: members } = CollectionType;
 const most = Number.MAX_SAFE_INTEGER;

@@ -13,7 +13,7 @@ import {
   ReplyType,
   UpdateType,
 } from '@dcache/protocol/commands';
-import { cut, del, Machine } from '../state-machine.test.helper.js';
+import { cut, del, Machine } from '#test/state-machine.js';
 import { unlessExpired } from '../unless-expired.js';
 
 function change(key: string, operation: ItemsOperation): Command {

@@ -10,7 +10,7 @@ import {
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol';
-import { Machine } from '../state-machine.test.helper.js';
+import { Machine } from '#test/state-machine.js';
 import { isDerivation } from './derived-items.js';
 
 const { list, sortedSet, set: members } = CollectionType;

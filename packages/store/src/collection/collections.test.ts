@@ -12,8 +12,8 @@ import {
   SeededRandom,
   utf8,
 } from '@dcache/base';
+import { ArrayCollection } from '#test/array-collection.js';
 import { Store } from '../store.js';
-import { ArrayCollection } from '../testing/array-collection.js';
 
 const { hash, list, sortedSet } = CollectionType;
 

@@ -19,9 +19,9 @@ import {
 } from '@dcache/protocol';
 import { until } from '@dcache/testing';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { Leader } from '../../near/leader.test.helper.js';
-import { Watched } from '../../watch/watched.test.helper.js';
-import { FakeCache } from '../fake-cache.test.helper.js';
+import { FakeCache } from '#test/fake-cache.js';
+import { Leader } from '#test/leader.js';
+import { Watched } from '#test/watched.js';
 import { KeyPages } from '../key-pages.js';
 import type { AdminHandler } from './admin.js';
 import { unary } from './answer.js';

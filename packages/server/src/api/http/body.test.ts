@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { HandClock, turn, until } from '@dcache/testing';
+import { Client, post, start } from '#test/http.js';
 import { ClientResources } from '../client-resources.js';
-import { Client, post, start } from './http.test.helper.js';
 
 test('a body may arrive in chunks of any size', async () => {
   const { cache, port } = await start();

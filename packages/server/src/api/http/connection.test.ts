@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, silentLogger } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
-import { Client, get, post, start } from './http.test.helper.js';
+import { Client, get, post, start } from '#test/http.js';
 
 test('pipelined requests are answered in order, and the connection stays open', async () => {
   const { cache, mux, port } = await start();

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
-import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
-import { Client, start } from './http.test.helper.js';
+import { FakeCache, viewOf } from '#test/fake-cache.js';
+import { Client, start } from '#test/http.js';
 
 const seed = Number(process.env['HTTP_SEED'] ?? 1);
 const random = new SeededRandom(seed);

@@ -9,9 +9,9 @@ import { connect as connectTls, createServer as createTlsServer } from 'node:tls
 import { silentLogger } from '@dcache/base';
 import { defaultLimits } from '@dcache/protocol';
 import { TestCa, turn, until } from '@dcache/testing';
-import { Watched } from '../../watch/watched.test.helper.js';
+import { FakeCache } from '#test/fake-cache.js';
+import { Watched } from '#test/watched.js';
 import { ClientResources } from '../client-resources.js';
-import { FakeCache } from '../fake-cache.test.helper.js';
 import { KeyPages } from '../key-pages.js';
 import type { HttpExchange } from './exchange.js';
 import { HttpFastPath } from './fast-path.js';

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { DcacheError, ReadLevel } from '@dcache/protocol';
 import type { FindView } from '@dcache/state';
 import { until } from '@dcache/testing';
-import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
+import { FakeCache, viewOf } from '#test/fake-cache.js';
+import { Client, get, start } from '#test/http.js';
 import type { ValueViews } from './get-fast-path.js';
 import type { HttpApiOptions } from './http.js';
-import { Client, get, start } from './http.test.helper.js';
 
 /** An API whose general path and fast path share a cache. `reads` counts the reads of the general path. */
 async function startBoth(views: (find: FindView) => ValueViews, more: Partial<HttpApiOptions> = {}) {

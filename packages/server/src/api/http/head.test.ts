@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client, get, post, start } from './http.test.helper.js';
+import { Client, get, post, start } from '#test/http.js';
 
 const filler = (lines: number): string => 'X: y\r\n'.repeat(lines);
 

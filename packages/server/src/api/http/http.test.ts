@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { silentLogger, systemClock } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol';
 import { until } from '@dcache/testing';
+import { Client, get, post, start } from '#test/http.js';
 import { RequestMetrics } from '../../observe/metrics-requests.js';
 import { SlowLog } from '../../observe/slow-log.js';
-import { Client, get, post, start } from './http.test.helper.js';
 import { hostCheck } from './origin.js';
 
 test('HEAD has the same headers as GET, without the value', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
-import { Client, get, post, start } from './http.test.helper.js';
+import { Client, get, post, start } from '#test/http.js';
 
 /** The fast path hands over a request with this header. */
 const byNode = 'TE: trailers\r\n';

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import type { FindView } from '@dcache/state';
 import { turn, until } from '@dcache/testing';
-import { FakeCache, viewOf } from '../fake-cache.test.helper.js';
+import { FakeCache, viewOf } from '#test/fake-cache.js';
+import { Client, get, post, start } from '#test/http.js';
 import type { HttpApiOptions } from './http.js';
-import { Client, get, post, start } from './http.test.helper.js';
 
 const seed = Number(process.env['HTTP_SEED'] ?? 1);
 

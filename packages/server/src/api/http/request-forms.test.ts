@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '@dcache/testing';
-import { Client, get, post, start } from './http.test.helper.js';
+import { Client, get, post, start } from '#test/http.js';
 
 /** Sends one request on a new connection. Returns its status and the received text. */
 async function ask(port: number, request: string): Promise<readonly [status: number | undefined, text: string]> {

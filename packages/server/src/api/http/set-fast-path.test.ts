@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommandType, DcacheError, defaultLimits } from '@dcache/protocol';
 import { until } from '@dcache/testing';
+import { Client, start } from '#test/http.js';
 import type { HttpApiOptions } from './http.js';
-import { Client, start } from './http.test.helper.js';
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultLimits } from '@dcache/protocol';
 import { HandClock, turn, until } from '@dcache/testing';
+import { Client, get, start } from '#test/http.js';
 import { ClientResources } from '../client-resources.js';
-import { Client, get, start } from './http.test.helper.js';
 
 const megabyte = 1_000_000;
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { set } from '@dcache/state/testing';
 import { until } from '@dcache/testing';
+import { Client, get, start } from '#test/http.js';
+import { cluster, Watched } from '#test/watched.js';
 import { progressMs } from '../../watch/watch-service.js';
-import { cluster, Watched } from '../../watch/watched.test.helper.js';
-import { Client, get, start } from './http.test.helper.js';
 
 /** A header for the fast path, and one for node:http. */
 const ways = { 'fast path': '', 'node:http': 'TE: trailers\r\n' };

@@ -1,0 +1,35 @@
+import { Machine } from '@dcache/state/testing';
+import { HandClock } from '@dcache/testing';
+import { ChangeFeed } from '#src/watch/change-feed.js';
+import { WatchService } from '#src/watch/watch-service.js';
+
+export const cluster = '0123456789abcdef';
+
+/** A state machine with watches, and the functions of the node around it. */
+export class Watched {
+  readonly clock: HandClock = new HandClock();
+  readonly machine: Machine = new Machine(8 * 1_048_576);
+  readonly feed: ChangeFeed;
+  readonly service: WatchService;
+  cluster: string | undefined = cluster;
+  hasLeader = true;
+  /** Called if a position is ahead of this node. */
+  catchUp: () => void = () => {};
+
+  constructor(maxBytes = 262_144) {
+    const { inner } = this.machine;
+    this.feed = new ChangeFeed({ maxBytes, appliedIndex: () => inner.appliedIndex });
+    inner.onChange = this.feed.take;
+    this.service = new WatchService({
+      watches: this.feed.watches,
+      cluster: () => this.cluster,
+      caughtUp: async (level) => {
+        if (level === 'linearizable') this.catchUp();
+      },
+      appliedIndex: () => inner.appliedIndex,
+      hasLeader: () => this.hasLeader,
+      onCutOff: this.feed.interrupt,
+      clock: this.clock,
+    });
+  }
+}
