@@ -39,6 +39,8 @@ const openResults: readonly RegExp[] = [
   /^RESTORE \S* \d{19}/,
 ];
 
+const refusedSince74 = /invalid cursor|current max_deleted_entry_id|syntax error|not an integer/;
+
 /** Has no effect, and is allowed everywhere. */
 const nothing: Words = ['PING'];
 
@@ -52,8 +54,11 @@ export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolea
   if (isRefusal(reply) || (reply.text?.startsWith('ERR bit offset') && words.some(isBeyondValues))) return nothing;
   // Redis 7.0 lacks WITHSCORE, so one more argument aborts its transaction.
   if (/^Z(REV)?RANK$/.test(name!) && words.length > 3) return nothing;
-  // Redis 7.0 cannot negate this rank, and later versions refuse it.
-  if (name === 'LPOS' && reply.text?.includes('out of range, value must')) return nothing;
+  // Redis 7.0 cannot negate this rank or count, and later versions refuse it.
+  if ((name === 'LPOS' || name === 'LREM') && reply.text?.includes('out of range, value must')) return nothing;
+  // Redis 7.0 takes negative cursors, ids below the highest deleted one, and any range of bits for a missing key.
+  if (reply.type === '-' && /^([HSZ]?SCAN|XSETID|BITCOUNT|BITPOS)$/.test(name!) && refusedSince74.test(reply.text!))
+    return nothing;
   // Redis trusts a payload with a correct checksum, and can crash later.
   if (name === 'RESTORE' && !payloads.includes(words[3]!)) return reply.type === '-' ? nothing : 'unknown';
   if (reply.type === '-') return undefined;
@@ -67,7 +72,9 @@ export function replacementOf(words: Words, reply: Reply, hasEqualScores: boolea
     : /^SORT.* BY /.test(line) && !key.startsWith('list');
   if (isOpen || openResults.some((pattern) => pattern.test(line)))
     return /^(X(?!READ )|ZREM|GEOADD)|STORE/.test(line) ? 'unknown' : nothing;
-  const before = /^XADD \S* (?:(?:NOMKSTREAM|(?:MAXLEN|MINID)(?: =)? \S+) )*(?=\* )/.exec(line)?.[0];
+  const before = /^XADD \S* (?:(?:NOMKSTREAM|KEEPREF|DELREF|ACKED|(?:MAXLEN|MINID)(?: =)? \S+) )*(?=\* )/.exec(
+    line,
+  )?.[0];
   return before && texts[0] ? words.with(before.split(' ').length - 1, texts[0]) : undefined;
 }
 

@@ -4,7 +4,8 @@ import { spawnSync } from 'node:child_process';
 
 const names =
   /^(hp?expire(at|time)?|hp?ttl|hpersist|hgetdel|hgetex|hsetex|delex|delifeq|msetex|xackdel|xdelex|waitaof)$/;
-const options = / \| IFEQ ifeq-value \| IFNE ifne-value| \[WITHSCORE\]| \[NOVALUES\]/;
+const options =
+  / \| IFEQ ifeq-value \| IFNE ifne-value| \[WITHSCORE\]| \[NOVALUES\]| \[KEEPREF \| DELREF \| ACKED\]| \| DIFF .* ONE/;
 
 export function isNewer({ name }: { readonly name: string }): boolean {
   return names.test(name);

@@ -47,6 +47,11 @@ function withoutActivity(reply: Reply): Reply {
   return items ? { ...reply, items } : reply;
 }
 
+/** Redis 7.0 writes 17 digits, and other exponents. */
+function withShortNumbers(text: string): string {
+  return text.replace(/"(-?\d[\d.]{15,}|-?\d[\d.]*e[+-]\d+)"/g, (_, number) => `"${Number(number)}"`);
+}
+
 const forms: readonly (readonly [RegExp, Form])[] = [
   [/^(KEYS|HKEYS|HVALS|SMEMBERS|SINTER|SUNION|SDIFF)$/, unordered(1)],
   [/^HGETALL$/, unordered(2)],
@@ -57,7 +62,7 @@ const forms: readonly (readonly [RegExp, Form])[] = [
   [/^HP?(TTL|EXPIRETIME)$/, ({ items }, words) => `${items!.map((one) => signOnly(one, words))}`],
   [/^(XINFO|XPENDING)$/, (reply) => plain(without(withoutActivity(reply), isStreamDetail))],
   // dcache stores the score -0 as 0. Redis does so only in small sorted sets.
-  [/^B?Z/, (reply) => plain(reply).replaceAll('"-0"', '"0"')],
+  [/^B?Z/, (reply) => withShortNumbers(plain(reply)).replaceAll('"-0"', '"0"')],
   [/^GEO(RADIUS|SEARCH)/, unordered(1)],
 ];
 

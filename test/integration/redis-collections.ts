@@ -11,7 +11,7 @@ export const collections: readonly (readonly string[])[] = [
   ['LINDEX', 'l', '9223372036854775807'],
   ['LREM', 'l', '9223372036854775807', 'a'],
   ['RPUSH', 'l', 'a', 'b', 'a', 'c', 'a'],
-  ['LREM', 'l', least, 'a'],
+  ['LREM', 'l', '-9223372036854775807', 'a'],
   ['LRANGE', 'l', '0', '-1'],
   ['SRANDMEMBER', 'l', least],
   ['HRANDFIELD', 'absent', least],

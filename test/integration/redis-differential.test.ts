@@ -1,25 +1,26 @@
 /** Sends the same commands to dcache and to Redis. The replies must be equal, byte for byte. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { additionsOf } from '../fuzz/differences.js';
-import { isNewer } from '../fuzz/newer.js';
-import { engine, Node } from './harness.js';
+import { newRedis } from '../fuzz/newer.js';
+import { engine, Node, ofCluster } from './harness.js';
 import { collections } from './redis-collections.js';
 import { databases, questions, scripts, subscribers, trackers, transactions } from './redis-commands.js';
 import { functions } from './redis-function-calls.js';
 import { luaIntegers } from './redis-lua-integers.js';
 import { luaValues } from './redis-lua-values.js';
+import { asOfRedis74, flagsThatDiffer, isOpenBesideRedis8, newerCommands } from './redis-newer.js';
 import { places } from './redis-places.js';
 import { comparable, typeCases } from './redis-types.js';
 import { RespWire } from './resp-wire.js';
 
-const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
-const skip = !hasRedis && 'there is no redis-server';
+/** An engine answers as the Redis in the `PATH`. */
+const program = engine ? 'redis-server' : newRedis();
+const skip = !program && 'there is no Redis 8; NEW_REDIS_SERVER can name it';
 
 describe('beside a real Redis', { skip }, () => {
   let node: Node;
@@ -29,7 +30,7 @@ describe('beside a real Redis', { skip }, () => {
   before(async () => {
     node = (await Node.create('n1', ['--resp'])).start('--bootstrap');
     const theirs = await freePort();
-    redis = spawn('redis-server', ['--port', `${theirs}`, '--save', '', '--bind', '127.0.0.1'], {
+    redis = spawn(program!, ['--port', `${theirs}`, '--save', '', '--bind', '127.0.0.1'], {
       stdio: 'ignore',
     });
     ports = { ours: node.rpcPort, theirs };
@@ -272,10 +273,11 @@ describe('beside a real Redis', { skip }, () => {
           for (let step = 0; step < 400; step++) {
             const args = next(pick);
             if (args[0] === 'WATCH') await Promise.all([ours, theirs].map((wire) => wire.send('SETNX', args[1]!, 'x')));
-            const replies = await Promise.all([ours.send(...args), theirs.send(...args)]);
-            if (!engine && !/^[-+]/.test(replies[1]))
-              for (const words of additionsOf(args)) await theirs.send(...words);
-            const [mine, right] = replies.map((reply) => comparable(args, reply));
+            const reference = await theirs.send(...args);
+            // Redis 8 no longer sorts numbers that begin with a space.
+            if (!engine && reference.includes("can't be converted into double")) continue;
+            const replies = [await ours.send(...args), reference];
+            const [mine, right] = replies.map((reply) => comparable(args, asOfRedis74(args, reply)));
             said.push(`${JSON.stringify(args)} -> ${JSON.stringify(right)}`);
             assert.equal(mine, right, [...said.slice(-40), `not ${JSON.stringify(mine)}`].join('\n'));
           }
@@ -285,7 +287,7 @@ describe('beside a real Redis', { skip }, () => {
         }
       });
 
-  test('commands and subcommands have the arguments, flags, categories and keys of Redis', async () => {
+  test('commands and subcommands have the arguments, flags, categories and keys of Redis', ofCluster, async () => {
     const clients = [new Redis(ports.ours), new Redis(ports.theirs)];
     type Row = readonly [name: string, ...described: unknown[], tips: unknown, specs: unknown[][], subcommands: Row[]];
     try {
@@ -297,24 +299,22 @@ describe('beside a real Redis', { skip }, () => {
       // Redis adds tips, and notes about keys.
       const about = ([name, ...rest]: Row): unknown => [
         name,
-        ...rest.slice(0, -3),
+        rest[0],
+        (rest[1] as string[]).filter((flag) => !flagsThatDiffer.test(`${name} ${flag}`)),
+        ...rest.slice(2, -3),
         (rest.at(-2) as unknown[][]).map((spec) => (spec[0] === 'notes' ? spec.slice(2) : spec)),
       ];
       for (const [at, mine] of ours.entries()) {
         const right = theirs[at];
-        // SENTINEL belongs to another program of Redis. Here, the names of channels have no slots.
+        // SENTINEL belongs to another program of Redis, and DELIFEQ to Valkey. Here, the names of channels have no slots.
         if (!right || /^s((un)?subscribe|publish)$/.test(mine[0])) {
-          assert.ok(right || mine[0] === 'sentinel' || isNewer({ name: mine[0] }));
+          assert.ok(right || /^(sentinel|delifeq)$/.test(mine[0]));
           continue;
         }
-        // Redis 7.2 has added an optional argument.
-        if (/^z(rev)?rank$/.test(mine[0])) Object.assign(right, { 1: -3 });
         assert.deepEqual(about(mine), about(right));
         for (const one of mine.at(-1) as Row[]) {
           const same: Row | undefined = (right.at(-1) as Row[]).find(([name]) => name === one[0]);
-          // Redis 7.2 has added them.
-          if (!same) assert.match(one[0], /^(client\|(setinfo|no-touch)|cluster\|myshardid)$/);
-          else assert.deepEqual(about(one), about(same));
+          assert.deepEqual(about(one), same && about(same));
         }
       }
     } finally {
@@ -356,7 +356,7 @@ describe('beside a real Redis', { skip }, () => {
     scripts,
     subscribers,
     transactions,
-    ...(engine === undefined ? { trackers } : {}),
+    ...(engine === undefined ? { trackers, 'commands that have changed since 7.0': newerCommands } : {}),
   };
   for (const [who, list] of Object.entries(lists))
     test(`${who} get the same replies`, async () => {
@@ -364,9 +364,9 @@ describe('beside a real Redis', { skip }, () => {
       try {
         await Promise.all([ours.send('FLUSHALL'), theirs.send('FLUSHALL')]);
         for (const args of list) {
-          const [mine, right] = await Promise.all([ours.send(...args), theirs.send(...args)]);
-          // It describes the server.
-          if (args[0] !== 'HELLO') assert.equal(mine, right, JSON.stringify(args));
+          const replies = await Promise.all([ours.send(...args), theirs.send(...args)]);
+          const [mine, right] = replies.map((reply) => asOfRedis74(args, reply));
+          if (!isOpenBesideRedis8(args)) assert.equal(mine, right, JSON.stringify(args));
         }
       } finally {
         ours.close();

@@ -48,6 +48,7 @@ export {
 export { type CompletedCommand, type CompletedFlag, completionScript, completionShells } from './completion.js';
 export { Copies, copyBytes } from './copies.js';
 export { Crowd, Gathering } from './crowd.js';
+export { formatDouble } from './double-text.js';
 export { durationMs } from './duration.js';
 export { FairLimit } from './fair-limit.js';
 export { FrameReader } from './frame-reader.js';

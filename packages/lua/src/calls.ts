@@ -1,3 +1,4 @@
+import { formatDouble } from '@dcache/base';
 import { Index, LuaType, type State } from './c-api.js';
 import { tooMuchMemory } from './errors.js';
 import type { LuaHost } from './host.js';
@@ -63,10 +64,15 @@ export class Calls {
         bytes += vm.lengthAt(slot);
         if (bytes > maxArgumentBytes) throw tooMuchMemory();
         args[i] = bytesAt(vm, slot);
-      } else if (type === LuaType.number) args[i] = asciiBytes(vm.numberText(L, vm.numberAt(slot), 17));
+      } else if (type === LuaType.number) args[i] = asciiBytes(this.#numberText(L, vm.numberAt(slot)));
       else return 'ERR Lua redis lib command arguments must be strings or integers';
     }
     return args;
+  }
+
+  #numberText(L: State, number: number): string {
+    // Only C tells the sign of NaN. The sum makes 0 of -0.
+    return Number.isNaN(number) ? this.#vm.numberText(L, number, 17) : formatDouble(number + 0);
   }
 
   /** Pushes a value of `LuaWriter`. */

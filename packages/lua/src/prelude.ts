@@ -46,6 +46,8 @@ end
 
 function collectgarbage(what) return what == 'count' and gcinfo() or 0 end
 
+os = { clock = function() return ask('clock') end }
+
 local function single(field, convert)
   return function(...)
     local text = ...

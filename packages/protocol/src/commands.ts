@@ -146,7 +146,7 @@ export { type ValuePart, ValueType } from './rdb/value-reader.js';
 export { parseReadLevel } from './read-level.js';
 export { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from './relay-codec.js';
 export { readError, readReply, writeReply } from './reply-codec.js';
-export { formatDouble, numberPartOf, parseAnyDouble, parseDouble, withoutZeros } from './resp/double.js';
+export { numberPartOf, parseAnyDouble, parseDouble, withoutZeros } from './resp/double.js';
 export {
   decodeJobRequest,
   decodeJobResults,

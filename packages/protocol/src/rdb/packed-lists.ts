@@ -29,19 +29,25 @@ function sizeLength(size: number): number {
 }
 
 /** The size of an element as it follows it, so that it can be read backwards. */
-function sizeBytes(size: number): Uint8Array {
-  const count = sizeLength(size < 128 ? size : size + 1);
+function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
+  const count = sizeLength(size < 128 || hasShortSizes ? size : size + 1);
   return Uint8Array.from({ length: count }, (_, at) => {
     const part = Math.floor(size / 128 ** (count - 1 - at)) % 128;
     return at === 0 ? part : part | 128;
   });
 }
 
-/** Creates a listpack of strings and integers. */
-export function packed(elements: readonly (Uint8Array | bigint)[]): Uint8Array {
+/** Creates a listpack of strings and integers, for Redis 7, or with `hasShortSizes` for later servers. (ADR 146) */
+export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes = false): Uint8Array {
   const parts = elements.flatMap((element) => {
     const own = typeof element === 'bigint' ? packedInteger(element) : packedString(element);
-    return [...own, sizeBytes(own.reduce((sum, part) => sum + part.length, 0))];
+    return [
+      ...own,
+      sizeBytes(
+        own.reduce((sum, part) => sum + part.length, 0),
+        hasShortSizes,
+      ),
+    ];
   });
   const head = new Uint8Array(6);
   const view = new DataView(head.buffer);

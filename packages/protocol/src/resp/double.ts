@@ -66,16 +66,6 @@ function scaled(value: number, exponent: number): number {
   return exponent < 0 ? value / one / other : value * one * other;
 }
 
-/** Formats a number as Redis 7.0 does, with 17 significant digits: as `%.17g` in C. So 3.1 becomes 3.1000000000000001. */
-export function formatDouble(value: number): string {
-  if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0' : String(value);
-  if (!Number.isFinite(value)) return value > 0 ? 'inf' : value < 0 ? '-inf' : 'nan';
-  const [digits, power] = value.toExponential(16).split('e') as [string, string];
-  const exponent = Number(power);
-  if (exponent >= -4 && exponent < 17) return withoutZeros(value.toFixed(16 - exponent));
-  return `${withoutZeros(digits)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`;
-}
-
 /** Removes the zeros at the end of a fraction, and the decimal point if nothing follows it. */
 export function withoutZeros(text: string): string {
   if (!text.includes('.')) return text;

@@ -141,8 +141,11 @@ export class ReplyReader {
         return null;
       case Kind.boolean:
         return bytes[at + 1] === 0x74;
-      case Kind.double:
-        return new RespDouble(doubleOf(bytes.toString('latin1', at + 1, end - 1)));
+      case Kind.double: {
+        // Versions of Redis write other digits.
+        const text = bytes.toString('latin1', at + 1, end - 1);
+        return new RespDouble(doubleOf(text), text);
+      }
       case Kind.bigNumber:
         return new RespBigNumber(bytes.toString('latin1', at + 1, end - 1));
       default:

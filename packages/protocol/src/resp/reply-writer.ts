@@ -1,5 +1,4 @@
-import { putBytes, utf8 } from '@dcache/base';
-import { formatDouble } from './double.js';
+import { formatDouble, putBytes, utf8 } from '@dcache/base';
 import {
   noReply,
   nullArray,

@@ -12,7 +12,6 @@ import {
   RespRequestReader,
   RespVerbatim,
 } from '../index.js';
-import { formatDouble } from './double.js';
 
 const limits = { maxArgumentBytes: 1_000, maxCommandBytes: 2_000 };
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
@@ -95,7 +94,7 @@ test('replies have the format of the version that the client selected', () => {
     [7n, ':7\r\n', ':7\r\n'],
     ['é', '$2\r\n\xc3\xa9\r\n', '$2\r\n\xc3\xa9\r\n'],
     [new RespDouble(1.5), '$3\r\n1.5\r\n', ',1.5\r\n'],
-    [new RespDouble(3.1), '$18\r\n3.1000000000000001\r\n', ',3.1000000000000001\r\n'],
+    [new RespDouble(3.1), '$3\r\n3.1\r\n', ',3.1\r\n'],
     [new RespMap([['a', 1]]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
     [new RespPush(['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
     [new RespVerbatim('a'), '$1\r\na\r\n', '=5\r\ntxt:a\r\n'],
@@ -107,28 +106,4 @@ test('replies have the format of the version that the client selected', () => {
     assert.equal(Buffer.from(encodeRespReply(reply, 2)).toString('latin1'), second);
     assert.equal(Buffer.from(encodeRespReply(reply, 3)).toString('latin1'), third);
   }
-});
-
-test('numbers have the digits of Redis 7.0', () => {
-  for (const [value, text] of [
-    ...([
-      [0, '0'],
-      [-0, '-0'],
-      [1e3, '1000'],
-      [0.1, '0.10000000000000001'],
-      [1e16, '10000000000000000'],
-    ] as const),
-    ...([
-      [1e17, '1e+17'],
-      [1e-4, '0.0001'],
-      [1.5e-5, '1.5e-05'],
-      [-(2 ** 60), '-1.152921504606847e+18'],
-    ] as const),
-    ...([
-      [Number.POSITIVE_INFINITY, 'inf'],
-      [Number.NEGATIVE_INFINITY, '-inf'],
-      [123456789.123, '123456789.123'],
-    ] as const),
-  ])
-    assert.equal(formatDouble(value), text);
 });

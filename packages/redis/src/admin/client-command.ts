@@ -1,4 +1,4 @@
-import { noReply, ok, RespError, type RespReply } from '@dcache/protocol/commands';
+import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient } from '../command/command.js';
 import { syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
 import { misused } from '../syntax/subcommands.js';
@@ -40,7 +40,7 @@ export function client(args: Arguments, self: RespClient): RespReply | Promise<R
     case 'ID':
       return self.id;
     case 'INFO':
-      return `${describe(self, self.server.status())}\n`;
+      return new RespVerbatim(`${describe(self, self.server.status())}\n`);
     case 'LIST':
       return list(args, self.server);
     case 'GETNAME':

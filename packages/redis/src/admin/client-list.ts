@@ -3,7 +3,14 @@
  * to the other nodes, and each runs it on its own clients.
  */
 import type { NodeStatus } from '@dcache/protocol';
-import { keyWithoutDatabase, ok, parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
+import {
+  keyWithoutDatabase,
+  ok,
+  parseInteger,
+  RespError,
+  type RespReply,
+  RespVerbatim,
+} from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 
@@ -40,6 +47,8 @@ export function describe(client: RespClient, node: Node): string {
     addr: address,
     // I/O threads do not tell it.
     laddr: client.localAddress || node.rpcAddr,
+    // Node.js does not tell it.
+    fd: -1,
     name,
     age: Math.floor((nowMs - sinceMs) / 1_000),
     idle: Math.floor((nowMs - lastMs) / 1_000),
@@ -60,9 +69,10 @@ export function describe(client: RespClient, node: Node): string {
     watch: client.watched.size,
     qbuf: requests,
     // Buffers have no unused part here, and arguments are views of `qbuf`.
-    ...{ 'qbuf-free': 0, 'argv-mem': 0, 'multi-mem': queuedBytes },
+    ...{ 'qbuf-free': 0, 'argv-mem': 0, 'multi-mem': queuedBytes, rbs: 0, rbp: 0 },
     // All unread replies are in one buffer. Redis divides them into `obl` and a list of `oll` parts.
     ...{ obl: replies, oll: 0, omem: 0, 'tot-mem': requests + queuedBytes + replies },
+    events: replies > 0 ? 'rw' : 'r',
     cmd: lastCommand || 'NULL',
     user: 'default',
     redir: client.tracking?.redirect ?? -1,
@@ -125,7 +135,9 @@ export function list(args: Arguments, server: RespServer): RespReply | Promise<R
   const node = server.status();
   const own = listed(args, server);
   const text = own.map((one) => `${describe(one, node)}\n`).join('');
-  return own.length === idsIn(args)?.size ? text : listOfOthers(args, server).then((more) => text + more);
+  return own.length === idsIn(args)?.size
+    ? new RespVerbatim(text)
+    : listOfOthers(args, server).then((more) => new RespVerbatim(text + more));
 }
 
 /** Asks until no node has more. The first question is for all nodes; each later one is for the node that has given the id. */

@@ -194,7 +194,7 @@ async function set(args: Arguments, client: RespClient): Promise<RespReply> {
 function limitsOf({ encodingLimits }: RespServer): Readonly<Record<string, string>> {
   const names = Object.entries(encodingLimits).flatMap(([name, limit]) => [
     [name, String(limit)],
-    [name.replace('listpack', 'ziplist'), String(limit)],
+    [name.startsWith('set-') ? name : name.replace('listpack', 'ziplist'), String(limit)],
   ]);
   return Object.fromEntries(names);
 }

@@ -10,6 +10,9 @@ import { info } from './info.js';
 import { latencyCommand } from './latency.js';
 import { memoryStats } from './memory-stats.js';
 
+/** Clients parse the address. Redis writes this for one that it does not know. */
+const unknownClient = '?:0';
+
 /** Returns the slowest requests of the last ten minutes, of all protocols. */
 function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const slowest = server.metrics.slow.slowest();
@@ -19,7 +22,7 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
       if (wanted < -1) throw new RespError('ERR count should be greater than or equal to -1');
       return slowest.slice(0, wanted === -1 ? undefined : wanted).map(({ atMs, ms, verb, key }, at) => {
         const command = key === '' ? [verb] : [verb, key];
-        return [slowest.length - 1 - at, Math.floor(atMs / 1_000), Math.round(ms * 1_000), command, '', ''];
+        return [slowest.length - 1 - at, Math.floor(atMs / 1_000), Math.round(ms * 1_000), command, unknownClient, ''];
       });
     }
     case 'RESET':
@@ -31,7 +34,7 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
 }
 
 /** WAIT: every acknowledged write is already on a majority, and there is no information about further nodes. */
-function wait([, wanted, timeout]: Arguments, client: RespClient): RespReply {
+function wait([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(timeout) < 0n) throw new RespError('ERR timeout is negative');
   count(wanted);
   if (client.server.engine) return client.server.engine.replicas;
@@ -39,7 +42,7 @@ function wait([, wanted, timeout]: Arguments, client: RespClient): RespReply {
 }
 
 /** WAITAOF: with logs on disk, every acknowledged write is already on the disks of a majority. One of them counts as the local one. */
-function waitForDisks([name, local, replicas, timeout]: Arguments, client: RespClient): RespReply {
+function waitForDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(local) !== 0n && integer(local) !== 1n)
     throw new RespError('ERR value is out of range, value must between 0 and 1');
   const negative = 'ERR value is out of range, must be positive';
@@ -123,19 +126,19 @@ export const serverCommands: readonly RespCommand[] = define('server', [
   },
   {
     syntax: 'wait numreplicas timeout',
-    flags: 'noscript',
-    categories: ['@connection'],
+    categories: ['@blocking', '@connection'],
     summary: 'Returns how many replicas have the last write.',
     right: 'read',
     session: wait,
+    runInScript: wait,
   },
   {
     syntax: 'waitaof numlocal numreplicas timeout',
-    flags: 'noscript',
-    categories: ['@connection'],
+    categories: ['@blocking', '@connection'],
     summary: 'Returns how many disks have the last write.',
     right: 'read',
     session: waitForDisks,
+    runInScript: waitForDisks,
   },
   {
     syntax: 'memory',

@@ -108,7 +108,7 @@ export interface ReadCommand extends CommandSpec {
    */
   readonly list?: (args: Arguments, entries: Pick<Entries, 'find'>) => Listing | undefined;
   /** The same for commands that read several collections, or need much work for their reply. */
-  readonly combine?: (args: Arguments, entries: Pick<Entries, 'find'>) => Combination | undefined;
+  readonly combine?: (args: Arguments, entries: Pick<Entries, 'find' | 'server'>) => Combination | undefined;
 }
 
 /** How a command reads. */

@@ -19,6 +19,7 @@ import { hasExpired } from '@dcache/store';
 import { changeOf } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import { hasShortSizes } from '../shared/encodings.js';
 import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { Stream } from '../types/stream-data.js';
@@ -105,14 +106,19 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
   {
     syntax: 'dump key',
     summary: 'Returns a value in the format of Redis.',
-    read: ([, key], { find }) => {
+    read: ([, key], { find, server }) => {
       const found = find(key!);
-      return found?.collection ? finish(dumpCollection(found.collection)) : found && dumpString(found.value);
+      return found?.collection
+        ? finish(dumpCollection(found.collection, hasShortSizes(server.encodingLimits)))
+        : found && dumpString(found.value);
     },
-    combine: ([, key], { find }) => {
+    combine: ([, key], { find, server }) => {
       const found = find(key!)?.collection;
       if (!found) return undefined;
-      return { collections: [found], toSteps: ([collection]) => dumpCollection(collection!) };
+      return {
+        collections: [found],
+        toSteps: ([collection]) => dumpCollection(collection!, hasShortSizes(server.encodingLimits)),
+      };
     },
   },
   {

@@ -31,6 +31,8 @@ export interface FileContent {
   readonly entries: Iterable<FrozenEntry> & { readonly hasExpiringFields?: boolean };
   /** Log time. */
   readonly nowMs: number;
+  /** Whether streams are for Redis 8.8 and Valkey 9.1. Default: for Redis 7. */
+  readonly hasShortSizes?: boolean;
 }
 
 /** A file in chunks, each of which takes little time. A chunk can be empty. */
@@ -60,7 +62,12 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
   yield littleEndian(sum);
 }
 
-function* stepsOf({ libraries, entries, nowMs }: FileContent): Generator<readonly Uint8Array[], void> {
+function* stepsOf({
+  libraries,
+  entries,
+  nowMs,
+  hasShortSizes = false,
+}: FileContent): Generator<readonly Uint8Array[], void> {
   yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : latest).padStart(4, '0')}`)];
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
@@ -75,7 +82,7 @@ function* stepsOf({ libraries, entries, nowMs }: FileContent): Generator<readonl
     selected = database;
     if (expiresAtMs !== 0) head.push(Uint8Array.of(FileMark.expiry), littleEndian(BigInt(expiresAtMs)));
     yield [...head, typeByte(collection), ...stringParts(keyWithoutDatabase(key))];
-    if (collection) yield* collectionParts(collection);
+    if (collection) yield* collectionParts(collection, hasShortSizes);
     else yield stringParts(hasTypePrefix(flags) ? splitTyped(value).value : value);
   }
   yield [Uint8Array.of(FileMark.end)];

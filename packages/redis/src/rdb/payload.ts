@@ -43,9 +43,9 @@ export function dumpString(value: Uint8Array): Uint8Array {
 }
 
 /** Yields when other clients may be served. */
-export function* dumpCollection(collection: Collection): Generator<undefined, Uint8Array> {
+export function* dumpCollection(collection: Collection, hasShortSizes = false): Generator<undefined, Uint8Array> {
   const all: Uint8Array[] = [typeByte(collection)];
-  for (const parts of collectionParts(collection)) {
+  for (const parts of collectionParts(collection, hasShortSizes)) {
     for (const part of parts) all.push(part);
     yield;
   }
@@ -64,10 +64,13 @@ const stepItems = 1_000;
 const stepBytes = 262_144;
 
 /** What follows the type of a collection, in steps. A step can be empty. */
-export function* collectionParts(collection: Collection): Generator<readonly Uint8Array[], void> {
+export function* collectionParts(
+  collection: Collection,
+  hasShortSizes: boolean,
+): Generator<readonly Uint8Array[], void> {
   const { type, size, expiring, firstExpiryMs: firstMs } = collection;
   if (type === CollectionType.stream) {
-    const steps = dumpStream(new Stream(collection));
+    const steps = dumpStream(new Stream(collection), hasShortSizes);
     for (let step = steps.next(); ; step = steps.next()) {
       yield step.value ?? [];
       if (step.done) return;

@@ -28,14 +28,14 @@ function rawId(id: StreamId): Uint8Array {
 }
 
 /** Yields when other clients may be served. */
-export function* dumpStream(stream: Stream): Generator<undefined, readonly Uint8Array[]> {
+export function* dumpStream(stream: Stream, hasShortSizes: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const next = (from: StreamId): readonly StreamEntry[] =>
     briefly(() => stream.entries(from, lastId, { maxCount: nodeEntries }));
   for (let read = next(0n); read.length > 0; read = nextOf(read, next))
     for (let at = 0; at < read.length; ) {
       const entries = upTo(read.slice(at), nodeBytes);
-      const node = nodeOf(entries);
+      const node = nodeOf(entries, hasShortSizes);
       spend(node.length);
       nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
       at += entries.length;
@@ -69,7 +69,7 @@ function upTo(entries: readonly StreamEntry[], maxBytes: number): readonly Strea
   return end === -1 ? entries : entries.slice(0, end);
 }
 
-function nodeOf(entries: readonly StreamEntry[]): Uint8Array {
+function nodeOf(entries: readonly StreamEntry[], hasShortSizes: boolean): Uint8Array {
   const { id: first, fields: firstFields } = entries[0]!;
   const names = firstFields.filter((_, at) => at % 2 === 0);
   const elements: (Uint8Array | bigint)[] = [BigInt(entries.length), 0n, BigInt(names.length), ...names, 0n];
@@ -81,7 +81,7 @@ function nodeOf(entries: readonly StreamEntry[]): Uint8Array {
     for (const one of [isSame ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3)])
       elements.push(one);
   }
-  return packed(elements);
+  return packed(elements, hasShortSizes);
 }
 
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {

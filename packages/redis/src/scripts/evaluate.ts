@@ -161,6 +161,11 @@ export function answer(
     case 'sha1':
       writeReply(result, sha1(args[0]!));
       return;
+    case 'clock': {
+      const { user, system } = process.cpuUsage();
+      result.number((user + system) / 1_000_000);
+      return;
+    }
     case 'log': {
       const [level, text] = [logLevels[Number(textOf(args[0]!))]!, textOf(args[1]!)];
       later(() => server.logger[level]({ script }, text));

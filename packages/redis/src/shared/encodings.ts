@@ -4,17 +4,21 @@ import { type Found, parseInteger } from '@dcache/protocol/commands';
 const maxEmbeddedBytes = 44;
 
 /**
- * The settings of Redis 7.0 that decide how it stores a collection. Here, only `OBJECT ENCODING` depends on them. CONFIG SET
+ * The settings of Redis 7.4 that decide how it stores a collection. Here, only `OBJECT ENCODING` depends on them. CONFIG SET
  * changes them on one node.
  */
 export const defaultLimits = {
   'hash-max-listpack-entries': 128,
   'hash-max-listpack-value': 64,
   'set-max-intset-entries': 512,
+  'set-max-listpack-entries': 128,
+  'set-max-listpack-value': 64,
   'zset-max-listpack-entries': 128,
   'zset-max-listpack-value': 64,
   'list-max-listpack-size': -2,
   'list-compress-depth': 0,
+  /** No setting of Redis. From 8 on, dumped streams have the sizes of Redis 8.8 and Valkey 9.1 (ADR 146). */
+  'dump-stream-version': 7,
 };
 export type EncodingLimits = Record<keyof typeof defaultLimits, number>;
 
@@ -34,9 +38,27 @@ export function encodingOf(found: Found, limits: EncodingLimits): string {
   return value.length <= maxEmbeddedBytes ? 'embstr' : 'raw';
 }
 
+/** Whether dumped streams are for Redis 8.8 and Valkey 9.1. */
+export function hasShortSizes(limits: EncodingLimits): boolean {
+  return limits['dump-stream-version'] >= 8;
+}
+
+/** A positive `limit` counts items, which may have 8 KiB together. -1 to -5 mean 4 to 64 KiB. */
+function isOneNode(list: Collection, limit: number): boolean {
+  const maxBytes = limit >= 0 ? 8_192 : 2_048 * 2 ** Math.min(-limit, 5);
+  if (list.size > (limit >= 0 ? Math.max(1, limit) : maxBytes / 2)) return false;
+  // A listpack has 7 bytes of its own, and a length before and after each item.
+  let bytes = 7;
+  for (let at = 0; at < list.size && bytes <= maxBytes; at++) {
+    const { length } = list.at(at)!.value;
+    bytes += length + (length < 64 ? 2 : length < 126 ? 3 : length < 4_096 ? 4 : 7);
+  }
+  return bytes <= maxBytes;
+}
+
 function encodingOfItems(collection: Collection, limits: EncodingLimits): string {
   const { type, size } = collection;
-  const isPacked = (kind: 'hash' | 'zset'): boolean => {
+  const isPacked = (kind: 'hash' | 'set' | 'zset'): boolean => {
     const maxBytes = limits[`${kind}-max-listpack-value`];
     const isShort = (bytes: Uint8Array): boolean => bytes.length <= maxBytes;
     if (size > limits[`${kind}-max-listpack-entries`]) return false;
@@ -50,10 +72,10 @@ function encodingOfItems(collection: Collection, limits: EncodingLimits): string
     case CollectionType.set: {
       const isFew = size <= limits['set-max-intset-entries'];
       const hasIntegers = isFew && collection.range(0, size).every(({ member }) => parseInteger(member) !== undefined);
-      return hasIntegers ? 'intset' : 'hashtable';
+      return hasIntegers ? 'intset' : isPacked('set') ? 'listpack' : 'hashtable';
     }
     case CollectionType.list:
-      return 'quicklist';
+      return isOneNode(collection, limits['list-max-listpack-size']) ? 'listpack' : 'quicklist';
     case CollectionType.stream:
       return 'stream';
   }

@@ -1,7 +1,6 @@
-import { fromLatin1, utf8 } from '@dcache/base';
+import { formatDouble, fromLatin1, utf8 } from '@dcache/base';
 import type { LuaTyped, LuaWriter } from '@dcache/lua';
 import {
-  formatDouble,
   noReply,
   nullArray,
   RespBigNumber,

@@ -73,7 +73,7 @@ const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[]
   ['bitop', one(writes, 2), many(reads, 3)],
   ['pfmerge', one('RW access insert'), many(reads, 2)],
   ['smove lmove rpoplpush blmove brpoplpush', one(takes), one(adds, 2)],
-  ['sinterstore', one('RW update'), many(reads, 2)],
+  ['sinterstore', one('OW update'), many(reads, 2)],
   ['sunionstore sdiffstore', one(writes), many(reads, 2)],
   ['zrangestore geosearchstore', one(writes), one(reads, 2)],
   ['zunionstore zinterstore zdiffstore', one(writes), counted(reads, 2)],

@@ -19,11 +19,9 @@ export interface ScanOptions {
 /** The position in a cursor. Throws a `RespError`. */
 export function cursorOf(argument: Uint8Array): number {
   const text = stringOf(argument);
-  const [, sign, digits] = /^([+-]?)0*([1-9]\d{0,19}|0)$/.exec(text || '0') ?? [];
+  const [, digits] = /^\+?0*([1-9]\d{0,19}|0)$/.exec(text) ?? [];
   if (digits === undefined || BigInt(digits) >= 2n ** 64n) throw new RespError('ERR invalid cursor');
-  // As in C, a negative number counts from 2^64. Such a place is behind all items.
-  const place = Number(BigInt.asUintN(64, BigInt(sign + digits)));
-  return Math.min(place, Number.MAX_SAFE_INTEGER);
+  return Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
 }
 
 /** The options of SCAN and its relatives from the argument `from` on. */

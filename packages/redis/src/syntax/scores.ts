@@ -1,7 +1,6 @@
-import { flatten, type Item } from '@dcache/base';
+import { flatten, formatDouble, type Item } from '@dcache/base';
 import {
   type Bound,
-  formatDouble,
   type ItemRange,
   numberPartOf,
   parseAnyDouble,

@@ -23,6 +23,7 @@ const flags: Readonly<Record<string, string>> = {
   object: 'readonly',
   cluster: 'stale',
   'cluster|count-failure-reports': 'admin stale',
+  'cluster|failover': 'admin stale no_async_loading',
   'cluster|replicas': 'admin stale',
   'cluster|slaves': 'admin stale',
   pubsub: 'pubsub loading stale',

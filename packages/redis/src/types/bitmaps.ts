@@ -31,10 +31,14 @@ interface BitRange {
   readonly to: number;
 }
 
+/** Whether the unit of a range is `BIT`. Throws a `RespError`. */
+function countsBits(unit: Uint8Array | undefined): boolean {
+  if (unit !== undefined && word(unit) !== 'BIT' && word(unit) !== 'BYTE') throw syntaxError();
+  return word(unit) === 'BIT';
+}
+
 /** A range of bytes or bits. Negative positions count from the end. */
-function rangeOf(value: Uint8Array, first: bigint, last: bigint, unit: Uint8Array | undefined): BitRange {
-  const isBits = unit !== undefined && word(unit) === 'BIT';
-  if (unit !== undefined && !isBits && word(unit) !== 'BYTE') throw syntaxError();
+function rangeOf(value: Uint8Array, first: bigint, last: bigint, isBits: boolean): BitRange {
   const total = BigInt(value.length) * (isBits ? 8n : 1n);
   const place = (at: bigint): bigint => (at >= 0n ? at : at + total > 0n ? at + total : 0n);
   const end = place(last) >= total ? total - 1n : place(last);
@@ -57,26 +61,26 @@ function countBits(value: Uint8Array, { from, to }: BitRange): number {
 }
 
 function bitCount(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
-  const value = find(args[1]!)?.value;
-  if (!value) return 0;
-  if (args.length === 2) return countBits(value, { from: 0, to: 8 * value.length });
-  if (args.length !== 4 && args.length !== 5) throw syntaxError();
-  const [first, last] = [integer(args[2]), integer(args[3])];
+  if (args.length === 3 || args.length > 5) throw syntaxError();
+  const [first, last] = args.length === 2 ? [0n, -1n] : [integer(args[2]), integer(args[3])];
+  const isBits = countsBits(args[4]);
+  const value = find(args[1]!)?.value ?? empty;
   // In Redis, only BITCOUNT compares the ends before it converts them.
-  return first < 0n && last < 0n && first > last ? 0 : countBits(value, rangeOf(value, first, last, args[4]));
+  return first < 0n && last < 0n && first > last ? 0 : countBits(value, rangeOf(value, first, last, isBits));
 }
 
 function bitPosition(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
   const asked = integer(args[2]);
   if (asked !== 0n && asked !== 1n) throw new RespError('ERR The bit argument must be 1 or 0.');
   const bit = Number(asked);
+  if (args.length > 6) throw syntaxError();
+  const first = args.length > 3 ? integer(args[3]) : 0n;
+  const isBits = countsBits(args[5]);
+  const last = args.length > 4 ? integer(args[4]) : -1n;
   const value = find(args[1]!)?.value;
   // A missing value is an endless sequence of zeros.
   if (!value) return bit === 1 ? -1 : 0;
-  if (args.length > 6) throw syntaxError();
-  const first = args.length > 3 ? integer(args[3]) : 0n;
-  const last = args.length > 4 ? integer(args[4]) : -1n;
-  const { from, to } = rangeOf(value, first, last, args[5]);
+  const { from, to } = rangeOf(value, first, last, isBits);
   const skipped = bit === 1 ? 0 : 0xff;
   for (let at = from; at < to; at++) {
     while ((at & 7) === 0 && at + 8 <= to && value[at >>> 3] === skipped) at += 8;
@@ -86,10 +90,20 @@ function bitPosition(args: Arguments, { find }: Pick<Entries, 'find'>): RespRepl
   return bit === 0 && args.length < 5 && from < to ? to : -1;
 }
 
+/** The operations that combine the first value with the union of the others. */
+const ofFirstAndOthers = new Map<string, (first: number, others: number) => number>([
+  ['DIFF', (first, others) => first & ~others],
+  ['DIFF1', (first, others) => ~first & others],
+  ['ANDOR', (first, others) => first & others],
+]);
+
 function bitOperation(args: Arguments, entries: Entries): RespReply {
   const [, , target, ...sources] = args;
   const operation = word(args[1]);
-  if (!['AND', 'OR', 'XOR', 'NOT'].includes(operation)) throw syntaxError();
+  const withOthers = ofFirstAndOthers.get(operation);
+  if (!withOthers && !['AND', 'OR', 'XOR', 'NOT', 'ONE'].includes(operation)) throw syntaxError();
+  if (withOthers && sources.length < 2)
+    throw new RespError(`ERR BITOP ${operation} must be called with at least two source keys.`);
   if (operation === 'NOT' && sources.length !== 1)
     throw new RespError('ERR BITOP NOT must be called with a single source key.');
   const values = sources.map((key) => entries.find(key)?.value ?? empty);
@@ -99,14 +113,19 @@ function bitOperation(args: Arguments, entries: Entries): RespReply {
     return 0;
   }
   const result = new Uint8Array(length);
-  result.set(values[0]!);
+  /** For `ONE`: the bits that several values have. */
+  const repeated = operation === 'ONE' ? new Uint8Array(length) : undefined;
+  if (!withOthers) result.set(values[0]!);
   for (const value of values.slice(1))
     for (let at = 0; at < length; at++) {
       const byte = value[at] ?? 0;
+      if (repeated) repeated[at]! |= result[at]! & byte;
       if (operation === 'AND') result[at]! &= byte;
-      else if (operation === 'OR') result[at]! |= byte;
-      else result[at]! ^= byte;
+      else if (operation === 'XOR') result[at]! ^= byte;
+      else result[at]! |= byte;
     }
+  if (repeated) for (let at = 0; at < length; at++) result[at]! ^= repeated[at]!;
+  if (withOthers) for (let at = 0; at < length; at++) result[at] = withOthers(values[0]![at] ?? 0, result[at]!);
   if (operation === 'NOT') for (let at = 0; at < length; at++) result[at]! ^= 0xff;
   checkRefused(entries.apply(setCommand(target!, result)));
   return length;
@@ -136,7 +155,7 @@ export const bitmapCommands: readonly RespCommand[] = define('bitmap', [
     read: bitPosition,
   },
   {
-    syntax: 'bitop (AND | OR | XOR | NOT) destkey key ...',
+    syntax: 'bitop (AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE) destkey key ...',
     flags: 'write denyoom',
     summary: 'Combines the bits of values.',
     change: bitOperation,

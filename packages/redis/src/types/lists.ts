@@ -18,7 +18,7 @@ import type { RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { listed, listing } from '../execution/listing.js';
 import { count, syntaxError, word, wrongArity } from '../syntax/arguments.js';
-import { popCount } from '../syntax/pop-arguments.js';
+import { popCount, signedCount } from '../syntax/pop-arguments.js';
 import { sizing } from './common-commands.js';
 import { positionsOf } from './list-positions.js';
 import { sortCommands } from './sort.js';
@@ -161,7 +161,7 @@ export const listCommands: readonly RespCommand[] = define('list', [
     syntax: 'lrem key count element',
     summary: 'Removes elements by their value.',
     toCommand: ([, key, amount, element]) => {
-      const wanted = count(amount);
+      const wanted = signedCount(amount!);
       const maxCount = Math.abs(wanted) || Number.MAX_SAFE_INTEGER;
       const operation = {
         type: ItemsOperationType.drop,

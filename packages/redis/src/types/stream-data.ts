@@ -121,6 +121,13 @@ export class Stream {
     return found && { id, fields: readFields(found.value) };
   }
 
+  /** The ids of the entries from `from` to `to`. They are read as the caller takes them. */
+  *ids(from: StreamId, to: StreamId): Generator<StreamId> {
+    if (from > to) return;
+    for (const { member } of this.#search(entryKey(from), entryKey(to), (one) => item(one.member.slice())))
+      yield readId(member, 1);
+  }
+
   hasEntry(id: StreamId): boolean {
     return this.#collection?.has(entryKey(id)) ?? false;
   }

@@ -6,13 +6,11 @@ import { syntaxError, word } from '../syntax/arguments.js';
 import { Stream } from './stream-data.js';
 import { parseId, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
+import { modeSyntax, modes } from './stream-references.js';
 import { removeEntries } from './streams.js';
 
 /** The reply for an id. */
 const Outcome = { missing: -1, deleted: 1, needed: 2 } as const;
-
-/** KEEPREF keeps the pending entries of the groups, and DELREF removes them. ACKED deletes only what no group needs. */
-const modes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
 
 /** Throws a `RespError`. */
 function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments } {
@@ -73,7 +71,7 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
   return outcomes;
 }
 
-const idsSyntax = '[KEEPREF | DELREF | ACKED] IDS (numids id ...)';
+const idsSyntax = `${modeSyntax} IDS (numids id ...)`;
 
 export const streamDeleteCommands: readonly RespCommand[] = define('stream', [
   {

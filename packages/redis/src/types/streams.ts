@@ -8,6 +8,7 @@ import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/argume
 import { Stream } from './stream-data.js';
 import { idOf, idText, lastId, msOf, parseId, rangeOf, type StreamId } from './stream-ids.js';
 import type { StreamEntry } from './stream-items.js';
+import { modeSyntax, modes, removeOldest } from './stream-references.js';
 
 /** With `~`, entries are removed in blocks of this size, as in Redis. By default, one command removes 100 blocks. */
 export const blockEntries = 100;
@@ -18,6 +19,8 @@ interface Trim {
   readonly minId: StreamId;
   readonly isRough: boolean;
   readonly maxCount: number;
+  /** One of `modes`. */
+  readonly mode?: string | undefined;
 }
 
 export function entryReply({ id, fields }: StreamEntry): RespReply {
@@ -35,6 +38,7 @@ function isStar(argument: Uint8Array): boolean {
 function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; trimmed?: Trim; isCareful: boolean } {
   let trimmed: Trim | undefined;
   let limit: number | undefined;
+  let mode: string | undefined;
   let isCareful = false;
   for (; at < args.length; at++) {
     if (isAdding && isStar(args[at]!)) break;
@@ -54,6 +58,7 @@ function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; t
       limit = Number(integer(args[++at]));
       if (limit < 0) throw new RespError('ERR The LIMIT argument must be >= 0.');
     } else if (option === 'NOMKSTREAM' && isAdding) isCareful = true;
+    else if (modes.has(option) && mode === undefined) mode = option;
     else if (isAdding) break;
     else throw syntaxError();
   }
@@ -62,7 +67,7 @@ function trimOf(args: Arguments, at: number, isAdding: boolean): { at: number; t
   if (!trimmed) return { at, isCareful };
   const maxCount = !trimmed.isRough || limit === 0 ? Number.POSITIVE_INFINITY : (limit ?? 100 * blockEntries);
   const { by, length, minId, isRough } = trimmed;
-  return { at, trimmed: { by, length, minId, isRough, maxCount }, isCareful };
+  return { at, trimmed: { by, length, minId, isRough, maxCount, mode }, isCareful };
 }
 
 function trimOfXtrim(args: Arguments): Trim {
@@ -78,7 +83,7 @@ const partEntries = 4_000;
 function trim(
   entries: Entries,
   key: Uint8Array,
-  { by, length, minId, isRough, maxCount }: Trim,
+  { by, length, minId, isRough, maxCount, mode }: Trim,
 ): { readonly count: number; readonly isOver: boolean } {
   const stream = Stream.find(entries, key);
   if (!stream) return { count: 0, isOver: true };
@@ -90,9 +95,10 @@ function trim(
   const end = Math.floor((before + Math.min(old, maxCount)) / blockEntries) * blockEntries;
   const count = isRough && !isWhole ? end - before : old;
   if (count <= 0) return { count: 0, isOver: true };
-  stream.removeFirst(Math.min(count, maxCount));
-  stream.save(entries, key, 'xtrim');
-  return { count: Math.min(count, maxCount), isOver: old <= maxCount };
+  const wanted = Math.min(count, maxCount, present);
+  const removed = removeOldest(stream, mode, wanted, by === 'MAXLEN' ? lastId : minId - 1n);
+  if (removed > 0) stream.save(entries, key, 'xtrim');
+  return { count: removed, isOver: old <= maxCount || removed < wanted };
 }
 
 /** The id that XADD asks for: `*`, `ms-*`, or a whole one. A part that the stream chooses is left out. */
@@ -190,6 +196,8 @@ function setId([, key, id, ...options]: Arguments, entries: Entries): RespReply 
   const stream = Stream.find(entries, key!);
   if (!stream) throw new RespError('ERR no such key');
   const { about, length } = stream;
+  if (last < about.highestDeletedId)
+    throw new RespError('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   const [top] = stream.entries(0n, lastId, { maxCount: 1, isReverse: true });
   if (top && last < top.id)
     throw new RespError('ERR The ID specified in XSETID is smaller than the target stream top item');
@@ -209,13 +217,13 @@ const trimSyntax = '(MAXLEN | MINID) [= | ~] threshold [LIMIT count]';
 
 export const streamCommands: readonly RespCommand[] = define('stream', [
   {
-    syntax: `xadd key [NOMKSTREAM] [${trimSyntax}] (* | id) (field value) ...`,
+    syntax: `xadd key [NOMKSTREAM] ${modeSyntax} [${trimSyntax}] (* | id) (field value) ...`,
     flags: 'write denyoom fast',
     summary: 'Appends an entry.',
     change: add,
   },
   {
-    syntax: `xtrim key ${trimSyntax}`,
+    syntax: `xtrim key ${trimSyntax} ${modeSyntax}`,
     summary: 'Deletes the oldest entries.',
     change: (args, entries) => trim(entries, args[1]!, trimOfXtrim(args)).count,
     runPart: (args, entries) => {

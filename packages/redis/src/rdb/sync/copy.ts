@@ -3,6 +3,7 @@ import { type Collection, noBytes, utf8 } from '@dcache/base';
 import { databaseOf, encodeRespReply, keyWithoutDatabase, librariesKey } from '@dcache/protocol/commands';
 import type { FrozenEntries } from '@dcache/store';
 import type { RespClient, RespServer } from '../../command/command.js';
+import { hasShortSizes } from '../../shared/encodings.js';
 import { fileChunks } from '../file.js';
 import { dumpCollection } from '../payload.js';
 import { ChangedKeys } from './changed-keys.js';
@@ -40,14 +41,19 @@ export class Copy {
 
   /** Resolves after the file if no changes follow. Otherwise it ends by rejecting. */
   async send(): Promise<void> {
-    const { cache, scripts } = this.#server;
+    const { cache, scripts, encodingLimits } = this.#server;
     const { isFileOnly, omitsEntries, omitsFunctions } = this.#options;
     await cache.look({}, () => undefined);
     const libraries = scripts.libraries(omitsFunctions ? undefined : cache.store.get(librariesKey)?.value);
     const frozen: FrozenEntries | undefined = omitsEntries ? undefined : cache.store.freeze();
     const stop = isFileOnly ? undefined : cache.listen((change) => this.#changed.add(change));
     try {
-      const content = { libraries: libraries.all.map(({ code }) => code), entries: frozen ?? [], nowMs: cache.nowMs() };
+      const content = {
+        libraries: libraries.all.map(({ code }) => code),
+        entries: frozen ?? [],
+        nowMs: cache.nowMs(),
+        hasShortSizes: hasShortSizes(encodingLimits),
+      };
       // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this, although it
       // does not announce it with `REPLCONF capa eof`.
       const mark = randomBytes(20).toString('hex');
@@ -110,7 +116,7 @@ export class Copy {
     const { slices } = this.#server.resources;
     const kept = collection.keep();
     try {
-      for (const steps = dumpCollection(kept); ; ) {
+      for (const steps = dumpCollection(kept, hasShortSizes(this.#server.encodingLimits)); ; ) {
         const { done, value } = steps.next();
         if (done) return value;
         if (!slices.hasTime) await slices.next();

@@ -1,0 +1,40 @@
+/** What the removal of entries does with the groups that still need them. */
+import type { Stream } from './stream-data.js';
+import { lastId, type StreamId } from './stream-ids.js';
+
+/** KEEPREF keeps the pending entries of the groups, and DELREF removes them. ACKED deletes only what no group needs. */
+export const modes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
+export const modeSyntax = '[KEEPREF | DELREF | ACKED]';
+
+/** Removes up to `count` of the oldest entries, and none after `to`. Returns their number. */
+export function removeOldest(stream: Stream, mode: string | undefined, count: number, to: StreamId): number {
+  const groups = mode === 'ACKED' || mode === 'DELREF' ? stream.groups : [];
+  if (mode === 'ACKED' && groups.length > 0) return removeAcknowledged(stream, count, to);
+  let left = count;
+  for (const id of groups.length > 0 ? stream.ids(0n, to) : []) {
+    if (left-- === 0) break;
+    for (const group of groups) {
+      const pending = stream.pendingEntry(group, id);
+      if (pending) stream.removePending(group, pending);
+    }
+  }
+  stream.removeFirst(count);
+  return count;
+}
+
+function removeAcknowledged(stream: Stream, count: number, to: StreamId): number {
+  const { groups } = stream;
+  const lowest = (ids: readonly StreamId[]): StreamId => ids.reduce((one, other) => (one < other ? one : other));
+  const end = lowest([to, ...groups.map((group) => group.lastId)]);
+  const firstPending = lowest(groups.map((group) => stream.pending(group, 0n, end, 1)[0]?.id ?? lastId + 1n));
+  // The entries before the first pending one are one range in the log.
+  let removed = Math.min(count, stream.countOf(0n, lowest([end, firstPending - 1n])));
+  if (removed > 0) stream.removeFirst(removed);
+  for (const id of stream.ids(firstPending, end)) {
+    if (removed === count) break;
+    if (groups.some((group) => stream.pendingEntry(group, id))) continue;
+    stream.removeEntry(id);
+    removed++;
+  }
+  return removed;
+}
