@@ -43,6 +43,7 @@ export class Source {
   readonly #runs = new Map<string, string | undefined>();
   readonly #wires = new Map<string, Wire>();
   readonly #selected = new WeakMap<Wire, number>();
+  #isClosed = false;
   #requestKeys = 8;
   #isCluster = false;
   /** The addresses of the servers that have the keys. */
@@ -169,6 +170,7 @@ export class Source {
   }
 
   [Symbol.dispose](): void {
+    this.#isClosed = true;
     for (const wire of this.#wires.values()) wire.close();
   }
 
@@ -178,7 +180,7 @@ export class Source {
     try {
       if (known) return await use(known);
     } catch (error) {
-      if (!known?.failure) throw error;
+      if (!known?.failure || this.#isClosed) throw error;
     }
     const wire = await this.connect(address);
     this.#wires.get(address)?.close();

@@ -32,6 +32,7 @@ export class Target {
   #fence!: Fence;
   /** Whether the cluster may have the key of the fence. */
   #isFenced = false;
+  #isReleased = false;
   #clock!: ClockReading;
   /** Pipelines run one after the other. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -123,6 +124,8 @@ export class Target {
 
   /** Sends a pipeline to one database. Errors are among the replies. */
   async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+    // A batch can still be under way when an error ends the import. It must not create the fence or a connection again.
+    if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
     const all = [['SELECT', String(database)], ...commands];
     const [selected, ...replies] = await this.#repeat((wire) =>
       this.#isFenced ? this.#fence.send(wire, all) : wire.send(all),
@@ -161,8 +164,8 @@ export class Target {
 
   /** Removes the fence, which also cancels a batch that is still on its way. It asks each node once if `isPatient` is false. */
   async release(isPatient: boolean): Promise<void> {
+    this.#isReleased = true;
     if (!this.#isFenced) return;
-    this.#isFenced = false;
     const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmark()];
     await this.#repeat((wire) => wire.send(commands), isPatient ? undefined : this.#addresses.length + 1);
   }
