@@ -198,7 +198,7 @@ export const serverBugs = [
     file: 'redis/dist/connection/connection.js',
     simulation: 'pipelines',
     edits: [
-      ['this.#replies.hasError || this.#steps.isBroken', 'false'],
+      ['this.#replies.hasError || this.#steps.holdsReplies', 'false'],
       ['this.#failed.extend();', ';'],
     ],
   },

@@ -21,9 +21,9 @@ export {
   type SessionCommand,
 } from './command/command.js';
 export { RespConnection } from './connection/connection.js';
-export { RespApi, respServerOf } from './connection/resp-api.js';
+export { RespApi, type RespApiOptions, respServerOf } from './connection/resp-api.js';
 export { commands, definitions } from './connection/table.js';
-export { runCommand } from './execution/step-queue.js';
+export { runCommand } from './execution/run-step.js';
 export type { LookOptions, RespCache, RespData, Transact } from './node/cache.js';
 export type { JobLink, RespRelay, SendResults } from './node/peers.js';
 export { dumpCollection, dumpLibraries, dumpString } from './rdb/payload.js';

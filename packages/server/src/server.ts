@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
-import { alignedClock, formatAddress, isUnspecified } from '@dcache/base';
+import { alignedClock, formatAddress } from '@dcache/base';
 import {
   type Command,
   type CommandHandler,
@@ -317,7 +317,7 @@ export class Server implements CommandHandler {
 
   /** Binds both ports. Returns the address at which other nodes reach the RPC port. */
   async #bind(): Promise<string> {
-    const { serfAddress, rpcPort, advertise, serfRpc, serfRpcAuth: authKey } = this.#basis.settings;
+    const { serfAddress, rpcPort, serfRpc, serfRpcAuth: authKey } = this.#basis.settings;
     const { serf } = this.#localNode;
     const { host } = serfAddress;
     const port = await this.#apiServer.listen(await listenAddresses(host), rpcPort);
@@ -329,9 +329,8 @@ export class Server implements CommandHandler {
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
     }
     this.#apiServer.announce();
-    if (advertise) return formatAddress(advertise.host, port);
-    // If the node listens on all addresses, gossip has chosen the one to announce.
-    return formatAddress(isUnspecified(host) ? serf.localMember().address : host, port);
+    // Gossip has chosen one of the addresses of this machine.
+    return this.#apiServer.addressOf(port, serf.localMember().address);
   }
 
   /**

@@ -5,8 +5,11 @@ import type { Entry, StoredValue } from '@dcache/store';
 /** Returns the entry of a key. */
 export type Find = (key: Uint8Array) => Found | undefined;
 
-/** Like `Find`, without a copy of the value. The result is valid until the next call. */
-export type FindView = (key: Uint8Array) => StoredValue | undefined;
+/**
+ * Like `Find`, without a copy of the value, for fast paths. The result is valid until the next call. `ask` means that only the general
+ * path can read the entry: it is a collection, it may have expired, or another thread has it.
+ */
+export type FindView = (key: Uint8Array) => StoredValue | 'ask' | undefined;
 
 /** An entry as the store keeps it. The value may begin with the media type. */
 export type Stored = Omit<Entry, 'valueBytes'>;

@@ -34,5 +34,5 @@ export { limited, maxReadBytes, tooManyBytes } from './read-limit.js';
 export { isRefused } from './refused.js';
 export { maxUnanswered, SessionTable } from './sessions/session-table.js';
 export { type Bounds, CacheStateMachine, type StampListener } from './state-machine.js';
-export { unlessExpired } from './unless-expired.js';
+export { unlessExpired, viewIn } from './unless-expired.js';
 export { hasNoRoom } from './whole-transaction.js';

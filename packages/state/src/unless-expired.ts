@@ -1,6 +1,7 @@
+import { collectionTypeOf } from '@dcache/base';
 import type { Found } from '@dcache/protocol/commands';
-import { hasExpired } from '@dcache/store';
-import { foundOf, storedOf } from './found.js';
+import { hasExpired, type Store } from '@dcache/store';
+import { type FindView, foundOf, storedOf } from './found.js';
 
 /**
  * An entry, or undefined if it has expired by the clock of this node, which can be before the log removes it. A hash with such fields
@@ -21,4 +22,11 @@ export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collect
   return collection!.size === 0
     ? undefined
     : (foundOf({ ...storedOf(found as Entry & Found), collection }) as Entry & Found);
+}
+
+/** The view of a key for a fast path. With `nowMs`, an entry that has expired by the clock of this node is missing. */
+export function viewIn(store: Pick<Store, 'view'>, key: Uint8Array, nowMs?: () => number): ReturnType<FindView> {
+  const found = store.view(key);
+  if (found && collectionTypeOf(found.flags) !== undefined) return 'ask';
+  return nowMs ? unlessExpired(found, nowMs) : found;
 }

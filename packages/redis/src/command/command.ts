@@ -66,6 +66,8 @@ export interface Entries {
   readonly nowMs: number;
   /** A script calls it when it reads. As in Redis, its client then tracks the keys that it has named for the script. */
   readonly noteRead?: (() => void) | undefined;
+  /** Counts a key that a read has looked for, as a hit or a miss. Undefined if the reads are only tried. */
+  readonly countRead?: ((isHit: boolean) => void) | undefined;
   /** After this call, a full cache does not refuse the writes. For scripts with the flag `allow-oom`, and for consumers of streams. */
   readonly exceed?: (() => void) | undefined;
   /** The number of keys that this transaction has used, and its limit, which scripts raise. Undefined outside of transactions. */
@@ -155,7 +157,7 @@ export interface ChangeCommand extends CommandSpec {
    * A small part of a command that removes many items. Outside of transactions, it runs again until it is over, and the reply is
    * the sum of the counts. So other clients can see some of the parts.
    */
-  readonly runPart?: (args: Arguments, entries: Entries) => { readonly count: number; readonly isOver: boolean };
+  readonly runPart?: (args: Arguments, entries: Entries) => PartResult;
   /** Whether `runPart` applies to these arguments. Default: to all. */
   readonly hasParts?: (args: Arguments) => boolean;
   /** How the command runs with arguments with which it changes nothing. Undefined for all others. */
@@ -164,6 +166,12 @@ export interface ChangeCommand extends CommandSpec {
   readonly declaresNoWrites?: (args: Arguments, server: RespServer) => boolean;
   /** How the command runs with arguments that one command of the log can express. Undefined for all others. */
   readonly asWrite?: (args: Arguments) => Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined;
+}
+
+/** What one part of a command has removed, and whether it was the last one. */
+export interface PartResult {
+  readonly count: number;
+  readonly isOver: boolean;
 }
 
 /** What a client waits for, and how it gets it. */

@@ -26,6 +26,7 @@ type Derived =
   | 'group'
   | 'flags'
   | 'isForScripts'
+  | 'runsScript'
   | 'canWait'
   | 'subcommands';
 type Written<Command extends CommandSpec> = Omit<Command, Derived> &
@@ -57,7 +58,17 @@ type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyo
 /** Every field of every kind. */
 const fields: Readonly<Record<Field, 0>> = {
   ...{ name: 0, kind: 0, right: 0, syntax: 0, arity: 0, keys: 0, keysAt: 0, summary: 0, group: 0, flags: 0 },
-  ...{ isForScripts: 0, canWait: 0, categories: 0, subcommands: 0, run: 0, isLong: 0, toPlan: 0, runInSteps: 0 },
+  ...{
+    isForScripts: 0,
+    runsScript: 0,
+    canWait: 0,
+    categories: 0,
+    subcommands: 0,
+    run: 0,
+    isLong: 0,
+    toPlan: 0,
+    runInSteps: 0,
+  },
   ...{ list: 0, combine: 0, toCommand: 0, isDivisible: 0, toReply: 0, removal: 0, insteadFor: 0 },
   ...{ replaceCollection: 0, runPart: 0, hasParts: 0, asRead: 0, asWrite: 0, isImmediate: 0, outlivesClient: 0 },
   ...{ declaresNoWrites: 0, isForSubscribers: 0, runInScript: 0, onAdmit: 0, beforeExec: 0 },
@@ -68,6 +79,7 @@ function inOneShape(command: RespCommand): RespCommand {
   const { group, flags } = command;
   const derived = {
     isForScripts: group !== 'scripting' && !flags.includes('noscript'),
+    runsScript: group === 'scripting' && command.kind !== 'session' && !command.subcommands,
     canWait: flags.includes('blocking'),
   };
   const values: Partial<Record<string, unknown>> = { ...command, ...derived };

@@ -39,7 +39,27 @@ const watchBytes = 256;
 /** Input of this size can contain thousands of arguments, so other clients are served after it. In bytes. */
 const largeChunkBytes = 32_768;
 
-/** One RESP connection of the main thread. Its commands run in their order. */
+/**
+ * One RESP connection of the main thread. A command passes these stations, and `#pump` moves all of them on after each event:
+ *
+ *   #reader   Its bytes have arrived. `QuickGets` answers plain GETs before this.
+ *   #next     It is parsed, but must wait for the commands before it: see `mayFollow`.
+ *   #steps    It is admitted, and waits or runs as a step. A session command runs at once instead, as `#running` if that takes time.
+ *   #replies  It has had a place here since its admission. Its reply leaves when all earlier ones have.
+ *   #output   The reply waits for the socket.
+ *
+ * A connection is open, and then ends in one or more of three ways:
+ *
+ *   #hasInputEnded  The client has ended its side. Its commands still run, and it gets their replies.
+ *   #isEnding       No further command is admitted. The socket is ended after the last reply.
+ *   #isGone         The socket is closed. Writes that have arrived are still applied, as in Redis, and replies are dropped.
+ *
+ * Invariants: replies and messages are sent in the order of `#replies`. Nothing is admitted while `#running` is set. Input is not read
+ * while much of it waits or the client reads no replies, so the memory of a connection is bounded.
+ *
+ * Example: `SET a 1`, `PING` and `GET a` arrive together. SET becomes a step. PING stays in `#next`, and GET in `#reader`. When the
+ * run of SET has ended, PING is answered and GET becomes a step. Its reply follows after the read barrier.
+ */
 export class RespConnection implements QuickConnection {
   readonly client: RespClient;
   readonly #socket: Socket;
@@ -48,7 +68,10 @@ export class RespConnection implements QuickConnection {
   readonly #output: SocketWriter;
   readonly #memory: ConnectionMemory;
   readonly #replies: ReplyQueue;
-  readonly #steps: StepQueue = new StepQueue(() => this.#schedule());
+  readonly #steps: StepQueue = new StepQueue({
+    onPartEnd: () => this.#schedule(),
+    onUnavailable: () => this.failPipeline(),
+  });
   readonly #owner: StepOwner;
   readonly #quick: QuickGets;
   #failed: FailedPipeline | undefined;
@@ -57,18 +80,19 @@ export class RespConnection implements QuickConnection {
   /** The time at which the steps of the current part have ended, or 0. Those of an engine end one by one. */
   #endMs = 0;
   #receivedBytes = 0;
+  /** Reading is paused for a turn, so that other clients are served. */
   #givesWay = false;
-  #hasHeard = false;
+  /** Input has arrived since the last call of `endHalf`. */
+  #hasNewInput = false;
   #isScheduled = false;
   /** A command that waits for those before it. */
   #next: Arguments | undefined;
   /** The place of the reply to a command that runs outside of the steps. Nothing else runs meanwhile. */
   #running: Slot | undefined;
-  /** The client has ended its side. It still receives its replies. */
-  #isHeard = false;
+  #hasInputEnded = false;
   #isEnding = false;
-  /** The client has disconnected. The writes that have arrived are still applied, as in Redis. */
   #isGone = false;
+  /** The time at which the socket was closed. */
   #goneMs = 0;
 
   constructor(socket: Socket, id: number, server: RespServer) {
@@ -115,7 +139,7 @@ export class RespConnection implements QuickConnection {
       this.#pump();
     });
     socket.on('end', () => {
-      this.#isHeard = true;
+      this.#hasInputEnded = true;
       this.client.waiting?.leave('end-of-input');
       this.#pump();
     });
@@ -159,7 +183,7 @@ export class RespConnection implements QuickConnection {
       () => ({
         receivedBytes: this.#receivedBytes,
         isPaused: this.#socket.isPaused(),
-        hasHeldError: this.#replies.hasError || this.#steps.isBroken,
+        hasHeldError: this.#replies.hasError || this.#steps.holdsReplies,
       }),
       this.#schedule,
     );
@@ -170,18 +194,18 @@ export class RespConnection implements QuickConnection {
   endHalf(): void {
     const isHalf = this.#reader.heldBytes > 0 && this.#replies.length === 0 && !this.#next;
     // While reading is paused, the client cannot be blamed, and the held bytes may contain complete commands.
-    if (isHalf && !this.#hasHeard && !this.#socket.isPaused())
+    if (isHalf && !this.#hasNewInput && !this.#socket.isPaused())
       this.#refuse(new RespError('ERR Protocol error: the rest of a command did not arrive in time'));
-    this.#hasHeard = false;
+    this.#hasNewInput = false;
   }
 
   #take(chunk: Uint8Array): void {
     if (this.#isEnding) return;
-    this.#hasHeard = true;
+    this.#hasNewInput = true;
     this.#receivedBytes += chunk.length;
     this.#failed?.receive(this.#output.waitingBytes > 0);
     this.#memory.moved();
-    if (this.#steps.isRunning) this.#steps.isShared = true;
+    this.#steps.noteInput();
     const at = this.#quick.run(chunk);
     if (at === chunk.length) return;
     this.#reader.push(at === 0 ? chunk : chunk.subarray(at));
@@ -234,9 +258,7 @@ export class RespConnection implements QuickConnection {
     const steps = this.#steps;
     this.#quick.release();
     this.#endMs = 0;
-    while ((!steps.isRunning || steps.mayOverlap) && !this.#running) {
-      if (steps.hasFailed) this.failPipeline();
-      steps.hasFailed = false;
+    while (steps.mayBegin && !this.#running) {
       this.#admit();
       const { next } = steps;
       if (!next || this.#running) break;
@@ -244,7 +266,7 @@ export class RespConnection implements QuickConnection {
       else if (!this.#isReading() || !steps.runPart()) break;
       this.#endMs = 0;
     }
-    if (this.#isHeard || this.#isEnding) this.client.waiting?.leave(this.#isEnding ? 'closing' : 'end-of-input');
+    if (this.#hasInputEnded || this.#isEnding) this.client.waiting?.leave(this.#isEnding ? 'closing' : 'end-of-input');
     if (this.#isGone) {
       this.#replies.write();
       this.#writer.take();
@@ -269,7 +291,7 @@ export class RespConnection implements QuickConnection {
         const args = hasInput ? (this.#next ?? this.#read()) : undefined;
         if (!args) {
           // A command that waits must first learn that the input has ended.
-          this.#isEnding = (this.#isHeard || this.#isGone) && !this.#steps.first;
+          this.#isEnding = (this.#hasInputEnded || this.#isGone) && !this.#steps.first;
           return;
         }
         this.#next = this.#start(args) ? undefined : args;
@@ -430,7 +452,7 @@ export class RespConnection implements QuickConnection {
     const steps = this.#steps;
     if (
       this.#failed?.isWaiting ||
-      steps.isBroken ||
+      steps.holdsReplies ||
       (steps.isRunning && isOnlyQueued(steps.first, this.#writer.length))
     )
       return;
@@ -438,7 +460,7 @@ export class RespConnection implements QuickConnection {
     this.#memory.unread.count(this.#output.waitingBytes);
     if (!this.#isEnding || this.#replies.length > 0 || this.#socket.writableEnded) return;
     this.#output.flush(Number.POSITIVE_INFINITY);
-    if (this.#isHeard) this.#socket.end();
+    if (this.#hasInputEnded) this.#socket.end();
     else endWith(this.#socket, '', maxDroppedBytes);
   }
 

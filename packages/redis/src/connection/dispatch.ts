@@ -1,7 +1,7 @@
 import { queued, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { classify, Step, type StepOwner } from '../execution/step.js';
-import { lacksLeader, overtaking } from '../execution/step-queue.js';
+import { lacksLeader, overtaking } from '../execution/unavailable.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { tellMonitors } from '../types/databases.js';
 import { checked } from './admission.js';

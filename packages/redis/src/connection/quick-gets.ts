@@ -1,6 +1,5 @@
-import { noBytes } from '@dcache/base';
 import type { FindView } from '@dcache/state';
-import { hasExpired, type StoredValue } from '@dcache/store';
+import { hasExpired } from '@dcache/store';
 import type { RespClient } from '../command/command.js';
 import type { RespCache } from '../node/cache.js';
 import { beginsWithGet } from '../shared/get-fast-path.js';
@@ -127,20 +126,11 @@ export function isPlain(client: RespClient): boolean {
   );
 }
 
-/** Ends the fast path, like a value that is too large for it. */
-const due: StoredValue = {
-  bytes: noBytes,
-  at: 0,
-  length: Number.POSITIVE_INFINITY,
-  flags: 0,
-  expiresAtMs: 0,
-  revision: 0,
-};
-
 /** Behind a barrier, only the log may expire an entry. The general path waits for that. */
 function untilDue(find: FindView, cache: Pick<RespCache, 'nowMs'>): FindView {
   return (key) => {
     const found = find(key);
-    return found && found.expiresAtMs !== 0 && hasExpired(found.expiresAtMs, cache.nowMs()) ? due : found;
+    if (found === undefined || found === 'ask') return found;
+    return found.expiresAtMs !== 0 && hasExpired(found.expiresAtMs, cache.nowMs()) ? 'ask' : found;
   };
 }

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { databaseOf, type Limits, RespError, type RespReply, RespReplyWriter } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
 import type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '../command/command.js';
+import { runRead, whole } from '../execution/invoke.js';
 import { maxNow } from '../execution/reads.js';
 import { singleWrite } from '../execution/single-write.js';
 import type { IoThread, MainConnection, PlainState } from '../node/thread.js';
@@ -255,8 +256,8 @@ class ThreadRespClient {
     let looked: { readonly result: RespReply } | undefined;
     try {
       looked = cache.look(view, (find) =>
-        // Commands for keys use nothing else of the entries.
-        command.run(args, { find, nowMs: state.nowMs } as Entries, 0),
+        // Commands for keys use nothing else of the entries. The cache counts the keys if the result is valid.
+        runRead({ command, args, database: 0 }, { find, nowMs: state.nowMs } as Entries, whole),
       );
     } catch {
       // The main thread finds the same fault and reports it.

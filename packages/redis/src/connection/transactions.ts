@@ -11,8 +11,8 @@ import {
 import { maxReadBytes, nameOf } from '@dcache/state';
 import type { Arguments, Queued, RespClient, RespCommand, RespEngine, SessionCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import { runStep } from '../execution/run-step.js';
 import { classifyTransaction, Step, type StepOwner } from '../execution/step.js';
-import { runStep } from '../execution/step-queue.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { tellMonitors } from '../types/databases.js';

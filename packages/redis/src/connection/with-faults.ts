@@ -1,7 +1,7 @@
 import type { RespReply } from '@dcache/protocol/commands';
 import type { RespCommand, RespFaults } from '../command/command.js';
+import { runStep } from '../execution/run-step.js';
 import type { Step, StepOwner } from '../execution/step.js';
-import { runStep } from '../execution/step-queue.js';
 import { refusedIn } from './transaction-queue.js';
 
 /** Runs a command with the faults that a test has asked for. `dispatch` admits it. */

@@ -28,6 +28,7 @@ export function entriesOf(server: RespServer, find: Find, stampMs?: number): Omi
     nowMs: stampMs ?? cache.nowMs(),
     maxValueBytes: limits.maxValueBytes,
     server,
+    countRead: (isHit) => server.metrics.observeRead(isHit),
     written: nothing,
     later: (run) => run(),
   };
@@ -54,6 +55,7 @@ export function onOverlay<Result>(
     scan: (place, limit, database) => overlay.scan(base.scan(place, limit, database), place, database),
     sizeOf: (database) => overlay.size(database, base.sizeOf(database)),
     noteRead: undefined,
+    countRead: base.countRead,
     find: limited(overlay.find),
     apply: (command) => {
       const bytes = commandBytes(command);

@@ -1,29 +1,72 @@
 import { ReplyType, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import type { Arguments, Entries, RespCommand, SessionCommand, WriteCommand } from '../command/command.js';
-import { replying } from '../node/allowance.js';
+import type { Arguments, Entries, ReadCommand, RespCommand, WriteCommand } from '../command/command.js';
+import { Allowance, replying } from '../node/allowance.js';
 import { failureOf } from '../syntax/errors.js';
 import { keysIn } from '../syntax/key-places.js';
 
 /** Receives the names of keys that a client with CLIENT TRACKING has read. */
 export type Remember = (names: readonly string[]) => void;
 
-/** Runs a command on the given entries, without waiting. Throws a `RespError`. */
-export function runOn(
-  command: Exclude<RespCommand, SessionCommand>,
-  args: Arguments,
-  entries: Entries,
-  database: number,
-): RespReply {
-  return replying(() =>
-    command.kind === 'write' ? writeOn(command, args, entries, database) : command.run(args, entries, database),
-  );
+/** A command with its arguments, for a client. Keys have the form of the store. */
+export interface Call {
+  readonly command: RespCommand;
+  readonly args: Arguments;
+  readonly database: number;
+  readonly remember?: Remember | undefined;
 }
 
-/** Runs a command of a transaction. As in Redis, the others run even if it fails. A session command runs afterwards. */
-export function runQueued(command: RespCommand, args: Arguments, entries: Entries, database: number): RespReply {
+/** The entries for a command that only reads. */
+export type Seen = Omit<Entries, 'apply'>;
+
+/** A way to get the result of a read from its definition, such as `whole`. Large reads have other ones, which work in steps. */
+export type ReadForm<Result> = (command: ReadCommand, call: Call, entries: Seen) => Result;
+
+export const whole: ReadForm<RespReply> = (command, { args, database }, entries) =>
+  command.run(args, entries, database);
+
+/**
+ * Every read runs here: in a pipeline, a transaction, a script, a wait and an I/O thread. Only a plain GET has a fast path. Its
+ * client tracks its keys, they count as hits or misses, and its copies count for `allowance`, by default that of the running request.
+ * Throws the error of the command.
+ */
+export function runRead<Result>(
+  call: Call,
+  entries: Seen,
+  form: ReadForm<Result>,
+  allowance: Allowance = Allowance.current ?? new Allowance(),
+): Result {
+  const command = call.command as ReadCommand;
+  if (!command.runsScript) {
+    call.remember?.(keyNamesOf(command, call.args));
+    entries.noteRead?.();
+  }
+  const seen = command.runsScript ? forScript(call, entries) : counting(entries);
+  return allowance.run(() => form(command, call, seen));
+}
+
+/** Runs a command of a job or script on the given entries, without waiting. Throws a `RespError`. */
+export function runOn(call: Call, entries: Entries): RespReply {
+  const { command, args, database } = call;
+  return replying(() => {
+    switch (command.kind) {
+      case 'read':
+        return runRead(call, entries, whole);
+      case 'write':
+        return writeOn(command, args, entries, database);
+      case 'change':
+        return command.run(args, command.runsScript ? forScript(call, entries) : entries, database);
+      case 'session':
+        // Its connection runs it afterwards.
+        return undefined;
+    }
+  });
+}
+
+/** Runs a command of a transaction. As in Redis, the others run even if it fails. */
+export function runQueued(call: Call, entries: Entries): RespReply {
   try {
-    return command.kind === 'session' ? undefined : runOn(command, args, entries, database);
+    return runOn(call, entries);
   } catch (error) {
     return failureOf(error);
   }
@@ -44,16 +87,18 @@ export function keyNamesOf(command: RespCommand, args: Arguments): readonly stri
   return keysIn(command, args)?.map(nameOf) ?? [];
 }
 
-/** Tracks the keys of a command that reads. As in Redis, those of a script are tracked when it reads anything. */
-export function tracked<Seen extends Omit<Entries, 'apply'>>(
-  entries: Seen,
-  command: RespCommand,
-  args: Arguments,
-  remember: Remember | undefined,
-): Seen {
-  if (!remember) return entries;
-  const noteRead = (): void => remember(keyNamesOf(command, args));
-  if (command.group === 'scripting') return { ...entries, noteRead };
-  if (command.kind === 'read') noteRead();
-  return entries;
+/** As in Redis, a client tracks the keys that it has named for a script as soon as the script reads anything. */
+function forScript<Given extends Seen>({ command, args, remember }: Call, entries: Given): Given {
+  return remember ? { ...entries, noteRead: () => remember(keyNamesOf(command, args)) } : entries;
+}
+
+function counting(entries: Seen): Seen {
+  const { countRead } = entries;
+  if (!countRead) return entries;
+  const find: Seen['find'] = (key) => {
+    const found = entries.find(key);
+    countRead(found !== undefined);
+    return found;
+  };
+  return { ...entries, find };
 }

@@ -18,7 +18,7 @@ import type { RespData } from '../node/cache.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { onOverlay } from './entries.js';
 import { receiptsOf } from './guest-jobs.js';
-import { commandOf, lacksScript, runJobStep, waitsForMessages } from './job-step.js';
+import { commandOf, lacksScript, partResultOf, runJobStep, waitsForMessages } from './job-step.js';
 import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
 
 /** Time after which no further step begins, in milliseconds. */
@@ -67,6 +67,22 @@ function isOverfull({ eviction, usage }: RespData): boolean {
 /**
  * Jobs that become one transaction. Each step sees the writes of the earlier ones, and a step that throws has no effect. After each
  * step, the jobs that wait for its keys get their items, as in Redis.
+ *
+ * An **attempt** runs the steps on a new `Overlay`, until a limit ends it. Each step ends in one of these ways:
+ *
+ *   done      It has a reply. Its writes stay in the overlay.
+ *   parked    It can wait, and has found nothing. Its job goes to `ParkedJobs`.
+ *   left out  It has thrown, is too large, or its reply has no memory, and it has written nothing. It gets its error, or runs later.
+ *   undone    The same after a write. An overlay cannot take a write back. So a new attempt repeats the earlier steps, leaves this one
+ *             out, and ends there.
+ *
+ * Invariants:
+ * - An attempt changes nothing outside of its overlay. Messages and other effects wait in `effects`.
+ * - The outcomes of a job belong to its first steps, without a gap.
+ * - A job of another node that has an effect has a receipt in the transaction.
+ *
+ * Example: a client waits in `BLPOP q`. The batch has `RPUSH q x` and a script that writes `a` and then exceeds its time. RPUSH is done,
+ * and BLPOP takes `x`. The script is undone. The second attempt repeats RPUSH and BLPOP, and the script gets its error.
  */
 export class JobBatch {
   readonly #server: RespServer;
@@ -75,20 +91,26 @@ export class JobBatch {
   jobs: readonly QueuedJob[];
   /** The keys whose waiting jobs this batch serves. After a failure, they must be served again. */
   readonly names: Set<string>;
+  /** The jobs that have a result in the last attempt. */
   runs: BatchedJob[] = [];
   /** The keys whose waiting jobs have not all been served. */
   unserved: Set<string> = new Set();
   /** To be called when the writes are in the log. */
   effects: (() => void)[] = [];
   writes: Overlay['writes'] = [];
+  /** The number of steps with an outcome. */
   stepCount = 0;
   #maxSteps: number;
+  /** The step that has ended the attempt before. */
   #undone: Undone | undefined;
+  /** No step begins after this time. */
   #untilMs = 0;
   #replyBytes = 0;
   /** The number of messages that scripts have published. */
   #messages = 0;
+  /** A limit is reached, so no further step begins. */
   #isOver = false;
+  /** A full cache must not refuse the transaction. */
   #mayExceed = false;
   #find!: Find;
   #entries!: Entries;
@@ -167,8 +189,7 @@ export class JobBatch {
       const reply = run.outcomes.at(-1);
       if (isWait && (reply === undefined || reply === nullArray) && this.#parks(run)) return;
       if (!isAlone) this.#serveWaiting();
-      if (this.#isOver || run.bytes > maxReplyBytes / 2 || (step.kind === 'part' && (reply as number[])[1] === 0))
-        break;
+      if (this.#isOver || run.bytes > maxReplyBytes / 2 || partResultOf(step, reply)?.isOver === false) break;
     }
     this.#isOver ||= isAlone;
     if (run.outcomes.length > 0 || run.neededBytes || run.lacksScript) this.#take(run);

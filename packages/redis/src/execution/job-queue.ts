@@ -26,12 +26,29 @@ const maxQueuedMs = 20_000;
 /** The result of a job that did nothing, and can run again. */
 export const notRun: JobResult = { outcomes: [] };
 
-/** Runs the jobs of all nodes on the leader, one after the other. Those that wait together become one transaction (ADR 115). */
+/**
+ * Runs the jobs of all nodes on the leader, one after the other. Those that wait together become one transaction (ADR 115). A job is
+ * in one of these states:
+ *
+ *   queued   In `#jobs`. The cache calls for the next batch when it has applied its whole log.
+ *   taken    It has a result in a `JobBatch` whose transaction is in the log. Its client knows nothing yet.
+ *   parked   In `ParkedJobs`: its command has found no items. A batch takes it when a key changes. When its time is over, it is queued.
+ *   settled  Its client has a result, an error, or `notRun`.
+ *
+ * Invariants:
+ * - A result is given, and the messages of a script are sent, only after the transaction is applied.
+ * - A taken job is queued again only if the log has refused its transaction. It gets `notRun` only if that was never appended, or
+ *   another entry took its place. If the outcome is unknown, so is that of the job.
+ * - Jobs begin in the order of their arrival.
+ *
+ * Example: three scripts arrive in one turn, and become one batch. The cache is full, and refuses the transaction. Each script then runs
+ * in a transaction of its own. The second one only deletes a key, and succeeds. The other two get `OOM`.
+ */
 export class JobQueue {
   readonly #server: () => RespServer;
   readonly #parked: ParkedJobs;
   #jobs: QueuedJob[] = [];
-  /** Whether the cache will call for the next batch. */
+  /** `transact` was called, and has not called for its batch yet. */
   #isAsking = false;
   /** The number of batches that have one step, because the cache has refused these steps together. */
   #singles = 0;

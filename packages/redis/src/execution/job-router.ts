@@ -70,7 +70,7 @@ export class JobRouter {
     for (const { commands, remember } of job.steps)
       for (const { args } of remember ? commands : []) {
         const command = commandOf(args, this.#server());
-        if (command.kind === 'read' || command.group === 'scripting') remember!(keyNamesOf(command, args));
+        if (command.kind === 'read' || command.runsScript) remember!(keyNamesOf(command, args));
       }
     return this.#peers!.sent.run(job);
   }

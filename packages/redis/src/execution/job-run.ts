@@ -3,6 +3,7 @@ import type { Arguments, RespServer } from '../command/command.js';
 import type { Job, TrackedStep } from '../command/job.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { textOf } from '../syntax/arguments.js';
+import { partResultOf } from './job-step.js';
 import type { Step } from './step.js';
 
 /** The replies to a job need no reserved memory up to this size, in bytes. */
@@ -43,11 +44,12 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
       let allBytes = 0;
       for (let at = 0; at < outcomes.length; at++) {
         const outcome = outcomes[at];
-        if (job.steps[at]!.kind === 'part' && Array.isArray(outcome)) {
+        const part = partResultOf(job.steps[at]!, outcome);
+        if (part) {
           // A command that is not over is the last one that has run. The step keeps its count.
           const step = steps[at]!;
-          step.reply = Number(step.reply ?? 0) + Number(outcome[0]);
-          if (outcome[1] === 1) step.end(step.reply);
+          step.reply = Number(step.reply ?? 0) + part.count;
+          if (part.isOver) step.end(step.reply);
         } else {
           if (!(outcome instanceof DcacheError)) allBytes += bytesOf(outcome);
           endWithOutcome(steps[at]!, outcome);

@@ -1,8 +1,8 @@
-import { RespError, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
+import { RespError, type RespReply, type StepOutcome } from '@dcache/protocol/commands';
+import type { Arguments, Entries, PartResult, RespCommand, RespServer } from '../command/command.js';
 import type { TrackedStep } from '../command/job.js';
 import { textOf } from '../syntax/arguments.js';
-import { runOn, runQueued, tracked } from './invoke.js';
+import { runOn, runQueued } from './invoke.js';
 
 /** Throws a `RespError` for a command that only a later version knows. */
 export function commandOf(args: Arguments, server: RespServer): RespCommand {
@@ -25,24 +25,32 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
 export function waitsForMessages({ commands }: TrackedStep, server: RespServer): boolean {
   return commands.some(({ args }) => {
     const command = server.commandNamed(args[0]!);
-    return command?.kind !== 'read' && command?.group !== 'scripting';
+    return command?.kind !== 'read' && !command?.runsScript;
   });
 }
 
-/** Runs a step of a job. The reply to a part is its count, and 1 if it was the last one. Throws the error that undoes the step. */
+/** Runs a step of a job. Throws the error that undoes the step. */
 export function runJobStep({ kind, commands, remember }: TrackedStep, entries: Entries): RespReply {
-  const { server } = entries;
-  if (kind === 'transaction') {
-    return commands.map(({ args, database }) => {
-      const command = commandOf(args, server);
-      return runQueued(command, args, tracked(entries, command, args, remember), database);
-    });
-  }
-  const { args, database } = commands[0]!;
-  const command = commandOf(args, server);
-  if (command.kind === 'session') return undefined;
-  if (kind !== 'part' || command.kind !== 'change' || !command.runPart)
-    return runOn(command, args, tracked(entries, command, args, remember), database);
-  const { count, isOver } = command.runPart(args, entries);
+  const calls = commands.map(({ args, database }) => ({
+    command: commandOf(args, entries.server),
+    args,
+    database,
+    remember,
+  }));
+  if (kind === 'transaction') return calls.map((call) => runQueued(call, entries));
+  const call = calls[0]!;
+  const { command, args } = call;
+  if (kind === 'part' && command.kind === 'change' && command.runPart) return toOutcome(command.runPart(args, entries));
+  return runOn(call, entries);
+}
+
+/** Nodes send the result of a part as two integers. */
+function toOutcome({ count, isOver }: PartResult): RespReply {
   return [count, Number(isOver)];
+}
+
+/** The result of a step of the kind `part`. Undefined for other steps, and if it has failed. */
+export function partResultOf({ kind }: TrackedStep, outcome: StepOutcome): PartResult | undefined {
+  if (kind !== 'part' || !Array.isArray(outcome)) return undefined;
+  return { count: Number(outcome[0]), isOver: outcome[1] === 1 };
 }

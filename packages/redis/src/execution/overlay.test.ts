@@ -101,7 +101,8 @@ test('the joined writes of lists have the effect of the single commands', () => 
     const entries = { find: overlay.find, apply: (command) => overlay.apply(command) } as Entries;
     content.store.attempt(() => {
       for (const one of all)
-        if (one[0] !== 'copy' || one[1] !== one[2]) runOn(commands.get(one[0]!) as never, one.map(utf8), entries, 0);
+        if (one[0] !== 'copy' || one[1] !== one[2])
+          runOn({ command: commands.get(one[0]!)!, args: one.map(utf8), database: 0 }, entries);
     });
     const { writes } = overlay;
     content.apply({ type: CommandType.transaction, checks: [], writes });

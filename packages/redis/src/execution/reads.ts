@@ -1,13 +1,12 @@
 import { finish, type KeptCollection } from '@dcache/base';
-import { type RespReply, smallBytes } from '@dcache/protocol/commands';
+import { type RespReply, type RespVersion, smallBytes } from '@dcache/protocol/commands';
 import { type Find, foundOf } from '@dcache/state';
-import type { Entries, ReadCommand, RespServer } from '../command/command.js';
-import type { Combination } from '../command/item-replies.js';
-import { Allowance, metered, replying } from '../node/allowance.js';
+import type { Entries, ReadCommand } from '../command/command.js';
+import type { Combination, Listing, Steps } from '../command/item-replies.js';
+import { Allowance, metered } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
-import { failureOf } from '../syntax/errors.js';
 import { entriesOf } from './entries.js';
-import { keyNamesOf, tracked } from './invoke.js';
+import { type Call, type ReadForm, runQueued, runRead, type Seen, whole } from './invoke.js';
 import { encodedIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { maxAtOnce, type Step } from './step.js';
@@ -26,19 +25,6 @@ const maxTogetherBytes = 524_288;
 /** The result of a read that must run alone, because it needs steps, time or memory. */
 const later: unique symbol = Symbol('the command runs alone');
 
-type Seen = Omit<Entries, 'apply'>;
-
-/** The entries for reads, which count hits and misses in the metrics that all protocols share. */
-export function countedEntries(server: RespServer, find: Find, nowMs?: number): Seen {
-  const { metrics } = server;
-  const counted: Find = (key) => {
-    const found = find(key);
-    metrics.observeRead(found !== undefined);
-    return found;
-  };
-  return entriesOf(server, counted, nowMs);
-}
-
 function isLong({ isLong = false, group }: ReadCommand): boolean {
   return isLong || group === 'scripting';
 }
@@ -48,20 +34,35 @@ function needsSteps({ command, args, owner }: Step): boolean {
   return command.keys ? args.length > maxAtOnce : owner.client.server.cache.usage.stats().entries > maxEntries;
 }
 
-/** Runs a read without waiting. `entries` must be `metered`. Throws the error of the command. */
-function readNow(step: Step, entries: Seen): RespReply | typeof later {
-  const { args, database, owner } = step;
-  const command = step.command as ReadCommand;
-  if (args.length > maxNow || needsSteps(step)) return later;
-  return new Allowance().run(() => {
-    const listing = command.list?.(args, entries);
-    if (listing) return isLarge(listing) ? later : replyOf(listing);
-    const combination = command.combine?.(args, entries);
-    if (!combination) return command.run(args, entries, database);
-    if (isLargeCombination(combination)) return later;
-    return finish(combination.toSteps(combination.collections, owner.client.writer.version));
-  });
+/** Runs a read without waiting, with an allowance of its own. Throws the error of the command. */
+function readNow(step: Step, entries: Seen, call: Call = step): RespReply | typeof later {
+  if (step.args.length > maxNow || needsSteps(step)) return later;
+  const result = runRead(call, entries, unlessLarge[step.owner.client.writer.version], new Allowance());
+  return result instanceof LargeRead ? later : result;
 }
+
+/** A read of collections that is too large for one turn of the event loop. */
+class LargeRead {
+  readonly work: Listing | Combination;
+
+  constructor(work: Listing | Combination) {
+    this.work = work;
+  }
+}
+
+function unlessLargeIn(version: RespVersion): ReadForm<RespReply | LargeRead> {
+  return (command, call, entries) => {
+    const listing = command.list?.(call.args, entries);
+    if (listing) return isLarge(listing) ? new LargeRead(listing) : replyOf(listing);
+    const combination = command.combine?.(call.args, entries);
+    if (!combination) return whole(command, call, entries);
+    if (isLargeCombination(combination)) return new LargeRead(combination);
+    return finish(combination.toSteps(combination.collections, version));
+  };
+}
+
+/** For each version of the protocol, the form that gives the reply if that is quick. */
+const unlessLarge = { 2: unlessLargeIn(2), 3: unlessLargeIn(3) };
 
 /** The error of a read among the replies of others. */
 class Failed {
@@ -75,13 +76,13 @@ class Failed {
 /** Runs the first of these reads, as long as they are short. */
 function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Failed)[] {
   const { server } = steps[0]!.owner.client;
-  const entries = countedEntries(server, find);
+  const entries = entriesOf(server, find);
   const results: (RespReply | Failed)[] = [];
   let allBytes = 0;
   for (const step of steps) {
     if (allBytes > maxTogetherBytes || (isLong(step.command as ReadCommand) && !server.resources.slices.hasTime)) break;
     try {
-      const reply = readNow(step, tracked(entries, step.command, step.args, step.remember));
+      const reply = readNow(step, entries);
       if (reply === later) break;
       const bytes = bytesOf(reply);
       // A large reply may have to wait for memory. Then the command runs again.
@@ -117,7 +118,7 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   } catch (error) {
     return fail(error);
   }
-  if (find) return end(readFirst(steps, metered(find)));
+  if (find) return end(readFirst(steps, find));
   const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp };
   return cache.look(options, (seen) => readFirst(steps, seen)).then(end, fail);
 }
@@ -140,7 +141,10 @@ export function replyBytesNow(step: Step): number {
     return entry && foundOf(entry);
   };
   try {
-    const reply = readNow(step, entriesOf(server, metered(find)));
+    // This is only a trial, so nothing is tracked or counted.
+    const { command, args, database } = step;
+    const entries = { ...entriesOf(server, metered(find)), countRead: undefined };
+    const reply = readNow(step, entries, { command, args, database });
     return reply === later ? Number.POSITIVE_INFINITY : bytesOf(reply);
   } catch {
     // The error may be gone after the writes before it.
@@ -148,39 +152,24 @@ export function replyBytesNow(step: Step): number {
   }
 }
 
-/** Runs a read between two writes that this node applies. It cannot wait. Throws the error of the command. */
-export function readBetween({ command, args, database, remember }: Step, entries: Seen): RespReply {
-  return new Allowance().run(() =>
-    (command as ReadCommand).run(args, tracked(entries, command, args, remember), database),
-  );
-}
-
 /** Runs a read that can be large or long, or a transaction that only reads. */
 export async function readAlone(step: Step): Promise<RespReply> {
-  const { args, database, members, remember, owner } = step;
+  const { members, owner } = step;
   const { server } = owner.client;
   const command = step.command as ReadCommand;
   if (command.list || command.combine) return readCollections(step);
   if (needsSteps(step)) return readInSteps(step);
   const room = step.openRoom();
-  const readMember = (one: Step, entries: Seen): RespReply => {
-    if (one.isDone) return one.reply;
-    const { run } = one.command as ReadCommand;
-    try {
-      return replying(() => run(one.args, tracked(entries, one.command, one.args, remember), one.database));
-    } catch (error) {
-      return failureOf(error);
-    }
-  };
   // A script must not be interrupted.
-  const isWhole = members !== undefined || command.group === 'scripting';
+  const isWhole = members !== undefined || command.runsScript;
   return room.read((admit) =>
     server.cache.look(isWhole ? {} : { admit }, (find) => {
       if (isLong(command)) room.begin();
-      const entries = countedEntries(server, find);
+      const entries = entriesOf(server, find);
+      // The members are reads, so none of them needs `apply`.
       const reply = members
-        ? members.map((one) => readMember(one, entries))
-        : command.run(args, tracked(entries, command, args, remember), database);
+        ? members.map((one) => (one.isDone ? one.reply : runQueued(one, entries as Entries)))
+        : runRead(step, entries, whole);
       admit(bytesOf(reply));
       return reply;
     }),
@@ -207,31 +196,26 @@ class LaterWork {
  * starts again later.
  */
 function readCollections(step: Step): Promise<RespReply> {
-  const { args, database, remember } = step;
-  const command = step.command as ReadCommand;
   const { server, writer } = step.owner.client;
   const { version } = writer;
   const room = step.openRoom();
   const nextTurn = (): Promise<void> => room.nextTurn();
   const begin = (find: Find, admit: (bytes: number) => void): RespReply | LaterWork => {
-    remember?.(keyNamesOf(command, args));
     const allowance = Allowance.current;
-    const entries = countedEntries(server, find);
-    const listing = command.list?.(args, entries);
-    if (listing) {
-      admit(listingBytes(listing));
-      if (!isLarge(listing)) return replyOf(listing);
-      return new LaterWork([listing.collection], ([kept]) =>
-        encodeInSteps(listing, kept!, version, nextTurn, allowance),
+    const result = runRead(step, entriesOf(server, find), unlessLarge[version]);
+    if (!(result instanceof LargeRead)) {
+      admit(bytesOf(result));
+      return result;
+    }
+    const { work } = result;
+    if ('toSteps' in work) {
+      room.begin();
+      return new LaterWork(work.collections, async (kept) =>
+        encodedIfLarge(await combineInSteps(work, kept, version, nextTurn, allowance), version, nextTurn),
       );
     }
-    const combination = command.combine?.(args, entries);
-    if (!combination) return command.run(args, entries, database);
-    if (!isLargeCombination(combination)) return finish(combination.toSteps(combination.collections, version));
-    room.begin();
-    return new LaterWork(combination.collections, async (kept) =>
-      encodedIfLarge(await combineInSteps(combination, kept, version, nextTurn, allowance), version, nextTurn),
-    );
+    admit(listingBytes(work));
+    return new LaterWork([work.collection], ([kept]) => encodeInSteps(work, kept!, version, nextTurn, allowance));
   };
   return room.read(async (admit) => {
     let work: LaterWork | undefined;
@@ -252,22 +236,21 @@ function readCollections(step: Step): Promise<RespReply> {
   });
 }
 
+const inSteps: ReadForm<Steps> = (command, { args, database }, entries) => command.runInSteps!(args, entries, database);
+
 /**
  * Runs a command in steps. Each step sees the current entries, so the reply can contain changes that others made
  * meanwhile.
  */
 function readInSteps(step: Step): Promise<RespReply> {
-  const { args, database } = step;
-  const command = step.command as ReadCommand;
   const { server } = step.owner.client;
-  step.remember?.(keyNamesOf(command, args));
   const room = step.openRoom();
   return room.read(async (admit) => {
     room.begin();
     const allowance = new Allowance(admit);
     let current: Find = () => undefined;
-    const entries = countedEntries(server, (key) => current(key));
-    const steps = command.runInSteps!(args, entries, database);
+    const entries = entriesOf(server, (key) => current(key));
+    const steps = runRead(step, entries, inSteps, allowance);
     const runSome = (): IteratorResult<undefined, RespReply> => {
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {

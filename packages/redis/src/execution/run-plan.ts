@@ -15,21 +15,39 @@ const resultBytes = 32;
 /** A key with a shorter time to live can be gone before the next entry of the log, in milliseconds. */
 const minTtlMs = 1_000;
 
-/** Decides which consecutive steps go to the leader together, and whether they are a run or a job. */
+/**
+ * Decides which consecutive steps go to the leader together, and whether they are a run or a job. A run is cheaper: it is one command
+ * of the log, and this node answers its reads while it applies it. A job runs on the leader, which sees the data and the waiting
+ * clients.
+ *
+ * A plan takes steps one by one. It begins as a run, can become a job, and never goes back. It ends before a step that must be alone
+ * or exceeds a limit. It is closed after a step that nothing may follow.
+ *
+ * Invariant: the steps have the same replies together as one after the other. So the plan is a job if
+ * - a step reads before it writes, or
+ * - a step must be applied completely or not at all, and has neighbours, or
+ * - a step reads or removes items that an earlier one has added. Clients that wait for these items must get them first.
+ *
+ * Example: `RPUSH q x`, `SET a 1`, `GET a` are a run. With `LLEN q` behind them, they are a job: a client in `BLPOP q` takes `x`
+ * before `LLEN` counts it.
+ */
 export class RunPlan {
   readonly #valueBytes: number;
   #count = 0;
   #isJob = false;
   /** A step must be applied completely or not at all. A run promises that only for a step that is alone. */
   #needsOwn = false;
+  /** No further step may follow. */
   #isClosed = false;
   /** The size of a value is not known, so no read may follow. */
   #hasGrown = false;
+  /** The sizes of the arguments, of the replies to reads, and of the results of writes. */
   #bytes = 0;
   #readBytes = 0;
   #resultBytes = 0;
   /** The keys for which clients may wait, and that earlier steps have filled. */
   #filled: Uint8Array[] = [];
+  /** The same keys by name. They move here only when a step needs them, because most plans do not. */
   #filledNames: Set<string> | undefined;
 
   /** `valueBytes` is the expected size of the value that a write returns. */

@@ -1,12 +1,12 @@
-import { DcacheError, type Reply, type RespReply, type WriteOrder } from '@dcache/protocol/commands';
-import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
-import { isOfOneWrite, isUnavailable } from '../syntax/errors.js';
+import type { Reply, WriteOrder } from '@dcache/protocol/commands';
+import { isOfOneWrite } from '../syntax/errors.js';
 import { type JobHints, runJob } from './job-run.js';
-import { endWith, readAlone, readTogether } from './reads.js';
+import { readTogether } from './reads.js';
+import { runAlone } from './run-alone.js';
 import { maxRunBytes, RunPlan } from './run-plan.js';
-import { classify, Moment, Step, type StepOwner } from './step.js';
-import { waitFor } from './waits.js';
-import { WriteRun, writeAlone } from './write-run.js';
+import type { Step } from './step.js';
+import { failsPipeline, lacksLeader, mayWrite, overtaking } from './unavailable.js';
+import { WriteRun } from './write-run.js';
 
 /** Maximum number of steps that wait or run. */
 const maxSteps = 256;
@@ -18,69 +18,74 @@ const noSteps: readonly Step[] = [];
 const ignore = (): void => {};
 const noResults: readonly Reply[] = [];
 
-/** The error of a command behind one that has failed. A write would overtake it, and a read would wait for a leader again. */
-export const overtaking = (): DcacheError =>
-  new DcacheError(
-    'no-leader',
-    'the cluster was not available for an earlier command of this pipeline, so this one was not run; send both again',
-  );
+type State = 'idle' | 'exclusive' | 'overlapping' | 'broken';
 
-/** Whether a step can change entries. */
-function mayWrite({ command, members }: Step): boolean {
-  return members?.some(mayWrite) ?? (command.kind === 'write' || command.kind === 'change');
-}
-
-/** Whether a read would have to wait for a leader now. */
-export function lacksLeader(server: RespServer): boolean {
-  try {
-    return server.hasCache && server.cache.jobs?.leader === 'none' && !server.cache.findNow();
-  } catch {
-    // The read gets this error at once.
-    return false;
-  }
-}
-
-/** Whether a step has failed in such a way that the rest of its pipeline must fail, too. */
-function failsPipeline(step: Step): boolean {
-  const { error, owner } = step;
-  return error !== undefined && isUnavailable(error) && (mayWrite(step) || lacksLeader(owner.client.server));
+/** How the queue notifies its connection. Neither function may throw. */
+export interface StepQueueEvents {
+  /** A part has ended later than `runPart` returned. */
+  onPartEnd(): void;
+  /** A step has failed because the cluster is not available, and so have the later writes in the queue. */
+  onUnavailable(): void;
 }
 
 /**
- * The commands of one connection that wait or run, in their order (ADR 114). One part of them runs at a time: consecutive reads, a
- * run, a job, or a command that needs to be alone. Only runs follow each other without waiting, and reads begin their barrier (ADR 130).
+ * Runs the steps of one connection in their order, with as few rounds of Raft as possible (ADR 114, ADR 130).
+ *
+ * Consecutive steps form a **part**: reads behind one barrier, a run of writes in one command of the log, a job for the leader, or a
+ * step that must be alone. `RunPlan` decides where a part ends. The queue is in one of these states:
+ *
+ *   idle         No part runs. `runPart` begins the next one.
+ *   exclusive    Parts run, and nothing may begin before they have ended.
+ *   overlapping  Parts run, and `runPart` may look at further steps. A run can begin behind runs. Reads can begin their barrier.
+ *   broken       A run has failed, and the runs behind it are still on their way. Nothing begins, and no reply may be sent.
+ *
+ * Invariants:
+ * - The order of the connection is `#started`, then `#waiting`.
+ * - Only runs are on their way together. Each names the stamp of the one before it, and the log applies it only after that one.
+ * - A step that its part has not ended was not applied. When the queue is idle again, it waits at the front.
+ * - No write runs after an earlier step has failed for lack of a cluster. It gets the error `overtaking`.
+ *
+ * Example: callers share a connection. `SET a` runs alone (exclusive). `SET b` and `GET b` arrive meanwhile, so the connection counts
+ * as shared, and they become the next run (overlapping). `SET c` follows at once as a second run. The leader changes, and the log
+ * refuses the run of `b` (broken). It also refuses that of `c`, which names it. All three steps wait again, and become one run.
  */
 export class StepQueue {
-  readonly #onPartEnd: () => void;
+  readonly #events: StepQueueEvents;
   readonly #hints: JobHints = { replyBytes: 0 };
-  /** The steps of the parts that run, and the number of these parts. */
-  #started: readonly Step[] = noSteps;
+  #state: State = 'idle';
+  /** The number of parts that run, and their steps. */
   #parts = 0;
+  #started: readonly Step[] = noSteps;
   #waiting: Step[] = [];
+  /** The size of the arguments of all steps. */
   #bytes = 0;
   /** The largest value that a write of the last run has returned, in bytes. */
   #valueBytes = 0;
   /** The number of steps that run one by one, because the leader has refused them together. */
   #singles = 0;
-  /** That of the last run, while it is on its way, and the time at which a run last began alone or ended. */
+  /** Set while runs overlap. It gets the stamp of the newest run, which the next run must name. */
   #order: WriteOrder | undefined;
+  /** The time at which the overlapping runs last made progress: the first one began, or one ended. */
   #movedMs = 0;
-  /** Whether `runPart` may be called although a part runs. */
-  mayOverlap = false;
-  /** Commands have arrived while others ran, as with several callers on one connection. */
-  isShared = false;
-  /** A run has failed. The replies wait until the runs behind it have ended, too. */
-  isBroken = false;
-  /** A step has failed because the cluster is not available. The connection resets this. */
-  hasFailed = false;
+  /** Commands have arrived while others ran, as with several callers on one connection. Only then do runs overlap. */
+  #isShared = false;
 
-  /** `onPartEnd` is called when a part ends later than `runPart` returns. It must not throw. */
-  constructor(onPartEnd: () => void) {
-    this.#onPartEnd = onPartEnd;
+  constructor(events: StepQueueEvents) {
+    this.#events = events;
+  }
+
+  /** Whether `runPart` may be called. */
+  get mayBegin(): boolean {
+    return this.#state === 'idle' || this.#state === 'overlapping';
+  }
+
+  /** Whether replies must wait. A client that learns of a failure could send a write that overtakes the runs on their way. */
+  get holdsReplies(): boolean {
+    return this.#state === 'broken';
   }
 
   get isRunning(): boolean {
-    return this.#parts > 0;
+    return this.#state !== 'idle';
   }
 
   get first(): Step | undefined {
@@ -100,6 +105,11 @@ export class StepQueue {
     return !(last?.kind === 'alone' && last.asked.canWait);
   }
 
+  /** Call it when input arrives on the connection. */
+  noteInput(): void {
+    this.#isShared ||= this.#state !== 'idle';
+  }
+
   add(step: Step): void {
     // An array that grows begins with room for 17 items.
     if (this.#waiting.length === 0) this.#waiting = [step];
@@ -115,7 +125,7 @@ export class StepQueue {
 
   /** Starts the next part. There must be a step that waits. Returns false if it must wait for the parts that run. */
   runPart(): boolean {
-    if (this.#parts > 0) return this.#follow();
+    if (this.#state !== 'idle') return this.#follow();
     const steps = this.#singles > 0 ? this.#waiting.slice(0, 1) : this.#waiting;
     const first = steps[0]!;
     const { client } = first.owner;
@@ -167,12 +177,13 @@ export class StepQueue {
       const count = plan.take(writes) === writes.length ? plan.take(steps) : 0;
       if (count > reads && !plan.isJob) return this.#write(count);
     }
-    this.mayOverlap = false;
+    this.#state = 'exclusive';
     return false;
   }
 
   /** Makes a part of the first steps that wait. */
-  #take(count: number): readonly Step[] {
+  #take(count: number, state: State): readonly Step[] {
+    this.#state = state;
     let part = this.#waiting;
     if (count < part.length) part = part.splice(0, count);
     else this.#waiting = [];
@@ -181,8 +192,12 @@ export class StepQueue {
   }
 
   /** `run` returns a promise if the part has to wait. */
-  #start(count: number, run: (part: readonly Step[]) => Promise<unknown> | undefined): true {
-    const running = run(this.#take(count));
+  #start(
+    count: number,
+    run: (part: readonly Step[]) => Promise<unknown> | undefined,
+    state: State = 'exclusive',
+  ): true {
+    const running = run(this.#take(count, state));
     if (running) void running.then(this.#resume);
     else this.#dropEnded();
     return true;
@@ -193,16 +208,15 @@ export class StepQueue {
     const steps = this.#waiting;
     let shared = 1;
     while (shared < count && steps[shared]!.early === steps[0]!.early) shared++;
-    this.mayOverlap = true;
-    return this.#start(shared, readTogether);
+    return this.#start(shared, readTogether, 'overlapping');
   }
 
   #write(count: number): true {
-    const part = this.#take(count);
-    const { server, tracking } = part[0]!.owner.client;
+    const { server, tracking } = this.#waiting[0]!.owner.client;
     // With NOLOOP, invalidations wait for a moment in which the client has no write on its way.
-    this.mayOverlap = this.isShared && !tracking?.isNoLoop;
-    const order = this.mayOverlap ? { after: this.#order?.stamp, stamp: undefined } : undefined;
+    const mayOverlap = this.#isShared && !tracking?.isNoLoop;
+    const part = this.#take(count, mayOverlap ? 'overlapping' : 'exclusive');
+    const order = mayOverlap ? { after: this.#order?.stamp, stamp: undefined } : undefined;
     if (order && !order.after) this.#movedMs = server.clock.monotonicMs();
     this.#order = order;
     new WriteRun(part, order, this.#written).start();
@@ -215,8 +229,7 @@ export class StepQueue {
       for (const { value } of reply.results ?? noResults)
         if (value) this.#valueBytes = Math.max(this.#valueBytes, value.length);
     } else {
-      this.isBroken = true;
-      this.mayOverlap = false;
+      this.#state = 'broken';
       if (isOfOneWrite(error)) this.#singles += this.#started.filter(({ isDone }) => !isDone).length;
     }
     this.#resume();
@@ -232,10 +245,10 @@ export class StepQueue {
 
   readonly #end = (): void => {
     this.#dropEnded();
-    this.#onPartEnd();
+    this.#events.onPartEnd();
   };
 
-  /** A part has ended. */
+  /** A part has ended. Drops the steps at the front that have their replies. */
   #dropEnded(): void {
     const started = this.#started;
     let count = 0;
@@ -250,8 +263,7 @@ export class StepQueue {
     }
     this.#started = noSteps;
     this.#order = undefined;
-    this.mayOverlap = false;
-    this.isBroken = false;
+    this.#state = 'idle';
     if (count < started.length) this.#waitAgain([...started.slice(count), ...this.clear()]);
   }
 
@@ -264,7 +276,7 @@ export class StepQueue {
       else if (hasFailed && (mayWrite(step) || lacksLeader(step.owner.client.server))) step.fail(overtaking());
       else this.add(step);
     }
-    this.hasFailed ||= hasFailed;
+    if (hasFailed) this.#events.onUnavailable();
   }
 }
 
@@ -273,46 +285,4 @@ function leading(steps: readonly Step[], kind: Step['kind']): number {
   let count = 0;
   while (count < steps.length && steps[count]!.kind === kind) count++;
   return count;
-}
-
-/** Returns a promise if the step has to wait. */
-function runAlone(step: Step): Promise<void> | undefined {
-  const { command, args, members } = step;
-  try {
-    const plan = step.run || !('toPlan' in command) ? undefined : command.toPlan?.(args);
-    let reply: RespReply | Promise<RespReply>;
-    if (step.run) reply = step.run();
-    else if (plan) reply = waitFor(step, plan);
-    else reply = command.kind === 'write' && !members ? writeAlone(step) : readAlone(step);
-    if (reply instanceof Promise) return endWith(step, reply);
-    step.end(reply);
-  } catch (error) {
-    step.fail(error);
-  }
-  return undefined;
-}
-
-/** Runs a step outside of the queue of a connection. `make` returns it, or a reply. Rejects with a `RespError` or a `DcacheError`. */
-export function runStep(
-  client: RespClient,
-  make: (owner: StepOwner) => Step | RespReply | Promise<RespReply>,
-): Promise<RespReply> {
-  return new Promise((resolve, reject) => {
-    const ended = ({ reply, error }: Step): void => (error === undefined ? resolve(reply) : reject(error));
-    const step = make({ client, openRoom: client.openRoom, moment: () => new Moment(client.server), ended });
-    if (!(step instanceof Step)) return resolve(step);
-    if (step.isDone) return;
-    const queue: StepQueue = new StepQueue(() => queue.next && queue.runPart());
-    queue.add(step);
-    queue.runPart();
-  });
-}
-
-/** The same for a command. `args` have the keys as the store keeps them. */
-export function runCommand(command: RespCommand, args: Arguments, client: RespClient): Promise<RespReply> {
-  return runStep(client, (owner) =>
-    command.kind === 'session'
-      ? command.run(args, client)
-      : classify(new Step(owner, command, args, client.database, client.server.tracking.reader(client))),
-  );
 }

@@ -2,9 +2,9 @@ import { CommandType, DcacheError, noReply, nullArray, RespError, type RespReply
 import type { WaitPlan } from '../command/command.js';
 import { type Job, JobStop } from '../command/job.js';
 import { bytesOf } from '../node/reply-bytes.js';
-import { tracked } from './invoke.js';
+import { entriesOf } from './entries.js';
+import { runRead, whole } from './invoke.js';
 import { freeBytes } from './job-run.js';
-import { countedEntries } from './reads.js';
 import type { Step } from './step.js';
 
 /** If the input of a client ends within this time after its command, the client has probably sent both together. In milliseconds. */
@@ -70,8 +70,11 @@ async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boo
     if (command.kind === 'read') {
       const [reply, fixed] = await step.openRoom().read((admit) =>
         server.cache.look({ admit }, (find) => {
-          const entries = tracked(countedEntries(server, find), command, args, remember);
-          return [command.run(args, entries, database), plan.fix?.(args, entries) ?? args] as const;
+          const entries = entriesOf(server, find);
+          return [
+            runRead({ command, args, database, remember }, entries, whole),
+            plan.fix?.(args, entries) ?? args,
+          ] as const;
         }),
       );
       if (reply !== nullArray || stop.isStopped) return reply;

@@ -18,14 +18,15 @@ import {
 } from '@dcache/protocol/commands';
 import { hasNoRoom } from '@dcache/state';
 import { canBeFull } from '@dcache/store';
-import type { Arguments, Entries, WriteCommand } from '../command/command.js';
-import { metered } from '../node/allowance.js';
+import type { Arguments, WriteCommand } from '../command/command.js';
+import { Allowance, metered } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { revisionsOf } from '../shared/tracking.js';
 import { checkRefused } from '../syntax/arguments.js';
 import { isOfOneWrite } from '../syntax/errors.js';
+import { entriesOf } from './entries.js';
+import { runRead, type Seen, whole } from './invoke.js';
 import { encodedRemoval } from './listing.js';
-import { countedEntries, readBetween } from './reads.js';
 import { maxAtOnce, mayNeedJob, type Step } from './step.js';
 
 /** The replies to the reads of a run need reserved memory beyond this size, in bytes. */
@@ -54,7 +55,7 @@ export class WriteRun implements WriteReceiver {
   readonly #isPlain: boolean;
   readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
-  #entries: Omit<Entries, 'apply'> | undefined;
+  #entries: Seen | undefined;
   #readCount = 0;
   #readBytes = 0;
 
@@ -107,9 +108,9 @@ export class WriteRun implements WriteReceiver {
       step && step.place <= applied;
       step = this.#reads[++this.#readCount]
     ) {
-      this.#entries ??= countedEntries(step.owner.client.server, metered(find), stampMs);
+      this.#entries ??= entriesOf(step.owner.client.server, metered(find), stampMs);
       try {
-        const reply = readBetween(step, this.#entries);
+        const reply = runRead(step, this.#entries, whole, new Allowance());
         const bytes = bytesOf(reply);
         this.#readBytes += bytes;
         // Other clients have made the values much larger meanwhile.

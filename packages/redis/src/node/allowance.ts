@@ -132,7 +132,10 @@ export function withAllowances(cache: RespCache): RespCache {
   return {
     look: (options, read) => cache.look(options, (find) => new Allowance(options.admit).run(() => read(metered(find)))),
     beginBarrier: () => cache.beginBarrier?.(),
-    findNow: () => cache.findNow(),
+    findNow: () => {
+      const find = cache.findNow();
+      return find && metered(find);
+    },
     views: () => cache.views(),
     write: (command) => cache.write(command),
     withDefaults: (command) => cache.withDefaults(command),

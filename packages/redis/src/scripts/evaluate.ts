@@ -2,7 +2,7 @@ import type { LuaHost, LuaSource, LuaWriter } from '@dcache/lua';
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { rightOf } from '../command/rights.js';
-import { runOn } from '../execution/invoke.js';
+import { runOn, runRead, whole } from '../execution/invoke.js';
 import { briefly } from '../node/allowance.js';
 import type { FunctionFlag } from '../shared/function-libraries.js';
 import { writeReply, writeTypedReply } from '../shared/lua-values.js';
@@ -71,12 +71,10 @@ export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: T
     if (!mayWrite && rightOf(command, args) === 'write') throw noWrites();
     return command.runInScript!(args, entries);
   }
-  if (kind === 'read') {
-    entries.noteRead?.();
-    return command.run(stored, entries, database);
-  }
+  const called = { command, args: stored, database };
+  if (kind === 'read') return runRead(called, entries, whole);
   if (!mayWrite) throw noWrites();
-  return runOn(command, stored, entries, database);
+  return runOn(called, entries);
 }
 
 /** A script or function, and what it can use. */

@@ -52,6 +52,7 @@ export class GetFastPath {
       // The key may belong to another database.
       if (key[0] === 0xff) return at;
       const found = find(key);
+      if (found === 'ask') return at;
       if (found && (hasTypePrefix(found.flags) || found.length + frameBytes > outBytes - this.#length)) return at;
       if (!found && frameBytes > outBytes - this.#length) return at;
       if (found) this.#value(found.bytes, found.at, found.length);

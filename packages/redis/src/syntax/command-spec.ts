@@ -53,6 +53,8 @@ export interface CommandSpec {
   readonly flags: string;
   /** Whether scripts may call it without a subcommand. */
   readonly isForScripts: boolean;
+  /** Whether it runs a script or a function. */
+  readonly runsScript: boolean;
   /** Whether it can wait for data. Then it runs alone on its connection. */
   readonly canWait: boolean;
   /** Categories of access control, in addition to those that follow from the flags and the group. */

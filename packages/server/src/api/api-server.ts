@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { type Clock, pause } from '@dcache/base';
+import { type Clock, formatAddress, isUnspecified, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
 import type { JobLink, RespApi, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
 import type { LogTime } from '../log/log-time.js';
@@ -11,13 +11,11 @@ import { RequestHistory } from '../observe/request-history.js';
 import type { Peers } from '../peers/peers.js';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.js';
 import { type RedisPorts, type RedisRole, servesRedis } from '../settings/redis-ports.js';
-import { version } from '../version.js';
 import type { WatchSource } from '../watch/watch-service.js';
+import { ClientApis, openResp, type ProtocolParts, type SharedParts } from './client-apis.js';
 import { ClientResources, mainBytes } from './client-resources.js';
 import type { AdminHandler } from './grpc/admin.js';
-import type { GrpcApi } from './grpc/grpc.js';
 import type { ValueViews } from './http/get-fast-path.js';
-import { HttpApi } from './http/http.js';
 import { answerInternal, type Diagnostics } from './http/internal.js';
 import { checkHostOf } from './http/origin.js';
 import { KeyPages, type KeyScan } from './key-pages.js';
@@ -58,15 +56,7 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
   readonly takeOver?: () => Promise<void>;
   /** Creates the port. Default: one in this thread. */
-  readonly makePort?: (options: PortOptions, apis: Apis) => Promise<ClientPort>;
-}
-
-/** The protocols of the main thread. Each is undefined if it is disabled. */
-export interface Apis {
-  readonly http: HttpApi | undefined;
-  readonly grpc: GrpcApi | undefined;
-  readonly resp: RespApi | undefined;
-  readonly resources: ClientResources;
+  readonly makePort?: (options: PortOptions, apis: ClientApis) => Promise<ClientPort>;
 }
 
 /** Time after which idle connections are closed when the node leaves, in milliseconds. */
@@ -85,9 +75,7 @@ export class ApiServer {
   readonly #history: RequestHistory;
   readonly #roles = new RolePorts();
   #port: ClientPort | undefined;
-  #http: HttpApi | undefined;
-  #grpc: GrpcApi | undefined;
-  #resp: RespApi | undefined;
+  #apis: ClientApis | undefined;
   #onlyJobs: Promise<RespApi> | undefined;
   #acceptOwn: ((socket: Socket) => void) | undefined;
 
@@ -96,80 +84,34 @@ export class ApiServer {
     this.#history = new RequestHistory(options.metrics, options.clock);
   }
 
-  /** Loads gRPC and RESP only if the node serves them, because loading them takes much of the time of a start. */
   async #open(): Promise<readonly [ClientPort, PortOptions]> {
     const options = this.#options;
-    const { settings, limits, security, diagnostics, admin, peers, time, guard, clock, logger } = options;
-    const { tokens, tls } = security;
-
-    const pages = options.engine?.pages ?? new KeyPages(options.data as RespCache);
-    const api = {
-      pages,
-      watches: options.watches,
-      nowMs: () => time.nowMs(),
-      handler: options.handler,
-      limits,
-      logger,
-      metrics: options.metrics,
-      resources: new ClientResources({ maxBytes: mainBytes(settings, settings.ioThreads), clock }),
-      ...(tokens && { authorize: tokens.check.bind(tokens), hold: tokens.hold.bind(tokens) }),
-    };
-
+    const { settings, limits, security, diagnostics, admin, near, views, peers, guard, logger } = options;
+    const { tls } = security;
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads, settings.maxConnections);
-    const openRedis = async (): Promise<RespApi> => {
-      const { RespApi, definitions } = await import('@dcache/redis');
-      options.metrics.addRedisCommands(definitions);
-      return new RespApi({
-        ...api,
-        data: options.data,
-        relay: options.relay,
-        status: () => diagnostics.status(),
-        // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
-        firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,
-        isDurable: !settings.inMemory && !options.engine,
-        maxClients: clientLimit(maxConnections),
-        refusedClients: () => this.stats().refused,
-        ...(options.isAlive ? { isAlive: options.isAlive } : {}),
-        role: settings.resp ? 'mixed' : settings.redisPort === undefined ? 'cluster' : 'standalone',
-        portOf: (name, role) => (name === settings.id ? (this.#roles.bound[role] ?? 0) : options.portOf?.(name, role)),
-        canServe: options.canServe,
-        takeOver: options.takeOver,
-        version,
-        guard,
-        clock,
-        engine: options.engine?.resp,
-        scriptTimeoutMs: settings.scriptTimeoutMs,
-        notifyKeyspaceEvents: settings.notifyKeyspaceEvents,
-      });
+    const [shared, resp, hasRedis] = [this.#sharedParts(), this.#respParts(maxConnections), servesRedis(settings)];
+    if (!hasRedis && 'jobs' in options.data && options.data.jobs)
+      this.#runJobsOnDemand(options.data.jobs, () => openResp(shared, resp));
+    const http: ProtocolParts['http'] = {
+      idleTimeoutMs: settings.httpIdleTimeoutMs,
+      internal: (path) => answerInternal(path, diagnostics, this.#history, hasRedis),
+      views,
+      checkHost: checkHostOf(settings, security),
     };
-    if (servesRedis(settings)) this.#resp = await openRedis();
-    else if ('jobs' in options.data && options.data.jobs) this.#runJobsOnDemand(options.data.jobs, openRedis);
-    if (settings.http) {
-      const resp = this.#resp;
-      const accept = (socket: Socket): void => resp?.accept(guard.socket(socket), 'mixed');
-      const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...api, accept });
-      this.#http = new HttpApi({
-        ...api,
-        rest,
-        idleTimeoutMs: settings.httpIdleTimeoutMs,
-        internal: (path) => answerInternal(path, diagnostics, this.#history, rest !== undefined),
-        views: options.views,
-        checkHost: checkHostOf(settings, security),
-      });
-    }
-    if (settings.grpc) {
-      const { GrpcApi } = await import('./grpc/grpc.js');
-      this.#grpc = new GrpcApi({ ...api, near: options.near, admin, clock });
-    }
+    const apis = await ClientApis.open(shared, {
+      resp: hasRedis ? resp : undefined,
+      http: settings.http ? http : undefined,
+      grpc: settings.grpc ? { admin, near } : undefined,
+    });
+    this.#apis = apis;
     const warning = openFilesWarning(openFiles, settings.ioThreads, settings.maxConnections);
     if (warning !== undefined) logger.warn({ openFiles }, warning);
     const port: PortOptions = {
       peers: (socket, onProven, isRelayed) => peers.accept(socket, onProven, isRelayed),
-      grpc: this.#grpc?.accept.bind(this.#grpc),
-      http: this.#http?.accept.bind(this.#http),
-      resp: settings.resp ? (socket) => this.#resp!.accept(socket) : undefined,
-      longTarget: this.#http?.refuseLongTarget.bind(this.#http),
+      ...apis.protocols,
+      // Redis clients may have only ports of their own.
+      ...(!settings.resp && { resp: undefined }),
       tls,
       guard,
       maxKeyBytes: limits.maxKeyBytes,
@@ -180,8 +122,39 @@ export class ApiServer {
     const guarded = (accept: ClientProtocols['resp']) => accept && ((socket: Socket) => accept(guard.socket(socket)));
     if (port.resp)
       this.#acceptOwn = ownClients({ http: guarded(port.http), resp: guarded(port.resp) }, limits.maxKeyBytes);
-    const apis = { http: this.#http, grpc: this.#grpc, resp: this.#resp, resources: api.resources };
     return [(await options.makePort?.(port, apis)) ?? makePort(port), port];
+  }
+
+  #sharedParts(): SharedParts {
+    const { settings, security, engine, data, time, watches, handler, limits, logger, metrics, guard, clock } =
+      this.#options;
+    const { tokens } = security;
+    return {
+      ...{ watches, handler, limits, logger, metrics, guard, clock },
+      pages: engine?.pages ?? new KeyPages(data as RespCache),
+      nowMs: () => time.nowMs(),
+      resources: new ClientResources({ maxBytes: mainBytes(settings, settings.ioThreads), clock }),
+      ...(tokens && { authorize: tokens.check.bind(tokens), hold: tokens.hold.bind(tokens) }),
+    };
+  }
+
+  #respParts(maxConnections: number): NonNullable<ProtocolParts['resp']> {
+    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, takeOver } = this.#options;
+    return {
+      ...{ data, relay, canServe, takeOver },
+      status: () => diagnostics.status(),
+      // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
+      firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,
+      isDurable: !settings.inMemory && !engine,
+      maxClients: clientLimit(maxConnections),
+      refusedClients: () => this.stats().refused,
+      ...(isAlive && { isAlive }),
+      role: settings.resp ? 'mixed' : settings.redisPort === undefined ? 'cluster' : 'standalone',
+      portOf: (name, role) => (name === settings.id ? (this.#roles.bound[role] ?? 0) : portOf?.(name, role)),
+      engine: engine?.resp,
+      scriptTimeoutMs: settings.scriptTimeoutMs,
+      notifyKeyspaceEvents: settings.notifyKeyspaceEvents,
+    };
   }
 
   /** Every leader runs the jobs of the other nodes, also if it serves no Redis clients itself. */
@@ -207,9 +180,17 @@ export class ApiServer {
     this.#port = clients;
     const bound = await listenOnAll(clients, hosts, port);
     const counts = clients.mainCounts ?? options.counts!;
-    if (this.#resp) await this.#roles.listen(hosts, this.#options.settings, this.#resp, { ...options, counts });
+    const resp = this.#apis?.resp;
+    if (resp) await this.#roles.listen(hosts, this.#options.settings, resp, { ...options, counts });
     this.#history.start();
     return bound;
+  }
+
+  /** The address that other nodes and clients are given. `anyHost` stands for a node that listens on all addresses. */
+  addressOf(port: number, anyHost: string): string {
+    const { advertise, serfAddress } = this.#options.settings;
+    // The port of `advertise` is that of gossip.
+    return formatAddress(advertise?.host ?? (isUnspecified(serfAddress.host) ? anyHost : serfAddress.host), port);
   }
 
   /** The ports for one kind of Redis that `listen` has bound. */
@@ -251,26 +232,22 @@ export class ApiServer {
   }
 
   /**
-   * Closes the port and asks clients to reconnect elsewhere: gRPC clients by GOAWAY, HTTP clients by `Connection: close` in
-   * the next response. Resolves when all have gone, or when the time for pending requests is over.
+   * Closes the port and asks clients to reconnect elsewhere. Resolves when all have gone, or when the time for pending requests is
+   * over.
    */
   async leave(clock: Clock): Promise<void> {
     this.close();
-    this.#options.watches.leave();
     this.#options.near?.leave();
-    this.#http?.leave();
+    this.#apis?.leave();
     this.#port?.leave?.();
-    this.#grpc?.leave();
-    this.#resp?.close();
     const startMs = clock.monotonicMs();
-    const parts = [this.#http, this.#grpc, this.#resp, this.#port];
+    const parts = [this.#apis, this.#port];
     while (parts.some((part) => (part?.connections ?? 0) > 0)) {
       const waitedMs = clock.monotonicMs() - startMs;
       if (waitedMs >= callsMs) return;
       if (waitedMs >= idleMs) {
-        this.#http?.closeIdle();
+        this.#apis?.closeIdle();
         this.#port?.closeIdle?.();
-        this.#grpc?.closeIdle();
       }
       await pause(clock, lookMs);
     }
@@ -289,11 +266,8 @@ export class ApiServer {
       (api) => api.close(),
       () => {},
     );
-    this.#options.watches.leave();
     this.#options.near?.leave();
-    this.#grpc?.close(0);
-    this.#http?.close();
-    this.#resp?.close();
+    this.#apis?.close();
     this.#roles.close();
     this.#port?.destroyConnections();
     this.#roles.destroyConnections();

@@ -1,4 +1,4 @@
-import { type Clock, formatAddress, isUnspecified } from '@dcache/base';
+import type { Clock } from '@dcache/base';
 import { type CommandHandler, DcacheError, type ServerInfo } from '@dcache/protocol/commands';
 import type { RespData } from '@dcache/redis';
 import { listenAddresses } from '@dcache/serf';
@@ -140,7 +140,7 @@ export class EngineServer {
 
   async #startUp(): Promise<void> {
     const { settings, security, logger } = this.#basis;
-    const { id, serfAddress, rpcPort, advertise } = settings;
+    const { id, serfAddress, rpcPort } = settings;
     const { client } = this.#link;
     await client.start();
     logger.info({ primaries: client.primaries.length, cluster: client.isCluster }, 'connected to the engine');
@@ -149,8 +149,7 @@ export class EngineServer {
     this.#lifecycle.checkStarting();
     this.#requests.open();
     const port = await this.#apiServer.listen(await listenAddresses(serfAddress.host), rpcPort);
-    const host = advertise?.host ?? (isUnspecified(serfAddress.host) ? '127.0.0.1' : serfAddress.host);
-    this.#rpcAddr = formatAddress(host, advertise?.port ?? port);
+    this.#rpcAddr = this.#apiServer.addressOf(port, '127.0.0.1');
     security.start();
     logger.info({ id, rpc: this.#rpcAddr }, 'started in front of an engine');
   }

@@ -13,7 +13,7 @@ import {
 import type { RaftStatus } from '@dcache/raft';
 import type { LookOptions } from '@dcache/redis';
 import type { CacheStateMachine, Find, FindView } from '@dcache/state';
-import { unlessExpired } from '@dcache/state';
+import { unlessExpired, viewIn } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
 import type { LeaderDeadline, WaitLimit } from './leader-deadline.js';
@@ -80,7 +80,7 @@ export class ReplicaReader {
   readonly #findAlmostDue: Find = (key) =>
     unlessExpired(this.#parts.stateMachine.read(key), this.#nowMs, disagreementMs);
 
-  readonly #viewLocal: FindView = (key) => unlessExpired(this.#parts.stateMachine.store.view(key), this.#nowMs);
+  readonly #viewLocal: FindView = (key) => viewIn(this.#parts.stateMachine.store, key, this.#nowMs);
 
   /**
    * Returns a function that reads values at this level, or a promise for it if reads must wait for the barrier. The
@@ -116,7 +116,7 @@ export class ReplicaReader {
     return this.#parts.readConsistency === ReadLevel.linearizable ? this.barrier() : undefined;
   }
 
-  readonly #viewBehind: FindView = (key) => this.#parts.stateMachine.store.view(key);
+  readonly #viewBehind: FindView = (key) => viewIn(this.#parts.stateMachine.store, key);
 
   /**
    * Calls `look` when the store can be read at the requested level. `look` must not wait, so that it sees one state. It

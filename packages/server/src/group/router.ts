@@ -1,4 +1,4 @@
-import { type Clock, collectionTypeOf } from '@dcache/base';
+import type { Clock } from '@dcache/base';
 import {
   type Command,
   type CommandHandler,
@@ -15,7 +15,6 @@ import {
   takesSession,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
-import { asValue, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { FeatureGate } from '../log/feature-gate.js';
 import type { GroupCommit } from '../log/group-commit.js';
 import { replyOf, type WaitingWrite } from '../log/write-receiver.js';
@@ -23,6 +22,7 @@ import type { Forwarder } from '../peers/forwarder.js';
 import { NodeSession } from '../peers/node-session.js';
 import { LeaderDeadline } from './leader-deadline.js';
 import { isMember, ReplicaReader, type ReplicaView } from './replica-reader.js';
+import { ValueReader } from './value-reader.js';
 import { WriteObservers } from './write-observers.js';
 
 export interface RouterOptions extends ReplicaView {
@@ -51,6 +51,7 @@ const maxFollowedWrites = 500;
 export class Router implements CommandHandler {
   readonly reader: ReplicaReader;
   readonly #parts: RouterOptions;
+  readonly #values: ValueReader;
   readonly #session = new NodeSession();
   readonly #leaderDeadline: LeaderDeadline;
   readonly #maxInFlightBytes: number;
@@ -62,6 +63,7 @@ export class Router implements CommandHandler {
     this.#parts = parts;
     this.#leaderDeadline = new LeaderDeadline(parts.log, parts.clock, parts.requestTimeoutMs);
     this.reader = new ReplicaReader(parts, this.#leaderDeadline, (command, options) => this.write(command, options));
+    this.#values = new ValueReader((options, look) => this.reader.look(options, look), parts.stateMachine);
     this.#observers = new WriteObservers(parts.stateMachine);
     this.#maxInFlightBytes = parts.maxInFlightBytes ?? 256 * 1_048_576;
   }
@@ -199,32 +201,12 @@ export class Router implements CommandHandler {
     else write.receiver.reject(error);
   }
 
-  /** Collections are returned as JSON. */
-  read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
-    const { admit } = options;
-    if (!admit) return this.reader.look(options, (find) => asValue(find(key)));
-    return this.reader.look(options, (find) => {
-      admit(this.#valueBytes(key));
-      return asValue(find(key));
-    });
+  read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
+    return this.#values.read(key, options);
   }
 
-  readMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
-    return this.reader.look(options, (find) => {
-      const bytes = keys.reduce((sum, key) => sum + this.#valueBytes(key), 0);
-      // Otherwise the request would wait for memory that it may not use.
-      if (bytes > maxReadBytes) throw tooManyBytes();
-      options.admit?.(bytes);
-      return keys.map(limited((key) => asValue(find(key))));
-    });
-  }
-
-  /** The size of a value or collection, or 0 for a missing key. */
-  #valueBytes(key: Uint8Array): number {
-    const { store } = this.#parts.stateMachine;
-    const meta = store.peekMeta(key);
-    if (!meta) return 0;
-    return collectionTypeOf(meta.flags) === undefined ? meta.valueBytes : 2 * Math.min(maxJsonBytes, store.sizeOf(key));
+  readMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly (Found | undefined)[]> {
+    return this.#values.readMany(keys, options);
   }
 
   /**

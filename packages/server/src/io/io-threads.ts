@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Mux, MuxStats } from '@dcache/mux';
 import type { StoreSharing } from '@dcache/store';
-import type { Apis } from '../api/api-server.js';
+import type { ClientApis } from '../api/client-apis.js';
 import { type ClientPort, makePort, noClients, type PortOptions } from '../api/port.js';
 import type { Group } from '../group/group.js';
 import type { NodeBasis } from '../node-basis.js';
@@ -17,7 +17,9 @@ const tellMs = 50;
 /** As on the RPC port, in milliseconds. */
 const keepAliveMs = 15_000;
 
-export interface IoThreadsOptions extends Apis, Pick<NodeBasis, 'settings' | 'metrics' | 'clock' | 'logger'> {
+export interface IoThreadsOptions
+  extends Pick<ClientApis, 'resources' | 'resp' | 'http' | 'grpc'>,
+    Pick<NodeBasis, 'settings' | 'metrics' | 'clock' | 'logger'> {
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'requests' | 'time' | 'stateMachine'>;
   readonly port: PortOptions;

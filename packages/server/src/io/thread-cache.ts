@@ -22,16 +22,6 @@ const marginMs = 100;
 /** Values that one request reads here, in bytes. The main thread limits the memory for larger answers. */
 const maxLookedBytes = 262_144;
 
-/** Stands for an entry that only the main thread can read. No fast path answers with a value of this length. */
-const elsewhere: StoredValue = {
-  bytes: new Uint8Array(),
-  at: 0,
-  length: Number.POSITIVE_INFINITY,
-  flags: 0,
-  expiresAtMs: 0,
-  revision: 0,
-};
-
 export interface ThreadCacheOptions {
   readonly link: MainLink;
   readonly reader: SharedReader;
@@ -71,8 +61,8 @@ export class ThreadCache implements CommandHandler {
   async read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
     const { level, admit } = options;
     const find = await this.#findBehind(level);
-    const stored = find ? find(key) : elsewhere;
-    if (stored !== elsewhere) {
+    const stored = find ? find(key) : 'ask';
+    if (stored !== 'ask') {
       this.#options.observeRead(stored !== undefined);
       if (stored) admit?.(stored.length);
       // The next read overwrites the value, so it is copied before anything else runs.
@@ -96,16 +86,20 @@ export class ThreadCache implements CommandHandler {
     const { reader, observeRead } = this.#options;
     const hits: boolean[] = [];
     let bytes = 0;
+    let isComplete = true;
     const looked = reader.together(() =>
       read((key) => {
-        if (bytes > maxLookedBytes) return undefined;
-        const stored = view(key);
+        const stored = isComplete ? view(key) : 'ask';
+        if (stored !== 'ask') bytes += stored?.length ?? 0;
+        if (stored === 'ask' || bytes > maxLookedBytes) {
+          isComplete = false;
+          return undefined;
+        }
         hits.push(stored !== undefined);
-        bytes += stored?.length ?? 0;
-        return stored && bytes <= maxLookedBytes ? foundIn(stored) : undefined;
+        return stored && foundIn(stored);
       }),
     );
-    if (!looked || bytes > maxLookedBytes) return undefined;
+    if (!looked || !isComplete) return undefined;
     for (const isHit of hits) observeRead(isHit);
     return looked;
   }
@@ -151,8 +145,8 @@ export class ThreadCache implements CommandHandler {
 
   readonly #view: FindView = (key) => {
     const found = this.#options.reader.view(key);
-    if (found === 'ask') return elsewhere;
-    return unlessExpired(found, this.#soonMs) ?? (found && elsewhere);
+    if (found === 'ask') return found;
+    return unlessExpired(found, this.#soonMs) ?? (found && 'ask');
   };
 }
 

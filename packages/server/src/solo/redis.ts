@@ -1,20 +1,15 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import { ArgumentError, formatAddress, isLoopback, type Known, silentLogger, warnOfUnknownOptions } from '@dcache/base';
-import { DcacheError, defaultLimits, maxLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
-import { RespApi } from '@dcache/redis';
+import { ArgumentError, formatAddress, isLoopback, type Known, warnOfUnknownOptions } from '@dcache/base';
+import { DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
 import type { Authorize } from '../api/access.js';
-import { ClientResources } from '../api/client-resources.js';
-import { RequestMetrics } from '../observe/metrics-requests.js';
-import { SlowLog } from '../observe/slow-log.js';
+import type { ClientApis } from '../api/client-apis.js';
 import type { ServerStatus } from '../observe/status.js';
-import { InputGuard } from '../security/input-guard.js';
-import { version } from '../version.js';
 import { type CommandFault, CommandFaults } from './command-faults.js';
 import { DataFile } from './data-file.js';
 import { LocalRelay } from './local-relay.js';
 import { MovingClock } from './moving-clock.js';
 import type { FaultOptions, RedisNode, RedisOptions, TestRedis } from './options.js';
-import { openProtocols, type Protocols } from './protocols.js';
+import { openSoloApis } from './protocols.js';
 import { settle } from './settle.js';
 import { SoloCache } from './solo-cache.js';
 
@@ -32,12 +27,11 @@ const known: Known<RedisOptions> = {
 
 interface SoloParts {
   readonly nodes: readonly SoloNode[];
-  readonly apis: readonly RespApi[];
+  readonly apis: readonly ClientApis[];
   readonly cache: SoloCache;
   readonly clock: MovingClock;
   readonly faults: CommandFaults;
   readonly file: DataFile | undefined;
-  readonly opened: readonly Protocols[];
 }
 
 class SoloRedis implements TestRedis {
@@ -76,9 +70,9 @@ class SoloRedis implements TestRedis {
     await this.#settle();
     // Commands that wait must end before the data is deleted, and so must those behind them.
     faults.clear();
-    for (const api of apis) api.reset();
+    for (const api of apis) api.resp!.reset();
     await this.#settle();
-    for (const api of apis) api.reset();
+    for (const api of apis) api.resp!.reset();
     clock.rewind();
     cache.reset();
   }
@@ -118,35 +112,37 @@ class SoloRedis implements TestRedis {
   }
 
   async #stop(): Promise<void> {
-    for (const protocols of this.#parts.opened) protocols.close();
+    for (const api of this.#parts.apis) api.close();
     await Promise.all(this.#parts.nodes.map((node) => node.stop()));
     await this.#parts.file?.close();
     this.#parts.clock.stop();
   }
 }
 
+type Accept = (socket: Socket) => void;
+
+/** Most tests need only Redis, so the code that tells protocols apart is loaded on demand. */
+async function acceptOf({ protocols }: ClientApis): Promise<Accept> {
+  if (!protocols.http && !protocols.grpc) return protocols.resp!;
+  return (await import('../api/port.js')).ownClients(protocols, defaultLimits.maxKeyBytes);
+}
+
 /** A port with the state of its clients. */
 class SoloNode implements RedisNode {
   readonly host: string;
   readonly #password: string | undefined;
-  protocols: Pick<Protocols, 'accept'>;
+  readonly #accept: Accept;
   readonly #keepsAlive: boolean;
   readonly #sockets = new Set<Socket>();
   #server: Server | undefined;
   #port: number;
 
-  constructor(
-    host: string,
-    port: number,
-    password: string | undefined,
-    keepsAlive: boolean,
-    protocols: Pick<Protocols, 'accept'>,
-  ) {
+  constructor(host: string, port: number, password: string | undefined, keepsAlive: boolean, accept: Accept) {
     this.host = host;
     this.#port = port;
     this.#password = password;
     this.#keepsAlive = keepsAlive;
-    this.protocols = protocols;
+    this.#accept = accept;
   }
 
   get port(): number {
@@ -173,7 +169,7 @@ class SoloNode implements RedisNode {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
       if (!this.#keepsAlive) socket.unref();
-      this.protocols.accept(socket);
+      this.#accept(socket);
     });
     this.#server = server;
     if (!this.#keepsAlive) server.unref();
@@ -228,10 +224,9 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   const leader = (): SoloNode | undefined => nodes.find(({ isRunning }) => isRunning);
   const eviction = maxBytes === undefined ? 'none' : 'sieve';
   const cache = new SoloCache({ maxBytes: maxBytes ?? 1_073_741_824, eviction }, clock, servers);
-  const apis: RespApi[] = [];
+  const apis: ClientApis[] = [];
   const faults = new CommandFaults(clock);
   const relays = new Set<LocalRelay>();
-  const opened: Protocols[] = [];
   const authorize: Authorize = (authorization) => {
     if (authorization !== `Bearer ${password}`) throw new DcacheError('unauthenticated', 'the password is wrong');
   };
@@ -259,46 +254,24 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
     };
   };
   const file = options.file === undefined ? undefined : await DataFile.open(options.file, cache, clock);
-  for (let at = 0; at < count; at++) {
-    const api = new RespApi({
-      data: cache,
-      resources: new ClientResources({ clock }),
-      guard: new InputGuard(silentLogger, clock),
-      faults,
-      relay: new LocalRelay(relays),
-      limits: { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes },
-      isAlive: (name) => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false,
-      status: () => statusOf(at),
-      firstClientId: at * 2 ** 32 + 1,
-      version,
-      clock,
-      logger: silentLogger,
-      metrics: new RequestMetrics(new SlowLog(1_000, clock, silentLogger), {}),
-      notifyKeyspaceEvents: '',
-      ...(password === undefined ? {} : { authorize }),
-    });
-    apis.push(api);
-    nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, api));
-  }
+  const isAlive = (name: string): boolean => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false;
   try {
-    if (options.http || options.grpc)
-      for (const [at, node] of nodes.entries()) {
-        const protocols = await openProtocols({
-          asked: options,
-          cache,
-          status: () => statusOf(at),
-          authorize: password === undefined ? undefined : authorize,
-          resp: node.protocols,
-        });
-        node.protocols = protocols;
-        opened.push(protocols);
-      }
+    for (let at = 0; at < count; at++) {
+      const api = await openSoloApis({
+        ...{ asked: options, cache, clock },
+        status: () => statusOf(at),
+        authorize: password === undefined ? undefined : authorize,
+        resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },
+      });
+      apis.push(api);
+      nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, await acceptOf(api)));
+    }
     for (const node of nodes) await node.start();
   } catch (error) {
     for (const node of nodes) await node.stop();
-    for (const protocols of opened) protocols.close();
+    for (const api of apis) api.close();
     clock.stop();
     throw error;
   }
-  return new SoloRedis({ nodes, apis, cache, clock, faults, file, opened });
+  return new SoloRedis({ nodes, apis, cache, clock, faults, file });
 }

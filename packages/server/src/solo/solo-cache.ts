@@ -1,7 +1,6 @@
 import type { Clock } from '@dcache/base';
 import {
   type Command,
-  type CommandHandler,
   CommandType,
   checkCommand,
   encodeLogEntry,
@@ -15,8 +14,10 @@ import {
 } from '@dcache/protocol/commands';
 import type { RespCache, Transact } from '@dcache/redis';
 import type { Bounds, ChangeListener, Find, FindView } from '@dcache/state';
-import { CacheStateMachine, limited, unlessExpired } from '@dcache/state';
+import { CacheStateMachine, unlessExpired, viewIn } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
+import type { RequestTarget } from '../group/request-gate.js';
+import { ValueReader } from '../group/value-reader.js';
 import { report } from '../log/write-receiver.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 
@@ -28,11 +29,13 @@ const watchBytes = 1_048_576;
  * The replicated state without replicas: a write is applied at once. It gives the same replies as a cluster, because all of
  * them come from the state machine.
  */
-export class SoloCache implements RespCache, CommandHandler {
+export class SoloCache implements RespCache, RequestTarget {
+  readonly isWriting = false;
   readonly changes: ChangeFeed;
   readonly servers: () => readonly ServerInfo[];
   readonly #clock: Clock;
   readonly #bounds: Bounds;
+  readonly #values = new ValueReader((options, look) => this.look(options, look), this);
   #machine: CacheStateMachine;
   #index = 0;
   /** Work that reads before it writes. It runs at the end of this turn, or before the next write. */
@@ -139,21 +142,19 @@ export class SoloCache implements RespCache, CommandHandler {
     return this.#view;
   }
 
-  async read(key: Uint8Array, { admit }: ReadOptions = {}): Promise<Found | undefined> {
-    admit?.(this.#view(key)?.length ?? 0);
-    return this.#find(key);
+  read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
+    return this.#values.read(key, options);
   }
 
-  async readMany(keys: readonly Uint8Array[], { admit }: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
-    admit?.(keys.reduce((sum, key) => sum + (this.#view(key)?.length ?? 0), 0));
-    return keys.map(limited(this.#find));
+  readMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly (Found | undefined)[]> {
+    return this.#values.readMany(keys, options);
   }
 
   readonly #nowMs = (): number => this.nowMs();
 
   readonly #find: Find = (key) => unlessExpired(this.#machine.read(key), this.#nowMs);
 
-  readonly #view: FindView = (key) => unlessExpired(this.store.view(key), this.#nowMs);
+  readonly #view: FindView = (key) => viewIn(this.store, key, this.#nowMs);
 
   #apply(...commands: readonly Command[]): Reply {
     return this.#applyAt(Math.floor(this.nowMs()), commands);

@@ -152,7 +152,7 @@ export class HttpGetFastPath {
       this.#count(false, startMs, key);
       return noSuchKeyAnswer(this.#options.ending);
     }
-    if (hasTypePrefix(found.flags) || found.length > joinedBytes) return undefined;
+    if (found === 'ask' || hasTypePrefix(found.flags) || found.length > joinedBytes) return undefined;
     const { expiresAtMs } = found;
     const now = expiresAtMs === 0 ? 0 : nowMs();
     // Only the log may expire an entry, and the reader may have to wait for that.

@@ -1,0 +1,22 @@
+import type { RespReply } from '@dcache/protocol/commands';
+import { endWith, readAlone } from './reads.js';
+import type { Step } from './step.js';
+import { waitFor } from './waits.js';
+import { writeAlone } from './write-run.js';
+
+/** Runs a step that shares nothing with its neighbours. Returns a promise if it has to wait. */
+export function runAlone(step: Step): Promise<void> | undefined {
+  const { command, args, members } = step;
+  try {
+    const plan = step.run || !('toPlan' in command) ? undefined : command.toPlan?.(args);
+    let reply: RespReply | Promise<RespReply>;
+    if (step.run) reply = step.run();
+    else if (plan) reply = waitFor(step, plan);
+    else reply = command.kind === 'write' && !members ? writeAlone(step) : readAlone(step);
+    if (reply instanceof Promise) return endWith(step, reply);
+    step.end(reply);
+  } catch (error) {
+    step.fail(error);
+  }
+  return undefined;
+}

@@ -1,0 +1,29 @@
+import type { RespReply } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { classify, Moment, Step, type StepOwner } from './step.js';
+import { StepQueue } from './step-queue.js';
+
+/** Runs a step outside of the queue of a connection. `make` returns it, or a reply. Rejects with a `RespError` or a `DcacheError`. */
+export function runStep(
+  client: RespClient,
+  make: (owner: StepOwner) => Step | RespReply | Promise<RespReply>,
+): Promise<RespReply> {
+  return new Promise((resolve, reject) => {
+    const ended = ({ reply, error }: Step): void => (error === undefined ? resolve(reply) : reject(error));
+    const step = make({ client, openRoom: client.openRoom, moment: () => new Moment(client.server), ended });
+    if (!(step instanceof Step)) return resolve(step);
+    if (step.isDone) return;
+    const queue: StepQueue = new StepQueue({ onPartEnd: () => queue.next && queue.runPart(), onUnavailable: () => {} });
+    queue.add(step);
+    queue.runPart();
+  });
+}
+
+/** The same for a command. `args` have the keys as the store keeps them. */
+export function runCommand(command: RespCommand, args: Arguments, client: RespClient): Promise<RespReply> {
+  return runStep(client, (owner) =>
+    command.kind === 'session'
+      ? command.run(args, client)
+      : classify(new Step(owner, command, args, client.database, client.server.tracking.reader(client))),
+  );
+}

@@ -1,0 +1,33 @@
+/** What happens to a pipeline when the cluster is not available for one of its commands. */
+import { DcacheError } from '@dcache/protocol/commands';
+import type { RespServer } from '../command/command.js';
+import { isUnavailable } from '../syntax/errors.js';
+import type { Step } from './step.js';
+
+/** The error of a command behind one that has failed. A write would overtake it, and a read would wait for a leader again. */
+export const overtaking = (): DcacheError =>
+  new DcacheError(
+    'no-leader',
+    'the cluster was not available for an earlier command of this pipeline, so this one was not run; send both again',
+  );
+
+/** Whether a step can change entries. */
+export function mayWrite({ command, members }: Step): boolean {
+  return members?.some(mayWrite) ?? (command.kind === 'write' || command.kind === 'change');
+}
+
+/** Whether a read would have to wait for a leader now. */
+export function lacksLeader(server: RespServer): boolean {
+  try {
+    return server.hasCache && server.cache.jobs?.leader === 'none' && !server.cache.findNow();
+  } catch {
+    // The read gets this error at once.
+    return false;
+  }
+}
+
+/** Whether a step has failed in such a way that the rest of its pipeline must fail, too. */
+export function failsPipeline(step: Step): boolean {
+  const { error, owner } = step;
+  return error !== undefined && isUnavailable(error) && (mayWrite(step) || lacksLeader(owner.client.server));
+}

@@ -1,0 +1,109 @@
+import type { Socket } from 'node:net';
+import type { Clock } from '@dcache/base';
+import type { RespApi, RespApiOptions } from '@dcache/redis';
+import type { NearCaches } from '../near/near-caches.js';
+import type { RequestMetrics } from '../observe/metrics-requests.js';
+import type { InputGuard } from '../security/input-guard.js';
+import { version } from '../version.js';
+import type { ApiOptions } from './api-options.js';
+import type { ClientResources } from './client-resources.js';
+import type { AdminHandler } from './grpc/admin.js';
+import type { GrpcApi } from './grpc/grpc.js';
+import type { HttpApi, HttpApiOptions } from './http/http.js';
+import type { ClientProtocols } from './port.js';
+
+/** What the protocols of a node share. */
+export interface SharedParts extends ApiOptions {
+  readonly metrics: RequestMetrics;
+  readonly resources: ClientResources;
+  readonly guard: InputGuard;
+  readonly clock: Clock;
+}
+
+type Own<Options> = Omit<Options, keyof SharedParts | 'version' | 'rest'>;
+
+/** What each protocol needs besides. A protocol without its part is not served. */
+export interface ProtocolParts {
+  /** A server for tests gives its Redis commands a clock of their own. */
+  readonly resp?: (Own<RespApiOptions> & { readonly clock?: Clock }) | undefined;
+  readonly http?: Own<HttpApiOptions> | undefined;
+  readonly grpc?: { readonly admin: AdminHandler; readonly near?: NearCaches | undefined } | undefined;
+}
+
+/**
+ * The protocols that a node serves to its clients. Every kind of node assembles them here, so that they answer alike. I/O threads
+ * only have fast paths in front of them. Each protocol is loaded when it is needed, because loading takes much of the time of a start.
+ */
+export class ClientApis {
+  readonly resources: ClientResources;
+  readonly resp: RespApi | undefined;
+  readonly http: HttpApi | undefined;
+  readonly grpc: GrpcApi | undefined;
+  readonly #shared: SharedParts;
+
+  private constructor(shared: SharedParts, resp?: RespApi, http?: HttpApi, grpc?: GrpcApi) {
+    this.#shared = shared;
+    this.resources = shared.resources;
+    this.resp = resp;
+    this.http = http;
+    this.grpc = grpc;
+  }
+
+  static async open(shared: SharedParts, parts: ProtocolParts): Promise<ClientApis> {
+    const resp = parts.resp && (await openResp(shared, parts.resp));
+    const http = parts.http && (await openHttp(shared, parts.http, resp));
+    const grpc = parts.grpc && new (await import('./grpc/grpc.js')).GrpcApi({ ...shared, ...parts.grpc });
+    return new ClientApis(shared, resp, http, grpc);
+  }
+
+  /** The functions that accept connections, for a port. */
+  get protocols(): ClientProtocols {
+    const { resp, http, grpc } = this;
+    return {
+      grpc: grpc?.accept.bind(grpc),
+      http: http?.accept.bind(http),
+      resp: resp && ((socket) => resp.accept(socket)),
+      longTarget: http?.refuseLongTarget.bind(http),
+    };
+  }
+
+  get connections(): number {
+    return (this.resp?.connections ?? 0) + (this.http?.connections ?? 0) + (this.grpc?.connections ?? 0);
+  }
+
+  /** Asks clients to reconnect elsewhere: gRPC clients by GOAWAY, HTTP clients by `Connection: close` in the next response. */
+  leave(): void {
+    this.#shared.watches.leave();
+    this.http?.leave();
+    this.grpc?.leave();
+    this.resp?.close();
+  }
+
+  closeIdle(): void {
+    this.http?.closeIdle();
+    this.grpc?.closeIdle();
+  }
+
+  /** Ends the requests that are still open. */
+  close(): void {
+    this.#shared.watches.leave();
+    this.grpc?.close(0);
+    this.http?.close();
+    this.resp?.close();
+  }
+}
+
+export async function openResp(shared: SharedParts, own: NonNullable<ProtocolParts['resp']>): Promise<RespApi> {
+  const { RespApi, definitions } = await import('@dcache/redis');
+  const { authorize, hold, ...rest } = shared;
+  shared.metrics.addRedisCommands(definitions);
+  return new RespApi({ ...rest, ...(authorize && { authorize }), ...(hold && { hold }), version, ...own });
+}
+
+/** With `resp`, HTTP also takes Redis commands. */
+async function openHttp(shared: SharedParts, own: Own<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
+  const { HttpApi } = await import('./http/http.js');
+  const accept = (socket: Socket): void => resp?.accept(shared.guard.socket(socket), 'mixed');
+  const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...shared, accept });
+  return new HttpApi({ ...shared, ...own, rest });
+}
