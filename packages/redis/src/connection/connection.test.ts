@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { DcacheError } from '@dcache/protocol/commands';
+import { turn } from '@dcache/testing';
+import { HandNode } from '#test/hand-node.js';
+
+test('a session command waits for the steps before it, and the replies keep their order', async () => {
+  const node = new HandNode();
+  const { send, replies } = node.connect();
+  await send('SET a 1', 'SELECT 1', 'GET a', 'SELECT 0', 'GET a');
+  assert.equal(replies(), '');
+  await node.commit();
+  assert.equal(replies(), '+OK +OK $-1 +OK 1');
+});
+
+test('an error of admission waits for the reply before it', async () => {
+  const node = new HandNode();
+  const { send, replies } = node.connect();
+  await send('INCR a', 'NOSUCH', 'INCR a');
+  assert.equal(replies(), '');
+  await node.commit();
+  assert.equal(replies(), ':1 -ERR :2');
+});
+
+test('a client that has ended its side gets all replies, and then the end', async () => {
+  const node = new HandNode();
+  const { socket, send, replies } = node.connect();
+  await send('INCR a', 'PING', 'INCR a');
+  socket.push(null);
+  await node.commit();
+  assert.equal(socket.writableEnded, false);
+  await node.commit();
+  assert.deepEqual([replies(), socket.writableEnded], [':1 +PONG :2', true]);
+});
+
+test('after QUIT, no command is admitted', async () => {
+  const node = new HandNode();
+  const { socket, send, replies } = node.connect();
+  await send('QUIT', 'INCR a');
+  assert.deepEqual([replies(), node.entries, socket.writableEnded], ['+OK', 0, true]);
+});
+
+test('the writes of a client that is gone are applied, but no item is taken for it', async () => {
+  const node = new HandNode();
+  const { socket, send } = node.connect();
+  await send('RPUSH q a', 'PING', 'RPUSH q b', 'BLPOP q 0', 'RPUSH q c');
+  socket.destroy();
+  await turn();
+  await node.commitAll();
+  assert.equal(node.find(utf8('q'))!.collection!.size, 2);
+});
+
+test('the writes that a client has sent before it could know of a failure are refused', async () => {
+  const node = new HandNode();
+  const { send, replies } = node.connect();
+  await send('INCR a', 'PING');
+  await send('INCR b', 'GET b');
+  await node.fail(new DcacheError('unknown-outcome', 'lost'));
+  await turn(5);
+  assert.equal(replies(), '-UNKNOWN +PONG -CLUSTERDOWN $-1');
+  await send('INCR b');
+  await node.commit();
+  assert.match(replies(), /:1$/);
+});

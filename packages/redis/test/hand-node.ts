@@ -1,0 +1,211 @@
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { SharedBudget, silentLogger, utf8 } from '@dcache/base';
+import {
+  type Command,
+  defaultLimits,
+  encodeLogEntry,
+  encodeRespReply,
+  type RelayMessage,
+  RelayTopic,
+  type Reply,
+  type RespReply,
+  RespReplyWriter,
+  type WriteReceiver,
+} from '@dcache/protocol/commands';
+import { CacheStateMachine, type ChangeListener, type Find } from '@dcache/state';
+import type { StoreOptions } from '@dcache/store';
+import { HandClock, turn } from '@dcache/testing';
+import { RespClient, type RespServer } from '#src/command/command.js';
+import { type Job, JobStop } from '#src/command/job.js';
+import { RespConnection } from '#src/connection/connection.js';
+import { type RespApiOptions, respServerOf } from '#src/connection/resp-api.js';
+import { commands } from '#src/connection/table.js';
+import { classify, Moment, Step } from '#src/execution/step.js';
+import type { RespCache, Transact } from '#src/node/cache.js';
+import type { ReplyRoom, Resources } from '#src/node/resources.js';
+
+const ignore = (): void => {};
+const endless: ReplyRoom = {
+  fits: () => true,
+  hold: ignore,
+  read: (read) => read(ignore),
+  begin: ignore,
+  nextTurn: () => turn(),
+  release: ignore,
+  moved: ignore,
+};
+
+/** The arguments of a command, separated by spaces. A tab stands for a space inside of one. */
+const argsOf = (line: string): Uint8Array[] => line.split(' ').map((word) => utf8(word.replaceAll('\t', ' ')));
+
+/** A reply in one line. Of an error, it has only the code. */
+export function shown(reply: RespReply | Error): string {
+  if (reply instanceof Error) return `-${'code' in reply ? reply.code : reply.message.split(' ')[0]}`;
+  return lineOf(Buffer.from(encodeRespReply(reply, 2)).toString());
+}
+
+function lineOf(replies: string): string {
+  return replies
+    .replace(/^(-\S+).*$/gm, '$1')
+    .replace(/\$\d+\r\n/g, '')
+    .replaceAll('\r\n', ' ')
+    .trim();
+}
+
+/** An entry that is in the log and not applied. */
+interface Pending {
+  readonly command: Command;
+  readonly receiver: WriteReceiver;
+}
+
+/** The Redis commands of a leader on a real state machine. The test commits the entries of its log, or lets them fail. */
+export class HandNode {
+  readonly clock: HandClock = new HandClock();
+  readonly machine: CacheStateMachine;
+  readonly server: RespServer;
+  readonly pending: Pending[] = [];
+  /** The number of entries that were appended. */
+  entries = 0;
+  /** The published messages that were sent to other nodes. */
+  readonly relayed: string[] = [];
+  readonly #listeners = new Set<ChangeListener>();
+  readonly #computed: (() => void)[] = [];
+
+  constructor(options: StoreOptions = {}) {
+    const { clock } = this;
+    this.machine = new CacheStateMachine(options);
+    this.machine.onChange = (change) => {
+      for (const listener of this.#listeners) listener(change);
+    };
+    const budget = new SharedBudget({ maxBytes: 2 ** 30, clock });
+    const resources: Resources = {
+      requests: budget,
+      answers: budget,
+      slices: { hasTime: true, next: () => turn() },
+      answersOf: () => budget.open(ignore),
+      roomIn: () => endless,
+    };
+    const metrics = {
+      frequencies: { isOn: false },
+      ...{ of: ignore, nextId: ignore, done: ignore, failed: ignore, noteError: ignore, observeRead: ignore },
+    };
+    const parts: Partial<Record<keyof RespApiOptions, unknown>> = {
+      ...{ clock, resources, metrics, limits: defaultLimits, logger: silentLogger, notifyKeyspaceEvents: '' },
+      data: this.#cache(),
+      guard: { run: (_: string, run: () => void) => run() },
+      relay: {
+        send: ({ topic, parts }: RelayMessage) =>
+          topic === RelayTopic.publish && this.relayed.push(Buffer.from(parts[1]!).toString()),
+      },
+      status: () => ({ isReady: true }),
+    };
+    this.server = respServerOf(parts as RespApiOptions, new Map());
+  }
+
+  readonly find: Find = (key) => this.machine.read(key);
+
+  /** Applies the oldest entry. Resolves when its results have reached their clients. */
+  async commit(): Promise<void> {
+    await turn();
+    const { command, receiver } = this.pending.shift()!;
+    this.machine.observerOf = () => receiver.observe;
+    receiver.resolve(this.apply(command));
+    await this.#moved();
+  }
+
+  async commitAll(): Promise<void> {
+    await turn(2);
+    while (this.pending.length > 0) await this.commit();
+  }
+
+  /** Ends the oldest entry with an error, without applying it. */
+  async fail(error: Error): Promise<void> {
+    await turn();
+    this.pending.shift()!.receiver.reject(error);
+    await this.#moved();
+  }
+
+  apply(command: Command): Reply {
+    return this.machine.apply({ data: encodeLogEntry({ stampMs: 1, commands: [command] }) })[0]!;
+  }
+
+  /** The steps of these commands, for one client. */
+  steps(...lines: readonly string[]): Step[] {
+    const { server } = this;
+    const parts = { id: 1, address: '', server, writer: new RespReplyWriter(), sinceMs: 0, end: ignore };
+    const client = new RespClient({ ...parts, access: 'write', push: () => true });
+    const owner = { client, openRoom: () => endless, moment: () => new Moment(server), ended: ignore };
+    return lines.map(argsOf).map((args) => classify(new Step(owner, commands.named(args[0]!)!, args, 0)));
+  }
+
+  /** A job with one step for each command. One with BLPOP waits. */
+  job(...lines: readonly string[]): Job {
+    const isWait = lines[0]!.startsWith('BLPOP');
+    return {
+      steps: lines.map((line) => ({
+        kind: isWait ? 'wait' : 'single',
+        commands: [{ args: argsOf(line), database: 0 }],
+        watched: [],
+      })),
+      ...{ version: 2, maxBytes: 2 ** 20, isAlone: false, hasTexts: false, fits: () => true },
+      stop: isWait ? new JobStop() : undefined,
+    };
+  }
+
+  /** Connects a client. `replies` returns what it has received, in one line. */
+  connect(): { readonly socket: Duplex; send(...lines: readonly string[]): Promise<void>; replies(): string } {
+    let received = '';
+    const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+      received += chunk.toString();
+      done();
+    };
+    const socket = new Duplex({ read: ignore, write });
+    Object.assign(socket, { setTimeout: ignore, destroySoon: () => socket.destroy() });
+    new RespConnection(socket as Socket, 1, this.server);
+    const send = (...lines: readonly string[]): Promise<void> => {
+      socket.push(`${lines.join('\r\n')}\r\n`);
+      return turn(5);
+    };
+    return { socket, send, replies: () => lineOf(received) };
+  }
+
+  #append(command: Command, receiver: WriteReceiver): void {
+    const sequence = ++this.entries;
+    if (receiver.order) receiver.order.stamp = { session: 1, sequence, lowestUnanswered: 1 };
+    this.pending.push({ command, receiver });
+  }
+
+  /** As the log does, it computes a write only when all entries are applied. */
+  async #moved(): Promise<void> {
+    await turn();
+    if (this.pending.length === 0) this.#computed.shift()?.();
+    await turn(5);
+  }
+
+  #cache(): RespCache {
+    const { machine, find } = this;
+    const write = (command: Command): Promise<Reply> =>
+      new Promise((resolve, reject) => this.#append(command, { resolve, reject }));
+    const transact = async (compute: Transact): Promise<Reply | undefined> => {
+      await turn();
+      if (this.pending.length > 0) await new Promise<void>((resolve) => this.#computed.push(resolve));
+      const command = compute(find, 1);
+      return typeof command === 'string' ? undefined : write(command);
+    };
+    return {
+      ...{ write, transact, store: machine.store, usage: machine.store, eviction: machine.eviction },
+      revision: Number.MAX_SAFE_INTEGER,
+      nowMs: () => 1,
+      look: async (_, look) => look(find),
+      findNow: () => undefined,
+      views: () => undefined,
+      withDefaults: (command) => command,
+      submit: (command, receiver) => this.#append(command, receiver),
+      listen: (listener) => {
+        this.#listeners.add(listener);
+        return () => void this.#listeners.delete(listener);
+      },
+    };
+  }
+}
