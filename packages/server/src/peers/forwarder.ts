@@ -32,8 +32,8 @@ export const ForwardFrame = {
   /** A piece of large results of jobs: see `JobLink`. */
   jobPiece: 79,
   /** A follower asks for the log time of the leader: see `TimeProbe`. */
-  timeRequest: 90,
-  timeResponse: 91,
+  timeRequest: 80,
+  timeResponse: 81,
 } as const;
 
 /** The methods of the peer connections that the forwarder needs. */

@@ -4,7 +4,6 @@ import {
   CommandType,
   checkCommand,
   encodeLogEntry,
-  type Found,
   maxLimits,
   type ReadOptions,
   type Reply,
@@ -142,13 +141,9 @@ export class SoloCache implements RespCache, RequestTarget {
     return this.#view;
   }
 
-  read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
-    return this.#values.read(key, options);
-  }
+  readonly read: ValueReader['read'] = (key, options) => this.#values.read(key, options);
 
-  readMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly (Found | undefined)[]> {
-    return this.#values.readMany(keys, options);
-  }
+  readonly readMany: ValueReader['readMany'] = (keys, options) => this.#values.readMany(keys, options);
 
   readonly #nowMs = (): number => this.nowMs();
 
