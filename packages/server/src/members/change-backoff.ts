@@ -25,6 +25,11 @@ export class ChangeBackoff {
     this.#place = { term, appliedIndex };
   }
 
+  /** Whether the log has not changed for more than a second, in which changes have failed. */
+  get isLong(): boolean {
+    return this.#length * intervalMs > 1_000;
+  }
+
   /** Call it once for each interval. */
   tick(): void {
     if (this.#left > 0) this.#left--;

@@ -317,6 +317,18 @@ test('while the log does not change, a change that it refuses is repeated after 
   }
 });
 
+test('a change that a new leader cannot make yet is a warning only if that lasts', async () => {
+  const warnings: string[] = [];
+  const made = make([member('n1', 1), member('n2', 2)], {
+    ...silentLogger,
+    warn: (_, text) => void warnings.push(text),
+  });
+  await failing(made, 'busy', 800);
+  assert.deepEqual(warnings, []);
+  await failing(made, 'busy', 2_000);
+  assert.deepEqual(warnings, ['a membership change failed']);
+});
+
 test('a change that fails for any other reason is repeated at each interval', async () => {
   const made = make([member('n1', 1), member('n2', 2)]);
   const tried = (): number => made.log.changes.length;

@@ -186,8 +186,11 @@ export class Membership {
         // The next comparison follows at the next interval or after the pause, on this node or the next leader.
         this.#isChanging = false;
         if (change.type === 'remove') this.#leaveRequests.failed(change.id, error);
-        if (error instanceof DcacheError && stuck.has(error.code)) this.#pause.begin(log.status());
-        logger.warn({ err: error, change: change.type, id: change.id }, 'a membership change failed');
+        const code = error instanceof DcacheError ? error.code : undefined;
+        if (code && stuck.has(code)) this.#pause.begin(log.status());
+        // A new leader refuses changes until it has applied its log.
+        const level = code === 'busy' && !this.#pause.isLong ? 'debug' : 'warn';
+        logger[level]({ err: error, change: change.type, id: change.id }, 'a membership change failed');
       },
     );
   }
