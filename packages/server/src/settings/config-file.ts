@@ -12,6 +12,9 @@ import type { Written } from './values.js';
 /** Maximum size of a configuration file, in bytes. All settings together need less. */
 const maxFileBytes = 1_048_576;
 
+/** The marks of `numbersAsTyped` begin here, far from the usual values of settings. */
+const firstMark = 7_000_000_000_000;
+
 type Parser = (text: string, path: string) => unknown | Promise<unknown>;
 
 /**
@@ -114,10 +117,9 @@ export async function readConfigFile(path: string): Promise<FileValues> {
       : [`--conf ${path} has no setting of dcache; check the names, and begin them with DCACHE_`];
     return { ...file, values, warnings: [...warnings, ...hints] };
   }
-  // HCL has a list of blocks, and YAML has null for an empty section.
-  const sections = Object.hasOwn(parsed, 'dcache') ? [parsed['dcache'] ?? {}].flat() : [];
-  const section = sections.length === 1 && isSection(sections[0]) ? sections[0] : undefined;
-  const ownText = section ? text.slice(Math.max(0, text.search(/^[ \t[]{0,9}"?dcache\b/m))) : text;
+  const section = sectionOf(parsed);
+  const hasNumbers = Object.values(section ?? parsed).some(isNumber);
+  const typed = hasNumbers ? await numbersAsTyped(text, format, path) : undefined;
   const values = new Map<string, Written>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
     const { name, kind } = settingOf(key) ?? refuse(key, path);
@@ -125,9 +127,20 @@ export async function readConfigFile(path: string): Promise<FileValues> {
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
     values.set(name, written(value, key, path));
-    checkAsTyped(ownText, key, value, path);
+    if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
   }
   return { ...file, values, warnings: section ? unused('move it into the section dcache') : [] };
+}
+
+/** The section `dcache`, if the file has one. */
+function sectionOf(parsed: Record<string, unknown>): Record<string, unknown> | undefined {
+  // HCL has a list of blocks, and YAML has null for an empty section.
+  const sections = Object.hasOwn(parsed, 'dcache') ? [parsed['dcache'] ?? {}].flat() : [];
+  return sections.length === 1 && isSection(sections[0]) ? sections[0] : undefined;
+}
+
+function isNumber(value: unknown): value is number | bigint {
+  return typeof value === 'number' || typeof value === 'bigint';
 }
 
 function isSection(value: unknown): value is Record<string, unknown> {
@@ -184,11 +197,26 @@ function written(value: unknown, key: string, path: string): Written {
   );
 }
 
-/** Refuses numbers in TOML and HCL whose text differs from their value, because the value may be a name. */
-function checkAsTyped(text: string, key: string, value: unknown, path: string): void {
-  if (typeof value !== 'number' && typeof value !== 'bigint') return;
-  const line = text.split(/\r?\n/).find((one) => one.replace(/^\s*"?/, '').startsWith(key));
-  const typed = /=\s*([^\s,;#]+)/.exec(line ?? '')?.[1];
+/**
+ * The text of each setting that is a number. The parsers report no positions. So this replaces each number in the file by a mark,
+ * which is a number too, and parses the file again. Marks in comments, in texts and in other sections have no effect.
+ */
+async function numbersAsTyped(text: string, format: string, path: string): Promise<Map<string, string | undefined>> {
+  const texts = new Map<unknown, string>();
+  const number = /([=:])([ \t]*'?)([-+]?(?:\d[\w.+-]*|inf|nan))(?='?[ \t]*(?:$|[,;}#/]))/gm;
+  const marked = text.replace(number, (all, sign: string, space: string, typed: string) => {
+    // Only HCL assigns with a colon. In TOML, it is part of a time.
+    if (sign === ':' && format !== '.hcl') return all;
+    const mark = firstMark + texts.size;
+    texts.set(mark, typed);
+    return `${sign}${space}${mark}`;
+  });
+  const parsed = (await parsers[format]!(marked, path)) as Record<string, unknown>;
+  return new Map(Object.entries(sectionOf(parsed) ?? parsed).map(([key, mark]) => [key, texts.get(mark)]));
+}
+
+/** Refuses a number whose text differs from its value, because the value may be a name. */
+function checkAsTyped(typed: string | undefined, key: string, value: number | bigint, path: string): void {
   if (typed === undefined || typed === String(value)) return;
   const what = settingOf(key)?.isSecret ? 'as a number' : `= ${typed}, which is read as ${value}`;
   throw new TypeError(`--conf ${path} has ${key} ${what}; put it in quotes`);

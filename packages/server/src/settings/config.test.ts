@@ -237,6 +237,25 @@ test('a value is read as it was written, in all formats, or refused', async () =
     }
 });
 
+test('a number is compared with its own text, not with that of another setting, section, comment or string', async () => {
+  for (const [name, text] of [
+    ['prefix.toml', 'resp = true\nio-threads-mode = "always"\nio-threads = 0\nid = ID'],
+    ['prefix.hcl', 'resp = true\nio-threads-mode = "always"\nio-threads = 0\nid = ID'],
+    ['similar.toml', '[dcache-ui]\nid = 3\nat = 1979-05-27 07:32:00\n[dcache]\r\nid = ID # id = 4\r\n'],
+    ['string.toml', "[app]\ntext = '''\n[dcache]\nid = 3\n'''\n[dcache]\n'id' = ID"],
+    ['dotted.toml', 'dcache.id = ID\n[app]\nid = 3'],
+    ['inline.toml', 'dcache = { rpc-port = 9300, id = ID }\n[app]\nid = 3'],
+    ['comment.hcl', '/*\nid = 3\n*/\nid = ID // five'],
+    ['line.hcl', 'dcache { id = ID }\napp {\n  id = 3\n}'],
+    ['colon.hcl', 'dcache = { id: ID }'],
+    ['quoted.ini', "id = 'ID'"],
+  ] as const) {
+    assert.equal((await options(['--conf', await file(name, text.replace('ID', '7'))])).id, '7', name);
+    const changed = options(['--conf', await file(name, text.replace('ID', '1.10'))]);
+    await assert.rejects(changed, /has id = 1\.10, which is read as 1\.1;/, name);
+  }
+});
+
 test('an integer may have a decimal point and zeros', async () => {
   for (const [name, text] of [
     ['point.json', '{"rpc-port": 9300.0}'],
