@@ -2,7 +2,6 @@
 // WebAssembly file, so the module contains all that the thread needs.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from 'esbuild';
 
 const codeFile = 'embedded-thread.cjs';
 
@@ -28,8 +27,8 @@ const unused = {
   },
 };
 
-/** Writes the code of the thread to lib/. `common` are the options of all bundles, and `built` finds a built file. */
-export async function bundleThread(common, built) {
+/** Writes the code of the thread to lib/. `build` makes a bundle, `common` are the options of all bundles, and `built` finds a built file. */
+export async function bundleThread(build, common, built) {
   const textOf = async (file, options) => {
     const small = { write: false, minifyWhitespace: true };
     return (await build({ ...common, entryPoints: [built(file)], ...small, ...options })).outputFiles[0].text;

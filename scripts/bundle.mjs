@@ -5,8 +5,9 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statS
 import { isBuiltin } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+import { build as esbuild } from 'esbuild';
 import { bundleThread, threadFromText } from './bundle-embedded.mjs';
+import { licensesOf } from './bundle-licenses.mjs';
 import { bundleTypes } from './bundle-types.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -122,18 +123,26 @@ const common = {
   outdir: lib,
 };
 
+/** The source files of all bundles. */
+const bundled = new Set();
+
+async function build(options) {
+  const result = await esbuild({ ...options, metafile: true });
+  for (const file of Object.keys(result.metafile.inputs)) bundled.add(file);
+  return result;
+}
+
 rmSync(lib, { recursive: true, force: true });
 mkdirSync(lib);
 
 const { server: serverFile, testing: testingFile, ...parts } = libraries;
 
 /** The modules that run inside an application, and can be bundled with it. */
-const modules = await build({
+await build({
   ...common,
   entryPoints: parts,
   format: 'esm',
   splitting: true,
-  metafile: true,
   chunkNames: 'parts/[name]-[hash]',
   plugins: [moved, versions, builtins, threadFromText, { name: 'the server on demand', setup: serverOnDemand }],
 });
@@ -142,7 +151,6 @@ const serverAsModule = {
   ...common,
   format: 'esm',
   splitting: true,
-  metafile: true,
   banner: {
     js: [
       "import{createRequire as __createRequire}from'node:module';import{dirname as __folderOf}from'node:path';",
@@ -151,13 +159,13 @@ const serverAsModule = {
     ].join(''),
   },
 };
-const server = await build({ ...serverAsModule, entryPoints: { server: serverFile, ...programs } });
+await build({ ...serverAsModule, entryPoints: { server: serverFile, ...programs } });
 
 /** The server for tests has its own copy of the code, which uses no timers that a test can replace. */
 const testing = { entryPoints: { testing: testingFile }, inject: [join(root, 'scripts/real-time.js')] };
 await build({ ...serverAsModule, ...testing, chunkNames: 'testing-[name]-[hash]' });
 
-await bundleThread(common, built);
+await bundleThread(build, common, built);
 
 // The worker thread of the log gets a bundle of its own, without the rest of the server.
 await build({ ...common, entryPoints: { 'write-worker': built('raft/dist/disk/write-worker.js') }, format: 'esm' });
@@ -232,26 +240,7 @@ const { outside } = bundleTypes({
 for (const name of outside)
   if (!external.includes(name)) throw new Error(`the types import ${name}, which is not a dependency of the package`);
 
-writeFileSync(last, licenses({ inputs: { ...modules.metafile.inputs, ...server.metafile.inputs } }));
-
-/** The licence texts of all third-party packages in the bundle. */
-function licenses({ inputs }) {
-  const folders = new Set(
-    Object.keys(inputs)
-      .map((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0])
-      .filter((path) => path !== undefined),
-  );
-  return [...folders]
-    .map((folder) => {
-      const path = join(root, folder);
-      const { name, version, license } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'));
-      const file = readdirSync(path).find((one) => /^(licen[cs]e|copying)/i.test(one));
-      const text = file === undefined ? '' : readFileSync(join(path, file), 'utf8').trim();
-      return `${name} ${version} (${license})\n\n${text}\n`;
-    })
-    .concat(readFileSync(built('lua/dist/lua-licenses.txt'), 'utf8'))
-    .sort()
-    .join(`\n${'-'.repeat(80)}\n\n`);
-}
+const licenses = [...licensesOf(bundled), readFileSync(built('lua/dist/lua-licenses.txt'), 'utf8')];
+writeFileSync(last, licenses.sort().join(`\n${'-'.repeat(80)}\n\n`));
 
 console.log(`made ${basename(lib)}/`);
