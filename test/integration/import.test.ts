@@ -345,8 +345,14 @@ describe('an import', { skip: noRedis }, () => {
     await to.call('CLUSTER', 'MEET', '127.0.0.1', engine.nodes[0]!.port, fromFlags[3]!);
     const [fromId, toId] = [await from.cluster('MYID'), await to.cluster('MYID')];
     await eventually('the cluster works', () => from.mset('{b}1', '1', '{b}2', '2'));
-    await eventually('they know each other', () => to.call('CLUSTER', 'SETSLOT', 3_300, 'IMPORTING', fromId));
-    await eventually('it has moved', () => from.call('MIGRATE', '127.0.0.1', other.nodes[0]!.port, '{b}1', 0, 60_000));
+    await eventually(
+      'they know each other',
+      async () => (await to.call('CLUSTER', 'SETSLOT', 3_300, 'IMPORTING', fromId)) ?? undefined,
+    );
+    await eventually(
+      'it has moved',
+      async () => (await from.call('MIGRATE', '127.0.0.1', other.nodes[0]!.port, '{b}1', 0, 60_000)) ?? undefined,
+    );
     await eventually('the owner knows the node', async () => String(await from.cluster('NODES')).includes(toId));
     assert.match(await ends(start(t, engine.url), 0), /compared 2 keys/);
     await from.call('CLUSTER', 'SETSLOT', 3_300, 'MIGRATING', toId);

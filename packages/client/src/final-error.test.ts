@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
-import { freePort, until } from '@dcache/testing';
+import { freePort, HandClock, until } from '@dcache/testing';
 import { type Behaviour, FakeServer } from '#test/fake-server.js';
 import type { CallOptions } from './caller.js';
 import { Client } from './client.js';
@@ -67,30 +67,32 @@ const table: readonly (readonly [Behaviour, Readonly<Record<Call, string>>])[] =
   ['method-not-allowed', row('unsupported')],
 ];
 
-const isAskedAgain: ReadonlySet<Behaviour> = new Set(['no-leader', 'not-ready', 'stopping', 'not-leader'] as const);
-
 function row(read: string, first = read, change = first): Readonly<Record<Call, string>> {
   return { read, 'first write': first, write: change, transfer: change, leave: change };
 }
 
 for (const [behaviour, expected] of table)
-  test(`if a server always does "${behaviour}", every call ends with a correct error code`, async () => {
-    await Promise.all(
-      names.map(async (call) => {
-        const { server, client } = await prepare(call);
-        const { queue, run } = calls[call];
-        server[queue].push(...new Array<Behaviour>(500).fill(behaviour));
-        const { code, reason, message } = await failureOf(run(client, { timeoutMs: 700 }));
-        // If the call is repeated, its last attempt may be in progress at the timeout.
-        const isAgain = isAskedAgain.has(behaviour) || (behaviour === 'break' && expected[call] === 'unavailable');
-        const isCut = isAgain && /(answer|response) in time/.test(message);
-        if (!isCut) assert.equal([code, reason].filter(Boolean).join('/'), expected[call], `${call}: ${message}`);
-        if (call === 'first write') assert.equal(server.sets.length, 0);
-        const saysDoubt = /may or may not/.test(message);
-        assert.equal(saysDoubt, code === 'unknown-outcome', `${call}: ${message}`);
-        if (call === 'transfer' || call === 'leave') assert.doesNotMatch(message, /write/, call);
-      }),
-    );
+  test(`if a server always does "${behaviour}", every call ends with a correct error code`, async (t) => {
+    // Only a timer ends a silent call. For the others, time stands still, and the timeout passes while the server has the third attempt.
+    const clock = new HandClock();
+    if (behaviour !== 'silence') t.mock.method(performance, 'now', () => clock.monotonicMs());
+    const timeoutMs = behaviour === 'silence' ? 700 : 60_000;
+    for (const call of names) {
+      const { server, client } = await prepare(call);
+      const { queue, run } = calls[call];
+      let attempts = 0;
+      server[queue].shift = () => {
+        if (++attempts === 3) clock.pass(timeoutMs);
+        return behaviour;
+      };
+      const { code, reason, message } = await failureOf(run(client, { timeoutMs }));
+      assert.equal([code, reason].filter(Boolean).join('/'), expected[call], `${call}: ${message}`);
+      if (call === 'first write') assert.equal(server.sets.length, 0);
+      const saysDoubt = /may or may not/.test(message);
+      assert.equal(saysDoubt, code === 'unknown-outcome', `${call}: ${message}`);
+      if (call === 'transfer' || call === 'leave') assert.doesNotMatch(message, /write/, call);
+      await client.close();
+    }
   });
 
 test('after an abort or close, a call has an unknown outcome only if it was sent', async () => {

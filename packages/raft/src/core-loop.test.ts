@@ -43,20 +43,25 @@ test('all proposals of one turn reach a follower in one message, and are acknowl
 });
 
 test('consecutive writes need one message and one response each; the commit index is sent with the next write', async () => {
-  await using cluster = new TestCluster(still);
-  const leader = await cluster.found(3);
+  const clock = new HandClock();
+  await using cluster = new TestCluster({ ...still, clock });
+  const passing = setInterval(() => clock.pass(1), 1);
+  const leader = await cluster.found(3).finally(() => clearInterval(passing));
   const messages = listen(cluster);
   const { lastIndex } = leader.status();
+  // Time stands still, so no commit index waits long enough for a message of its own.
   for (let i = 0; i < 20; i++) await leader.propose(utf8(`key${i}=${i}`));
-  await until('both followers have all twenty', () => [2, 3].every((id) => cluster.map(id).values.size === 20));
+  await until('both followers have all twenty', () => {
+    clock.pass(1);
+    return [2, 3].every((id) => cluster.map(id).values.size === 20);
+  });
   for (const id of [2, 3]) {
     // Without the messages about earlier entries, which may only arrive now.
     const own = messages.filter(({ index, entries }) => index + entries.length > lastIndex);
     const appends = own.filter(({ type, to }) => type === MessageType.append && to === id).length;
     const answers = own.filter(({ type, from }) => type === MessageType.appendResponse && from === id).length;
-    // The last commit index is sent without entries. A slow follower may also cause a separate message for an earlier
-    // one.
-    assert.ok(appends <= 22, `${appends} appends for 20 writes`);
+    // The last commit index is sent without entries.
+    assert.equal(appends, 21);
     assert.ok(answers <= 21, `${answers} answers to 20 writes`);
   }
 });

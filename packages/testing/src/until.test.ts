@@ -45,3 +45,10 @@ test('until also works if a test has replaced the global timers', async (context
   let looks = 0;
   await until('three looks', () => ++looks === 3);
 });
+
+test('a check that can return null does not compile, because null would end the wait', async () => {
+  // @ts-expect-error
+  assert.equal(await until('it matches', () => /a/.exec('b')), null);
+  // @ts-expect-error
+  assert.equal(await eventually('it matches', async () => /a/.exec('b')), null);
+});

@@ -9,6 +9,9 @@ const askMs = { min: 5, max: 100 };
 /** Saved before a test can replace the global timers. */
 const { setTimeout } = globalThis;
 
+/** The result of a check that holds. Not null: `RegExp.exec` and Redis clients mean "not yet" by it, but it would end the wait. */
+type Met = string | number | bigint | boolean | symbol | (object & { readonly then?: never });
+
 /** Undefined or false mean that the condition does not hold yet. */
 type Check<Result> = () => Promise<Result | undefined | false> | Result | undefined | false;
 
@@ -19,7 +22,7 @@ type Check<Result> = () => Promise<Result | undefined | false> | Result | undefi
  * Calls a synchronous check every millisecond. An asynchronous one may ask other processes, which need the processor for
  * what the test waits for. So the interval grows to a tenth of the time that has passed, and to 100 ms at most.
  */
-export async function until<Result>(
+export async function until<Result extends Met>(
   what: string,
   check: Check<Result>,
   limitMs: number = defaultLimitMs,
@@ -40,7 +43,7 @@ export async function until<Result>(
  * Like `until`, but an exception in `check` means "not yet". Use it for example for requests to a process that does not
  * listen yet. The error contains the last exception.
  */
-export async function eventually<Result>(
+export async function eventually<Result extends Met>(
   what: string,
   check: Check<Result>,
   limitMs: number = defaultLimitMs,
