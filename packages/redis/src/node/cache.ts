@@ -7,8 +7,6 @@ import type { JobLink } from './peers.js';
 export interface RespData {
   readonly usage: Pick<Store, 'stats' | 'countOf' | 'peakBytes'> & Partial<Pick<Store, 'keptBytes'>>;
   readonly eviction: EvictionPolicy;
-  /** The feature level that all members have reached. Default: the latest. */
-  readonly level?: number;
   /** Log time. */
   nowMs(): number;
   write(command: Command): Promise<Reply>;

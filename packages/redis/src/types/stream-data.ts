@@ -1,5 +1,5 @@
 import { type Collection, CollectionType, concatBytes, type Item, item, objectBytes, spend } from '@dcache/base';
-import { atomicLevel, type ItemsEvent, type ItemsOperation, type RespReply } from '@dcache/protocol/commands';
+import type { ItemsEvent, ItemsOperation, RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { changeOf, collectionOf, cut, put, remove } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
@@ -66,14 +66,11 @@ export class Stream {
   readonly #cuts: ItemsOperation[] = [];
   /** Undefined for a new stream. */
   readonly #oldAbout: About | undefined;
-  readonly #mayIndex: boolean;
   /** For each group, the id up to which the index has its pending entries after the changes. */
   #indexed: Map<number, StreamId> | undefined;
   about: About;
 
-  /** `mayIndex` says that an index of the pending entries may be begun or extended. */
-  constructor(collection: Collection | undefined, mayIndex = false) {
-    this.#mayIndex = mayIndex;
+  constructor(collection: Collection | undefined) {
     this.#collection = collection;
     const about = collection?.find(aboutKey);
     this.#oldAbout = about && readAbout(about.value);
@@ -81,10 +78,9 @@ export class Stream {
   }
 
   /** Undefined if the key is missing. Throws a `RespError` for another type. */
-  static find(entries: Pick<Entries, 'find'> & Partial<Pick<Entries, 'server'>>, key: Uint8Array): Stream | undefined {
+  static find(entries: Pick<Entries, 'find'>, key: Uint8Array): Stream | undefined {
     const collection = collectionOf(entries, key, stream);
-    // A node of version 0.2.0 would change pending entries without their index.
-    return collection && new Stream(collection, (entries.server?.data?.level ?? atomicLevel) >= atomicLevel);
+    return collection && new Stream(collection);
   }
 
   /** The number of entries, without pending changes. */
@@ -331,7 +327,8 @@ export class Stream {
     let end = this.#indexed?.get(number);
     if (end !== undefined) return end;
     end = this.#indexEnd(number);
-    if (end < lastId && this.#mayIndex) {
+    // A stream from `RESTORE` is written in one piece, and gets its index later.
+    if (end < lastId && this.#collection) {
       const some = this.pending(group, end + 1n, lastId, indexedItems);
       for (const one of some) this.#puts.push(ownedItem(number, one));
       end = some.length < indexedItems ? lastId : some.at(-1)!.id;

@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Collection, fromUtf8, SeededRandom, utf8 } from '@dcache/base';
+import { type Collection, CollectionType, fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { nullArray, RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import { Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
+import { changeOf, cut } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
 import { commands } from '../connection/table.js';
+import { Key } from './stream-items.js';
 
 /** Runs commands on entries in memory, and counts the items that they read. */
 class Bench {
-  readonly data = { level: 8 };
+  /** False leaves streams as earlier versions have stored them: without an index of their pending entries. */
+  keepsIndex = true;
   nowMs = 5_000;
   itemsRead = 0;
   readonly #overlay: Overlay;
@@ -29,14 +32,22 @@ class Bench {
       },
       apply: (change) => this.#overlay.apply(change),
       nowMs: this.nowMs,
-      server: { data: this.data },
     } as Entries;
     try {
       return plain(command.run(args, entries, 0));
     } catch (error) {
       assert.ok(error instanceof RespError, error as Error);
       return error.message;
+    } finally {
+      if (!this.keepsIndex && command.kind === 'change') this.#removeIndex();
     }
+  }
+
+  #removeIndex(): void {
+    const [min, max] = [Key.owned, Key.owned + 1].map((kind) => ({ value: Uint8Array.of(kind), isOpen: true }));
+    this.#overlay.apply(
+      changeOf(utf8('s'), CollectionType.stream, 'quiet', cut({ by: 'member', min: min!, max: max! })),
+    );
   }
 
   #counting(collection: Collection): Collection {
@@ -98,7 +109,7 @@ test('the replies are the same without an index, with one, and while it grows af
   inStore((create) => {
     const benches = [create(), create(), create()] as const;
     const [without, , upgraded] = benches;
-    without.data.level = upgraded.data.level = 7;
+    without.keepsIndex = upgraded.keepsIndex = false;
     const random = new SeededRandom(1);
     // The index has hashes of the long names, and one name begins with another one.
     const names = ['a', 'ab', 'x'.repeat(40), `${'x'.repeat(40)}y`];
@@ -121,7 +132,7 @@ test('the replies are the same without an index, with one, and while it grows af
     };
     for (const bench of benches) fill(bench, 7_000);
     for (let count = 0; count < 65; count++) same(`XREADGROUP GROUP g ${name()} COUNT 100 STREAMS s >`);
-    upgraded.data.level = 8;
+    upgraded.keepsIndex = true;
     for (let count = 0; count < 60; count++) {
       for (const bench of benches) bench.nowMs += 10;
       same(lines[random.below(lines.length)]!());

@@ -99,10 +99,6 @@ export class Requests extends RequestGate {
     return this.store;
   }
 
-  get level(): number {
-    return this.#stateMachine.level;
-  }
-
   get eviction(): EvictionPolicy {
     return this.#stateMachine.eviction;
   }
