@@ -153,7 +153,7 @@ for (const [name, allowed] of Object.entries(arrows)) {
     const path = join(source, file);
     const isForTests = file.includes('.test.') || forTests.includes(file.split(sep)[0]);
     const place = relative(root, path);
-    if (support.test(file.replaceAll(sep, '/')) && !file.includes('redis-visit'))
+    if (support.test(file.replaceAll(sep, '/')))
       faults.push(`${place} is test support: move it to packages/${name}/test, as CONTRIBUTING.md describes`);
     readFileSync(path, 'utf8')
       .split('\n')

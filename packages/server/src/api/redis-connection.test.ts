@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { DcacheError, ReplyType } from '@dcache/protocol';
 import type { FindView } from '@dcache/state';
 import { HandClock, turn, until } from '@dcache/testing';
+import { visit } from '#test/redis-visit.js';
 import { ClientResources } from './client-resources.js';
-import { visit } from './redis-visit.test.helper.js';
 
 /** The replies of Redis 7.0.15 after CLIENT REPLY. */
 for (const [commands, reply] of [

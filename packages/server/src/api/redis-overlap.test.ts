@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DcacheError, NotAppendedError, ReplyType } from '@dcache/protocol/commands';
 import { HandClock } from '@dcache/testing';
-import { visit } from './redis-visit.test.helper.js';
+import { visit } from '#test/redis-visit.js';
 
 const ok = { type: ReplyType.ok, revision: 1 };
 const notInOrder = new NotAppendedError('the write before it was not applied');

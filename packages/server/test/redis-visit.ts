@@ -7,10 +7,10 @@ import type { LookOptions, RespCache } from '@dcache/redis';
 import { RespConnection, respServerOf } from '@dcache/redis';
 import type { Find } from '@dcache/state';
 import { turn } from '@dcache/testing';
-import { RequestMetrics } from '../observe/metrics-requests.js';
-import { SlowLog } from '../observe/slow-log.js';
-import { InputGuard } from '../security/input-guard.js';
-import { ClientResources } from './client-resources.js';
+import { ClientResources } from '#src/api/client-resources.js';
+import { RequestMetrics } from '#src/observe/metrics-requests.js';
+import { SlowLog } from '#src/observe/slow-log.js';
+import { InputGuard } from '#src/security/input-guard.js';
 
 export interface Visit extends Pick<ClientResources, 'requests' | 'answers'> {
   readonly connection: RespConnection;
