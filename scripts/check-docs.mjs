@@ -72,6 +72,10 @@ for (const [file, text] of texts) {
   if (Number(title?.[1]) !== Number(number)) faults.push(`${file}: its heading must be "# ${Number(number)}. TITLE"`);
   else if (!index.includes(`| [${Number(number)}](${name}) | ${title[2]} |`))
     faults.push(`docs/adr/README.md must contain the line | [${Number(number)}](${name}) | ${title[2]} |`);
+  else if (/^Status: replaced/m.test(text) !== index.indexOf(`](${name})`) > index.indexOf('## Replaced decisions'))
+    faults.push(
+      `docs/adr/README.md must list ${name} under "Replaced decisions" if, and only if, its status is "replaced"`,
+    );
 }
 
 /** A line with only a link to a file, and the code block below it. */
