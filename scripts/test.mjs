@@ -4,8 +4,11 @@
 // - `npm test -- all`: both
 // - `npm test -- computing` and `npm test -- processes`: the two parts of the rest
 // - `npm test -- raft server/io`: all tests of some packages, or of folders in them
+// - `npm test -- FILE`: a test file, the tests of a source file, or those of a folder
 // - `npm test -- integration`: the tests of whole clusters
 // - `npm test -- install`: packing and installing
+//
+// With `--list`, it only prints the chosen files. Other flags are passed to `node --test`.
 //
 // The list of files is made from the sources, because `tsc -b` keeps the output of deleted files. The files are passed
 // one by one, because not all versions of Node.js accept folders or globs.
@@ -15,10 +18,13 @@ import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { packWorkspace } from './packed.mjs';
+import { testsFor } from './test-choice.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const wanted = process.argv.slice(2).filter((arg) => !arg.startsWith('-'));
 const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-'));
+/** How many of the slowest files are printed. */
+const slowestFiles = 20;
 
 /** The fast tests: these whole-cluster tests, and all tests of the packages except `*.long.test.ts`. */
 const soonOfSystem = ['cluster.test.ts', 'start.test.ts'];
@@ -100,12 +106,17 @@ const named = new Map([
   ['computing', ({ name }) => computing.includes(name)],
   ['processes', ({ name, isSoon }) => !isSoon && !computing.includes(name)],
 ]);
-const places = wanted.filter((place) => !named.has(place)).map((place) => place.replace(/\/?$/, '/'));
-const unknown = places.filter((place) => !tests.some(({ name }) => name.startsWith(place)));
-if (unknown.length > 0) {
+/** npm runs this script in the root, and names the folder of its user in INIT_CWD. */
+const bases = [process.env.INIT_CWD ?? process.cwd(), root];
+const asked = new Set(wanted.flatMap((word) => (named.has(word) ? tests.filter(named.get(word)) : testsOfPlace(word))));
+
+function testsOfPlace(word) {
+  const { found, why } = testsFor(word, tests, bases);
+  if (why) console.log(`${why}: ${found.map(({ name }) => name).join(', ')}\n`);
+  if (found.length > 0) return found;
   const known = [...new Set(suites.map((suite) => suite.name.split('/')[0]))].join(', ');
   console.error(
-    `there are no tests in ${unknown.join(', ')}; give ${[...named.keys()].join(', ')}, a package (${known}), or a folder in one`,
+    `there are no tests for ${word}; give the path of a source file, a test or a folder, ${[...named.keys()].join(', ')}, a package (${known}), or a folder in one`,
   );
   process.exit(2);
 }
@@ -114,11 +125,11 @@ if (gone.length > 0) {
   console.error(`scripts/test.mjs lists tests that do not exist: ${gone.join(', ')}`);
   process.exit(2);
 }
-const chosen = tests.filter((one) =>
-  wanted.length === 0
-    ? one.isSoon
-    : wanted.some((word) => named.get(word)?.(one)) || places.some((place) => one.name.startsWith(place)),
-);
+const chosen = tests.filter((one) => (wanted.length === 0 ? one.isSoon : asked.has(one)));
+if (passedOn.includes('--list')) {
+  await print(chosen.map(({ source }) => `${relative(root, source)}\n`).join(''));
+  process.exit();
+}
 const missing = chosen.filter(({ file }) => !existsSync(join(root, file)));
 if (missing.length > 0) {
   console.error(`not built: ${missing.map(({ file }) => file).join(', ')}; run npm run build`);
@@ -136,8 +147,10 @@ for (const signal of ['SIGINT', 'SIGTERM'])
   });
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-tests-'));
-// Most tests of clusters and all tests of installing use the packed programs: pack them once.
-const packed = wanted.length > 0 && chosen.some(({ suite }) => suite.usesPacked) ? join(folder, 'packed') : undefined;
+// Most tests of clusters and all tests of installing use the packed programs: pack them once. For a few files, that takes
+// longer than it saves.
+const packs = wanted.length > 0 && chosen.filter(({ suite }) => suite.usesPacked).length > 3;
+const packed = packs ? join(folder, 'packed') : undefined;
 let code = 1;
 try {
   if (packed) {
@@ -145,6 +158,7 @@ try {
     packWorkspace(packed);
   }
   code = await runAll(chosen);
+  await printSlowest();
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }
@@ -194,17 +208,41 @@ async function runAll(tests) {
   return ends.find(({ code }) => code !== 0)?.code ?? 0;
 }
 
+async function printSlowest() {
+  const times = readdirSync(folder)
+    .filter((name) => name.endsWith('.times'))
+    .flatMap((name) => readFileSync(join(folder, name), 'utf8').match(/^.*}$/gm) ?? [])
+    .map((line) => JSON.parse(line));
+  if (times.length < 2) return;
+  const lines = times
+    .sort((a, b) => b.ms - a.ms)
+    .slice(0, slowestFiles)
+    .map(({ file, ms }) => {
+      const name = relative(file.startsWith(folder) ? folder : root, file);
+      return `${(ms / 1_000).toFixed(1).padStart(7)} s  ${name}\n`;
+    });
+  await print(`\nThe slowest files:\n${lines.join('')}`);
+}
+
+/** The reporters of the user, or `spec`, and one that writes the durations of the files. */
+function reporters(title) {
+  const count = (flag) => passedOn.filter((arg) => arg.startsWith(`${flag}=`)).length;
+  return [
+    `--test-reporter=${new URL('test-times.mjs', import.meta.url)}`,
+    `--test-reporter-destination=${join(folder, `${title}.times`)}`,
+    ...(count('--test-reporter') === 0 ? ['--test-reporter=spec'] : []),
+    ...(count('--test-reporter-destination') === 0 ? ['--test-reporter-destination=stdout'] : []),
+  ];
+}
+
 /** Resolves when the text is written, so that an exit does not cut it off. */
 function print(text) {
   return new Promise((resolve) => process.stdout.write(text, resolve));
 }
 
 /** Resolves with the exit code, the duration, and the report unless it is shown at once. */
-function run({ tests, atOnce, hasLowPriority }, isShown) {
-  const flags = ['--enable-source-maps', '--test', `--test-concurrency=${atOnce}`];
-  // Some versions of Node.js choose another format for a pipe than for a terminal.
-  if (!isShown && process.stdout.isTTY && !passedOn.some((arg) => arg.startsWith('--test-reporter')))
-    flags.push('--test-reporter=spec');
+function run({ title, tests, atOnce, hasLowPriority }, isShown) {
+  const flags = ['--enable-source-maps', '--test', `--test-concurrency=${atOnce}`, ...reporters(title)];
   const startMs = performance.now();
   const child = spawn(process.execPath, [...flags, ...passedOn, ...grouped(tests)], {
     cwd: root,

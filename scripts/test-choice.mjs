@@ -1,0 +1,51 @@
+// Finds the tests that an argument of `npm test` means.
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+
+/**
+ * Returns the tests for the name of a package or of a folder in it, or for a path. `why` explains a choice that is not obvious. A
+ * relative path begins at one of `bases`.
+ */
+export function testsFor(word, tests, bases) {
+  const named = tests.filter(({ name }) => name === word || name.startsWith(word.replace(/\/?$/, '/')));
+  if (named.length > 0) return { found: named };
+  const given = bases.map((base) => resolve(base, word)).find(existsSync);
+  if (given === undefined) return { found: [] };
+  const path = sourceOf(given, tests);
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
+    return { found: tests.filter(({ source }) => isBelow(source, path)) };
+  if (!path.endsWith('.ts')) return { found: [] };
+  const stem = path.slice(0, -'.ts'.length);
+  const own = tests.filter(({ source }) => [path, `${stem}.test.ts`, `${stem}.long.test.ts`].includes(source));
+  if (own.length > 0 || path.endsWith('.test.ts')) return { found: own };
+
+  const importing = tests.filter(({ source }) => imports(source, path));
+  if (importing.length > 0) return { found: importing, why: `${word} has no test of its own. These import it` };
+  const { source: top } = tests.find(({ suite }) => isBelow(path, suite.source))?.suite ?? {};
+  for (let folder = dirname(path); top !== undefined && isBelow(folder, top); folder = dirname(folder)) {
+    const near = tests.filter(({ source, isSoon }) => isSoon && dirname(source) === folder);
+    if (near.length > 0) return { found: near, why: `${word} has no test of its own. These are nearest to it` };
+  }
+  return { found: [] };
+}
+
+function isBelow(path, folder) {
+  return path === folder || path.startsWith(folder + sep);
+}
+
+/** The source of a built file or folder. Other paths stay as they are. */
+function sourceOf(path, tests) {
+  const suite = tests.find((test) => isBelow(path, test.suite.built))?.suite;
+  return suite ? join(suite.source, relative(suite.built, path)).replace(/\.js$/, '.ts') : path;
+}
+
+/** Whether a test imports a file directly: by a relative path, or as `#src/…` or `#test/…`. */
+function imports(test, path) {
+  const text = readFileSync(test, 'utf8');
+  if (!text.includes(`${basename(path, '.ts')}.js'`)) return false;
+  const home = /^.*[\\/]packages[\\/][^\\/]+/.exec(test)?.[0] ?? '';
+  return [...text.matchAll(/'([.#][^']*)\.js'/g)].some(
+    ([, name]) =>
+      (name.startsWith('#') ? join(home, `${name.slice(1)}.ts`) : resolve(dirname(test), `${name}.ts`)) === path,
+  );
+}

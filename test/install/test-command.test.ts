@@ -1,0 +1,46 @@
+/** Tests `npm test -- FILE`. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+
+function npmTest(args: readonly string[], folder = ''): { status: number | null; text: string } {
+  // With NODE_TEST_CONTEXT, Node.js would not run tests within a test.
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, INIT_CWD: join(root, folder) };
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['scripts/test.mjs', ...args], { cwd: root, env });
+  return { status, text: `${stdout}${stderr}` };
+}
+
+const listed = (word: string, folder?: string): string[] =>
+  npmTest([word, '--list'], folder).text.match(/^\S+\.test\.ts$/gm) ?? [];
+
+test('a source, its test and their built files choose the same test, wherever the path begins', () => {
+  const expected = ['packages/testing/src/until.test.ts'];
+  for (const word of ['src/until.ts', 'src/until.test.ts', 'dist/until.test.js'])
+    assert.deepEqual(listed(`packages/testing/${word}`), expected, word);
+  assert.deepEqual(listed(join(root, 'packages/testing/src/until.ts')), expected);
+  assert.deepEqual(listed('./until.ts', 'packages/testing/src'), expected);
+});
+
+test('a file without a test chooses the tests that import it, or else those of its folder', () => {
+  assert.ok(listed('packages/client/test/fake-server.ts').includes('packages/client/src/final-error.test.ts'));
+  assert.deepEqual(listed('packages/testing/src/workspace-copy.ts'), listed('testing'));
+  assert.deepEqual(listed('packages/testing'), listed('testing'));
+});
+
+test('a path without tests is an error', () => {
+  for (const word of ['packages/testing/src/missing.ts', 'README.md', 'docs']) {
+    const { status, text } = npmTest([word]);
+    assert.equal(status, 2, text);
+    assert.ok(text.includes(`no tests for ${word}`), text);
+  }
+});
+
+test('the chosen tests run, and the slowest files are named', () => {
+  const { status, text } = npmTest(['packages/testing/src/until.ts', 'packages/testing/src/turn.ts']);
+  assert.equal(status, 0, text);
+  assert.match(text, /The slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until|turn)\.test\.js\n){2}/);
+});
