@@ -196,11 +196,13 @@ const groups =
   chosen.length > 0
     ? [chosen.filter((name) => name !== 'newer')].filter(({ length }) => length > 0)
     : [units, longUnits];
-const results = await Promise.all(
-  groups.map((names) => passes(names, names === units ? 'most units' : names.join(', '), { isFollower })),
-);
-if (chosen.length === 0 || chosen.includes('newer'))
-  results.push(await passes(newerUnits, 'Redis 8.0', { sources: newerSource }));
-if (chosen.length === 0 && !isFollower)
-  results.push(await passes(followerUnits, 'through a follower', { isFollower: true }));
+const waiting = groups.map((names) => [names, names === units ? 'most units' : names.join(', '), { isFollower }]);
+if (chosen.length === 0 && !isFollower) waiting.push([followerUnits, 'through a follower', { isFollower: true }]);
+if (chosen.length === 0 || chosen.includes('newer')) waiting.push([newerUnits, 'Redis 8.0', { sources: newerSource }]);
+const results = [];
+async function work() {
+  while (waiting.length > 0) results.push(await passes(...waiting.shift()));
+}
+// A client and its node take turns, so two runs use two processors.
+await Promise.all([work(), work()]);
 process.exit(results.every(Boolean) ? 0 : 1);

@@ -1,5 +1,6 @@
-// Runs tests with the oldest and the newest supported release of each major version of Node.js: `npm run test:versions
-// -- mux grpc client`. Without arguments, it tests the packages that depend most on Node.js. The releases come from
+// Runs tests with the oldest supported, the recommended and the newest release of Node.js: `npm run test:versions -- mux grpc client`.
+// `--all` takes the oldest and the newest supported release of each major version.
+// Without arguments, it tests the packages that depend most on Node.js. The releases come from
 // npm. `--threads` also runs clusters whose nodes have two I/O threads: under faults, and beside a real Redis.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,10 +9,12 @@ import { fileURLToPath } from 'node:url';
 import { installNode, needPackagedNode, run } from './node-releases.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const versions = ['20.19.0', '22.12.0', '22', '24.0.0', '24', '26.0.0', '26'];
+const versions = process.argv.includes('--all')
+  ? ['20.19.0', '22.12.0', '22', '24.0.0', '24', '26.0.0', '26']
+  : ['20.19.0', '24', '26'];
 /** The release for clusters with I/O threads. */
 const versionOfThreads = '24';
-const given = process.argv.slice(2).filter((arg) => arg !== '--threads');
+const given = process.argv.slice(2).filter((arg) => !['--threads', '--all'].includes(arg));
 const runsThreads = process.argv.includes('--threads');
 const packages = given.length > 0 ? given : ['mux', 'grpc', 'client'];
 
