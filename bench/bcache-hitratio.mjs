@@ -1,4 +1,4 @@
-// Measures the hit ratios of bcache's eviction policies on recorded traces: `node bench/bcache-hitratio.mjs [traces]`.
+// Measures the hit ratios of bcache's eviction policies on recorded traces: `npm run bench -- bcache-hitratio [traces]`.
 // The default folder is ../shared/conformance/traces, or CONFORMANCE_DIR/traces. The reference values are from
 // Caffeine's simulator.
 import { existsSync, readFileSync } from 'node:fs';

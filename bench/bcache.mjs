@@ -1,5 +1,5 @@
 // Measures the speed of bcache and compares each number with a reference from the same run:
-// `node --expose-gc bench/bcache.mjs [part ...]`, parts: get fill store memory spread newcomer.
+// `npm run bench -- bcache [part ...]`, parts: get fill store memory spread newcomer.
 // Needs `npm run build`; the part `store` also needs redis-server. Compare only numbers of the same run, because the
 // speed of the machine varies. Each line ends with the target of the project, and whether this run reached it.
 import { spawn } from 'node:child_process';

@@ -1,6 +1,6 @@
 // Measures @dcache/store, and compares each number with a reference from the same run:
 //
-//   node bench/store.mjs [speed] [overhead] [rss] [pause]     (default: all four; each takes about a minute)
+//   npm run bench -- store [speed] [overhead] [rss] [pause]     (default: all four; each takes about a minute)
 //
 // Each measurement runs in a process of its own, so that it starts with an empty heap.
 import { spawnSync } from 'node:child_process';

@@ -1,0 +1,56 @@
+// `npm run bench` lists the benchmarks, and `npm run bench -- NAME [OPTION…]` builds the workspace and runs one. The first lines of
+// each file give its options. The other files of this folder are their shared parts.
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+
+/** Name of the file -> the question that it answers. */
+const benchmarks = {
+  server: 'How fast are HTTP and gRPC, beside bare servers and etcd? With `versions`: on which Node.js?',
+  resp: 'How many Redis commands does a cluster serve, beside redis-server with replicas?',
+  'resp-writes': 'How much processor time does a Redis write cost each node?',
+  'resp-time': 'How much processor time do the commands of queues, locks and rate limits cost?',
+  'resp-queues': 'How much processor time does a job of Bull or BullMQ cost?',
+  'resp-shared': 'How much longer do callers wait if they share a connection?',
+  threads: 'What do I/O threads give a cluster whose nodes share the cores?',
+  'threads-one-node': 'How much work do I/O threads take from the main thread?',
+  'threads-free-core': 'What does an I/O thread give if a core is free?',
+  start: 'How soon does a new cluster accept a write?',
+  failover: 'How soon are writes accepted again after the leader fails?',
+  idle: 'How much processor time do idle nodes use, beside those of the last release?',
+  growth: 'How do the costs grow with keys, values and nodes?',
+  import: 'How long does an import from Redis take, and with how much memory?',
+  engine: 'How much time does a node with --engine add to a request?',
+  embedded: 'What does dcache/embedded cost an application at its start, and in memory?',
+  testing: 'How soon does the server for tests start and stop, beside redis-server?',
+  client: 'How fast is the near cache beside lru-cache, and what does it cost writers?',
+  bcache: 'How fast and how large is bcache, beside other libraries?',
+  'bcache-hitratio': 'Which hit ratios do the eviction policies of bcache reach?',
+  store: 'How fast and how large is the store, beside Map and lru-cache?',
+  hitratio: 'Which hit ratios do the eviction policies of the store reach?',
+  raft: 'How many durable writes does Raft alone commit?',
+  snapshot: 'How long does a snapshot block the event loop?',
+};
+const collectsGarbage = ['bcache', 'snapshot'];
+
+function run(command, args, cwd) {
+  const { status } = spawnSync(command, args, { cwd, stdio: 'inherit' });
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+const [name, ...options] = process.argv.slice(2);
+if (Object.hasOwn(benchmarks, name)) {
+  const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
+  run('npm', ['run', '--silent', name === 'embedded' ? 'prepare' : 'build'], pathOf('..'));
+  run(process.execPath, [
+    ...(collectsGarbage.includes(name) ? ['--expose-gc'] : []),
+    pathOf(`${name}.mjs`),
+    ...options,
+  ]);
+} else {
+  if (name !== undefined && name !== '--help') {
+    console.error(`there is no benchmark ${name}; choose one of these\n`);
+    process.exitCode = 2;
+  }
+  console.log('npm run bench -- NAME [OPTION…]   (the options are at the top of bench/NAME.mjs)\n');
+  for (const [one, question] of Object.entries(benchmarks)) console.log(`  ${one.padEnd(19)}${question}`);
+}
