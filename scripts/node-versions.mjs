@@ -40,6 +40,7 @@ async function threadsPass() {
   const tests = {
     'the chaos run': ['scripts/chaos.mjs', '--minutes', '0.4', '--mode', 'durable'],
     'the comparison with Redis': ['--test', 'test/dist/integration/redis-differential.test.js'],
+    'the kinds of nodes': ['--test', '--test-name-pattern=I/O threads', 'test/dist/integration/node-kinds.test.js'],
     'the paths of commands': ['--test', 'test/dist/integration/redis-paths.test.js'],
   };
   const ends = await Promise.all(
