@@ -159,8 +159,10 @@ describe('an import', { skip: noRedis }, () => {
     await theirs.pipeline().acl('SETUSER', 'mover', 'on', '>p', '~*', '+@all', '-function').save().exec();
     const url = engine.url.replace('//', '//mover:p@');
     await ends(start(t, url), 0);
+    const importer = start(t, url, '--follow', '--no-sync');
+    await importer.says(/all keys are copied/);
     await theirs.function('LOAD', "#!lua name=library\nredis.register_function('answer', function() return 42 end)");
-    assert.match(await ends(start(t, url), 7), /problem: functions cannot be read/);
+    assert.match(await ends(importer, 7, 'SIGINT'), /problem: functions cannot be read/);
 
     const [bytes, file] = [readFileSync(engine.file), join(folder, 'module.rdb')];
     writeFileSync(file, Buffer.concat([bytes.subarray(0, 9), Buffer.of(0xf7, 1, 0), bytes.subarray(9)]));
@@ -173,7 +175,8 @@ describe('an import', { skip: noRedis }, () => {
   test('finds the keys of a source whose INFO names no database', async (t) => {
     const { engine, theirs } = await source(t);
     await theirs.set('a', '1');
-    await ends(start(t, await proxy(t, engine, (text) => text.replace('db0:keys', 'xx0:keys'))), 0);
+    const url = await proxy(t, engine, (text) => text.replace('db0:keys', 'xx0:keys'));
+    assert.match(await ends(start(t, url), 0), /note: .* only database 0 is imported/);
     assert.equal(await ours.get('a'), '1');
   });
 
@@ -239,6 +242,7 @@ describe('an import', { skip: noRedis }, () => {
       await Promise.all([has('d', null), has('e', '1')]);
       await theirs.pipeline().xgroup('CREATE', 's', 'g', '0').xreadgroup('GROUP', 'g', 'c', 'STREAMS', 's', '>').exec();
       assert.match(await ends(importer, 0, 'SIGINT'), /compared 2 keys: both sides are equal/);
+      assert.match(importer.stdout, /note: \S+ has restarted/);
       assert.equal((await ours.xpending('s', 'g'))[0], 1);
     });
 
@@ -334,7 +338,29 @@ describe('an import', { skip: noRedis }, () => {
     assert.deepEqual(await ours.xrange('stream', '-', '+'), await theirs.xrange('stream', '-', '+'));
   });
 
-  test('finds the keys that a new node of a cluster has taken from an open slot', async (t) => {
+  for (const [name, program] of Object.entries(programs))
+    test(`the way back: ${name} reads streams at the sizes where the forms differ`, {
+      skip: !program && 'it is missing',
+    }, async (t) => {
+      const { theirs } = await source(t, [], program);
+      await Promise.all([16_377, 16_378, 16_379].map((size) => ours.xadd('s', `${size}`, 'f', 'x'.repeat(size))));
+      // A server shows its own form in its payloads.
+      await theirs.config('SET', 'rdbcompression', 'no');
+      await theirs.xadd('own', '1', 'f', 'x'.repeat(16_378));
+      const isShort = (await theirs.dumpBuffer('own')).includes('xx\x7f\xff', 0, 'latin1');
+      t.after(() => ours.config('SET', 'dump-stream-version', '7'));
+      if (isShort) await ours.config('SET', 'dump-stream-version', '8');
+      await theirs.restore('s', 0, await ours.dumpBuffer('s'));
+      assert.deepEqual(await theirs.xrevrange('s', '+', '-'), await ours.xrevrange('s', '+', '-'));
+
+      const file = join(folder, 'back.rdb');
+      assert.equal((await run('redis-cli', ['-p', `${cluster.nodes[0]!.rpcPort}`, '--rdb', file])).code, 0);
+      const { theirs: loaded } = await source(t, ['--dir', folder, '--dbfilename', 'back.rdb'], program);
+      await eventually('the file is loaded', () => loaded.dbsize());
+      assert.deepEqual(await loaded.xrange('s', '-', '+'), await ours.xrange('s', '-', '+'));
+    });
+
+  test('finds the keys that a new node of a cluster has taken from an open slot, and the functions of each node', async (t) => {
     const flags = async (): Promise<string[]> => ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`];
     const [fromFlags, toFlags] = [await flags(), await flags()];
     const [{ engine, theirs: from }, { engine: other, theirs: to }] = [
@@ -356,7 +382,13 @@ describe('an import', { skip: noRedis }, () => {
     await eventually('the owner knows the node', async () => String(await from.cluster('NODES')).includes(toId));
     assert.match(await ends(start(t, engine.url), 0), /compared 2 keys/);
     await from.call('CLUSTER', 'SETSLOT', 3_300, 'MIGRATING', toId);
-    assert.match(await ends(start(t, engine.url, '--replace'), 0), /compared 2 keys/);
+    const library = (name: string, result: number): string =>
+      `#!lua name=${name}\nredis.register_function('${name}', function() return ${result} end)`;
+    await Promise.all([from.function('LOAD', library('one', 1)), to.function('LOAD', library('two', 2))]);
+    assert.match(await ends(start(t, engine.url, '--replace'), 0), /2 libraries.*compared 2 keys/s);
+    assert.deepEqual([await ours.fcall('one', 0), await ours.fcall('two', 0)], [1, 2]);
+    await to.function('LOAD', library('one', 3));
+    assert.match(await ends(start(t, engine.url, '--replace'), 7), /other code for the library one/);
   });
 
   test('deletes nothing for a replica that has never synchronized', async (t) => {
@@ -364,6 +396,35 @@ describe('an import', { skip: noRedis }, () => {
     await ours.set('a', '1');
     assert.match(await ends(start(t, engine.url, '--replace'), 4), /no link to its primary/);
     assert.equal(await ours.get('a'), '1');
+  });
+
+  test('waits for a replica that is behind, also if it does not count its writes', async (t) => {
+    const { engine: primary, theirs: top } = await source(t, ['--repl-diskless-sync-delay', '0']);
+    const { engine, theirs } = await source(t, ['--replicaof', '127.0.0.1', `${primary.nodes[0]!.port}`]);
+    await top.set('a', '1');
+    await eventually('the replica has the key', () => theirs.exists('a').then(Boolean));
+    // The replica applies no write until the import asks the primary.
+    await theirs.call('CLIENT', 'PAUSE', 3_600_000, 'WRITE');
+    await top.pipeline().set('late', '1').config('RESETSTAT').exec();
+    const importer = start(t, await proxy(t, engine, (text) => text.replace('rdb_changes', 'xxx_changes')));
+    await eventually('the primary was asked', async () => !/connections_received:0/.test(await top.info('stats')));
+    await theirs.call('CLIENT', 'UNPAUSE');
+    assert.match(await ends(importer, 7), /has changed during the comparison|has not caught up/);
+  });
+
+  test('continues when the source closes idle connections', async (t) => {
+    const { engine, theirs } = await source(t, ['--timeout', '1']);
+    const importer = start(t, engine.url, '--follow', '--no-sync');
+    await importer.says(/all keys are copied/);
+    importer.signal('SIGSTOP');
+    await eventually(
+      'it was closed',
+      async () => !/cmd=(info|time|function)/.test(String(await theirs.client('LIST'))),
+    );
+    await theirs.set('a', '1');
+    importer.signal('SIGCONT');
+    await has('a', '1');
+    assert.match(await ends(importer, 0, 'SIGINT'), /compared 1 key: both sides are equal/);
   });
 
   test('is no replica for min-replicas-to-write or for a Sentinel, and leaves a source that shuts down', async (t) => {

@@ -3,6 +3,7 @@ import type { Display } from './display.js';
 import type { Mirror } from './mirror.js';
 import { amount, type Report } from './report.js';
 import type { Source } from './source.js';
+import { leftOut } from './source-extras.js';
 import { awaitPrimary } from './source-replica.js';
 import type { Target } from './target.js';
 
@@ -39,7 +40,7 @@ export async function compareSides(options: FinalComparison): Promise<void> {
   await mirror.compareLibraries();
   await confirmSource(options);
   await source.check();
-  for (const text of await source.unreadKeys()) report.problems.add(text);
+  for (const text of await leftOut(source)) report.problems.add(text);
   await confirmTarget(target, report, losses);
 }
 
@@ -48,6 +49,8 @@ async function confirmSource(options: FinalComparison): Promise<void> {
   const { source, mirror, report, copyChanges } = options;
   for (let passes = 1; ; passes++) {
     const before = await source.counters();
+    // Only the counters show the writes that a replica gets after the pass.
+    if (!before) for (const address of source.primaries) await awaitPrimary(source, address, report);
     let hasSeenAll = false;
     const changes = await mirror.countChanges(async () => {
       hasSeenAll = await copyChanges();

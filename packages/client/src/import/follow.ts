@@ -117,7 +117,12 @@ export class Follower {
       this.#changes.forget();
       this.#positions.clear();
     }
-    if (source.info.get('run_id') === last.info.get('run_id')) return;
+    const restarted = source.restartedSince(last);
+    if (restarted.length === 0 && source.info.get('run_id') === last.info.get('run_id')) return;
+    for (const address of restarted)
+      this.#options.report.notes.add(
+        `${address} has restarted; writes that it has lost are gone from the cluster, too`,
+      );
     const keys = await sizeOf(source);
     const size = this.#currentAtMs === undefined ? this.#firstSize : this.#options.mirror.size;
     if (keys < size / 2)

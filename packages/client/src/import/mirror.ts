@@ -4,6 +4,7 @@ import { CopiedKeys } from './copied-keys.js';
 import type { KeyWriter } from './key-writer.js';
 import { amount, type Report } from './report.js';
 import type { Source } from './source.js';
+import { readLibraries } from './source-extras.js';
 import { type SourceKey, visitShifted } from './source-key.js';
 import type { Target } from './target.js';
 import { keyCounts, pagesOf, sumOf } from './wire.js';
@@ -103,6 +104,7 @@ export class Mirror {
           await between(read, total);
         }
     await writer.flush();
+    if (total === 0 && read > 0 && this.hasAllDatabases) await this.#noteHiddenDatabases(source, source.primaries[0]!);
     if (read < lasting && read < (await this.#countLasting(source)))
       report.problems.add(`SCAN has returned ${amount(read, 'key')}, but the source counts ${lasting} without a TTL`);
     if (this.#copied.hasUnseen) await this.#deleteGone(source);
@@ -118,13 +120,8 @@ export class Mirror {
   }
 
   async copyLibraries(source: Source): Promise<void> {
-    const { writer, report, target } = this.#options;
-    const now = await source.libraries();
-    if (now instanceof ServerError) {
-      if (source.info.get('number_of_libraries') !== '0')
-        report.problems.add(`functions cannot be read, and are left out if there are any: ${now.message}`);
-      return;
-    }
+    const { writer, target } = this.#options;
+    const { libraries: now } = await readLibraries(source);
     for (const [name, before] of this.#libraries) {
       const code = now.get(name);
       if (code && Buffer.compare(code, before) === 0) continue;
@@ -166,6 +163,14 @@ export class Mirror {
       else if (counts.delete(database))
         report.notes.add(`database ${database} is not imported, because the URL ends with /${only}`);
     return counts;
+  }
+
+  /** Call it after a server has returned keys. */
+  async #noteHiddenDatabases(source: Source, address: string): Promise<void> {
+    if ((await source.keyCounts(address)).size > 0) return;
+    this.#options.report.notes.add(
+      `INFO of ${address} names no database, so only database 0 is imported; import each other one with --merge and a URL that ends with its number`,
+    );
   }
 
   /** The number of keys without a TTL that the source counts in the databases that are copied. */

@@ -12,6 +12,7 @@ import { KeyWriter } from './key-writer.js';
 import { Mirror } from './mirror.js';
 import { amount, Report } from './report.js';
 import { Source } from './source.js';
+import { leftOut } from './source-extras.js';
 import { hasNeverSynchronized, linkFault } from './source-replica.js';
 import type { SourceUrl } from './source-url.js';
 import { narrowUsers } from './source-users.js';
@@ -157,7 +158,6 @@ class Import {
       await source.pages(primary, database ?? 0).next();
       await source.read(primary, database ?? 0, [Buffer.from('dcache-import')]).next();
     }
-    for (const name of await source.indexes()) report.problems.add(`the index ${JSON.stringify(name)} is left out`);
     const mirror = new Mirror({ writer, report, target, database });
     if (isDryRun || !target) return await this.#plan(source, mirror);
     if (existing === 'replace') await target.clear();
@@ -172,7 +172,7 @@ class Import {
       this.#display.progress(`read ${amount(read, 'key')}`, read / total);
     };
     await mirror.pass(source, { between });
-    for (const text of await source.unreadKeys()) this.#report.problems.add(text);
+    for (const text of await leftOut(source)) this.#report.problems.add(text);
     const users = await narrowUsers(source);
     if (users) this.#report.notes.add(users);
   }

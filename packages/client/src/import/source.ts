@@ -3,19 +3,7 @@ import { ClientError } from '../errors.js';
 import type { Clocks } from './clocks.js';
 import { addressOf, primariesIn, unreadKeys } from './source-cluster.js';
 import { type SourceKey, shifted } from './source-key.js';
-import {
-  type Access,
-  type Info,
-  infoOf,
-  keyCounts,
-  LostError,
-  librariesIn,
-  listOf,
-  pagesOf,
-  refusal,
-  textOf,
-  Wire,
-} from './wire.js';
+import { type Access, type Info, infoOf, keyCounts, LostError, pagesOf, refusal, Wire } from './wire.js';
 
 export interface SourceOptions {
   readonly access: Access;
@@ -70,6 +58,11 @@ export class Source {
 
   private constructor(options: SourceOptions) {
     this.#options = options;
+  }
+
+  /** The servers that have restarted, or were replaced, since `earlier` has asked them. */
+  restartedSince(earlier: Source): string[] {
+    return this.primaries.filter((one) => earlier.#runs.has(one) && earlier.#runs.get(one) !== this.#runs.get(one));
   }
 
   /** Opens another connection, which the caller closes. */
@@ -153,20 +146,6 @@ export class Source {
       this.#requestKeys = Math.min(fitting, 2 * this.#requestKeys, maxRequestKeys);
       yield found;
     }
-  }
-
-  /** The code of the libraries of functions by their names, or the refusal. */
-  async libraries(): Promise<Map<string, Uint8Array> | ServerError> {
-    const [reply] = await this.send(this.primaries[0]!, 0, [['FUNCTION', 'LIST', 'WITHCODE']]);
-    if (reply instanceof ServerError)
-      return Number.parseInt(this.info.get('redis_version')!, 10) < 7 ? new Map() : reply;
-    return librariesIn(reply);
-  }
-
-  /** The names of the indexes of the module for search. They are no keys. */
-  async indexes(): Promise<string[]> {
-    const [reply] = await this.send(this.primaries[0]!, 0, [['FT._LIST']]);
-    return listOf(reply).map(textOf);
   }
 
   [Symbol.dispose](): void {
