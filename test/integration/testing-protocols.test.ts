@@ -20,6 +20,13 @@ async function start(options: Parameters<typeof startRedis>[0]): Promise<TestRed
   return redis;
 }
 
+// The first test, because only it waits for the modules of the protocols.
+test('the server starts on a machine that loads its protocols slowly', async () => {
+  const slowing = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20), 1);
+  const redis = await start({ http: true, grpc: true }).finally(() => clearInterval(slowing));
+  assert.equal((await fetch(`http://${redis.host}:${redis.port}/-/status`)).status, 200);
+});
+
 test('a Redis client, fetch and the dcache client see the same data and the same time', async () => {
   const redis = await start({ http: true, grpc: true });
   const place = `${redis.host}:${redis.port}`;

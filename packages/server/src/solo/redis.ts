@@ -257,6 +257,9 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   const isAlive = (name: string): boolean => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false;
   try {
     for (let at = 0; at < count; at++) {
+      // The node comes first, because Redis asks for its status while the other protocols are still loading.
+      let accept: Accept;
+      nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, (socket) => accept(socket)));
       const api = await openSoloApis({
         ...{ asked: options, cache, clock },
         status: () => statusOf(at),
@@ -264,7 +267,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
         resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },
       });
       apis.push(api);
-      nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, await acceptOf(api)));
+      accept = await acceptOf(api);
     }
     for (const node of nodes) await node.start();
   } catch (error) {
