@@ -77,7 +77,7 @@ function replyEnd(bytes: Buffer, at: number): number {
   if (line === -1) return -1;
   const [kind, count] = [bytes.toString('latin1', at, at + 1), Number(bytes.toString('latin1', at + 1, line))];
   let end = line + 2;
-  if (kind === '$' && count >= 0) return bytes.length >= end + count + 2 ? end + count + 2 : -1;
+  if ('$='.includes(kind) && count >= 0) return bytes.length >= end + count + 2 ? end + count + 2 : -1;
   if (!'*%>~'.includes(kind)) return end;
   for (let left = kind === '%' ? 2 * count : count; left > 0; left--) {
     end = replyEnd(bytes, end);
