@@ -216,3 +216,13 @@ test('printing or serializing the result does not show the secret', async (t) =>
   assert.equal(redis.password, secret);
   assert.ok(!`${inspect(redis, { depth: 10 })}${JSON.stringify(redis)}`.includes(secret));
 });
+
+test('a client takes the result as its options, with the password', async (t) => {
+  const redis = await embedRedis({ secret: 'a-secret-that-clients-copy', logger: silentLogger });
+  const client = new Redis({ ...redis, maxRetriesPerRequest: 0 });
+  t.after(() => {
+    client.disconnect();
+    return redis.stop();
+  });
+  assert.equal(await client.incr('a'), 1);
+});

@@ -22,8 +22,7 @@ const leaveMs = 20_000;
 /** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
 class Embedded extends EventEmitter implements EmbeddedRedis {
   readonly host = '127.0.0.1';
-  /** Private, so that printing or serializing this object does not show it. */
-  readonly #password: string | undefined;
+  declare readonly password: string | undefined;
   /** Rejects if the thread ends before it serves. */
   readonly started: Promise<void>;
   port = 0;
@@ -36,7 +35,9 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
     super();
     const { logger = consoleLogger } = options;
     const plan = planOf(options, isWorkerProcess());
-    this.#password = plan.secret;
+    // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
+    const { secret } = plan;
+    Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
     // The thread does not need the flags of the process, and some would break it.
     const thread = startThread({ name: 'dcache', workerData: plan, execArgv: [], resourceLimits });
     this.#thread = thread;
@@ -70,8 +71,9 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
     });
   }
 
-  get password(): string | undefined {
-    return this.#password;
+  /** Omits the password. */
+  toJSON(): object {
+    return { host: this.host, port: this.port };
   }
 
   get url(): string {
