@@ -11,6 +11,7 @@ import { codeOf } from '#test/cluster.js';
 import { entriesOf } from '#test/storage.js';
 import { lockDirectory } from './directory-lock.js';
 import { DiskStorage } from './disk-storage.js';
+import { readOwner } from './lock-owner.js';
 
 const folder = await mkdtemp(join(tmpdir(), 'raft-lock-'));
 after(() => rm(folder, { recursive: true }));
@@ -149,6 +150,14 @@ test('a lock that a power failure has emptied is stale', async () => {
     await (await lockDirectory(folder))();
     assert.deepEqual(await readdir(folder), []);
   }
+});
+
+test('a second power failure during the takeover of an empty lock does not block the start', async () => {
+  const path = join(folder, 'lock');
+  await writeFile(path, '');
+  await writeFile(`${path}.takeover.${(await readOwner(path))!.token}`, '');
+  await (await lockDirectory(folder))();
+  assert.deepEqual(await readdir(folder), []);
 });
 
 test('a lock without a socket, as version 0.3.0 writes it, lasts as long as its process', async () => {

@@ -1,6 +1,8 @@
+import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { RaftError } from '../errors.js';
 import { isListening } from './lock-socket.js';
@@ -34,7 +36,7 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
-  if (text.replaceAll('\0', '') === '') return { pid: 0, started: '', boot: 'earlier', token: 'empty' };
+  if (text.replaceAll('\0', '') === '') return { pid: 0, started: '', boot: 'earlier', token: emptyToken(path) };
   try {
     const owner = JSON.parse(text) as Owner;
     // The token becomes a part of file names.
@@ -43,6 +45,11 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
     // The content is invalid, as for an unknown lock.
   }
   throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the folder`);
+}
+
+/** The token depends on the name of the file. Otherwise an empty takeover file would be its own takeover file. */
+function emptyToken(path: string): string {
+  return `empty-${createHash('sha256').update(basename(path)).digest('hex').slice(0, 16)}`;
 }
 
 /** Whether the owner still has its lock of `directory`. An owner on another machine counts as dead. */
