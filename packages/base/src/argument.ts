@@ -1,3 +1,5 @@
+import { withoutSecrets } from './secret-text.js';
+
 /**
  * An invalid key, value or option, which is an error of the calling program. The message contains its name, its value
  * and the valid values. The operation had no effect.
@@ -14,8 +16,11 @@ const shownCharacters = 80;
 /** Formats a value for an error message: short, in one line, and without exceptions. */
 export function show(value: unknown): string {
   switch (typeof value) {
-    case 'string':
-      return JSON.stringify(value.length > shownCharacters ? `${value.slice(0, shownCharacters)}…` : value);
+    case 'string': {
+      // A login must be removed before its end is cut off.
+      const text = withoutSecrets(value.slice(0, 1_024));
+      return JSON.stringify(text.length > shownCharacters ? `${text.slice(0, shownCharacters)}…` : text);
+    }
     case 'function':
       return 'a function';
     case 'object':

@@ -61,7 +61,7 @@ export { mergeSort } from './merge-sort.js';
 export { currentMeter, type Meter, objectBytes, spend, withMeter } from './meter.js';
 export { Pulse } from './pulse.js';
 export { type Random, SeededRandom, systemRandom } from './random.js';
-export { secretText, tokenMistake } from './secret-text.js';
+export { secretText, tokenMistake, withoutSecrets } from './secret-text.js';
 export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.js';
 export { parseSize } from './size.js';
 export { SocketWriter } from './socket-writer.js';

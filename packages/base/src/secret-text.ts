@@ -1,4 +1,4 @@
-/** Rules for files that people write secrets into. No message contains a part of the secret. */
+/** Rules for files and arguments that people write secrets into. No message contains a part of the secret. */
 
 /** Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. Throws a `TypeError` that begins with `name`. */
 export function secretText(bytes: Uint8Array, name: string): string {
@@ -30,4 +30,11 @@ const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
 /** Why a word is probably not the token that its author meant. Undefined if nothing suggests that. */
 export function tokenMistake(word: string): string | undefined {
   return nearMisses.find(([pattern]) => pattern.test(word))?.[1];
+}
+
+/** Removes the logins of URLs and the values of unknown flags from a message, because errors repeat arguments and end up in logs. */
+export function withoutSecrets(message: string): string {
+  return message
+    .replace(/\b((?:redis|valkey|http)s?:\/+)\S*@/gi, '$1(secret)@')
+    .replace(/(unknown option '--[^=']*)=.*?'(?=\s|$)/s, "$1'");
 }

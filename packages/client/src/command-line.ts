@@ -1,4 +1,4 @@
-import { type CompletedCommand, completionScript, completionShells } from '@dcache/base';
+import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
 import { ReadLevel } from '@dcache/protocol';
 import { Command, Option } from 'commander';
 import { addImportCommand, type ImportAction, type TlsFiles } from './command-import.js';
@@ -144,7 +144,12 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .exitOverride()
     // The library starts its messages with another word, and prints suggestions on a second line.
     .configureOutput({
-      outputError: (text, write) => write(text.replace(/^error: /, 'dcache-client: ').replace('\n(', ' (')),
+      outputError: (text, write) =>
+        write(
+          withoutSecrets(text)
+            .replace(/^error: /, 'dcache-client: ')
+            .replace('\n(', ' ('),
+        ),
     })
     .hook('preAction', (_, command) => {
       const { args: given, registeredArguments: known } = command;

@@ -1,4 +1,4 @@
-import { systemClock } from '@dcache/base';
+import { systemClock, withoutSecrets } from '@dcache/base';
 import type { Logger as PinoLogger } from 'pino';
 import type { EngineServer } from './engine/engine-server.js';
 import { tuneGarbageCollector } from './garbage-collector.js';
@@ -68,7 +68,7 @@ export async function main(args: readonly string[]): Promise<number | undefined>
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;
     // A signal arrived during the start. This is not an error, and the signal handler ends the process.
     if ((error as { code?: unknown }).code === 'stopping') return undefined;
-    process.stderr.write(`dcache: ${inDocumentedFlags((error as Error).message, args)}\n`);
+    process.stderr.write(`dcache: ${withoutSecrets(inDocumentedFlags((error as Error).message, args))}\n`);
     return 1;
   }
   return undefined;

@@ -1,3 +1,5 @@
+import { withoutSecrets } from '@dcache/base';
+
 /** An error for programs. */
 export interface ErrorReport {
   /** A `ClientErrorCode`, `bad-argument` for an invalid command line, or `file` for a local file. */
@@ -9,6 +11,8 @@ export interface ErrorReport {
 /** Prints an error to standard error in one line, either `text` for people or the report as JSON. */
 export function reportError(isJson: boolean, text: string, { code, reason, message }: ErrorReport): void {
   process.stderr.write(
-    isJson ? `${JSON.stringify({ error: { code, reason, message } })}\n` : `dcache-client: ${text}\n`,
+    isJson
+      ? `${JSON.stringify({ error: { code, reason, message: withoutSecrets(message) } })}\n`
+      : `dcache-client: ${withoutSecrets(text)}\n`,
   );
 }

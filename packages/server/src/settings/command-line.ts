@@ -1,4 +1,4 @@
-import { type CompletedCommand, completionScript, completionShells } from '@dcache/base';
+import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
 import { Command, Option } from 'commander';
 import type { SourceValues } from './effective.js';
 import { camelCase, settingNamed, settings } from './settings.js';
@@ -56,7 +56,7 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     .configureOutput({
       outputError: (text, write) =>
         write(
-          `${text
+          `${withoutSecrets(text)
             .trim()
             .replace(/^error: /, 'dcache: ')
             .replaceAll('\n', ' ')}\n`,

@@ -96,8 +96,8 @@ export class HttpService {
 
   #refuse(exchange: HttpExchange, thrown: unknown, id: number | undefined): DcacheError {
     const error = toDcacheError(thrown);
-    // The target of a command can contain a token and values.
-    const url = isRestTarget(exchange.target) ? restPath : exchange.target;
+    // A query can contain a token, and the path of a command contains values.
+    const url = isRestTarget(exchange.target) ? restPath : pathOf(exchange.target);
     if (error.code === 'internal') this.#options.logger.error({ err: thrown, url }, 'a request failed');
     refuse(exchange, error, id);
     return error;
