@@ -90,6 +90,7 @@ export {
 export { decodeKey, encodeKey } from './http/key.js';
 export type { HttpKeysRequest } from './http/keys.js';
 export { maxIdempotencyKeyBytes, parseIdempotencyKey } from './idempotency-key.js';
+export { itemCount, manyItems } from './item-count.js';
 export { itemsValue, readItems } from './items-codec.js';
 export {
   type Bound,

@@ -67,6 +67,8 @@ export class HandNode {
   readonly pending: Pending[] = [];
   /** The number of entries that were appended. */
   entries = 0;
+  /** How often the node has announced long work. */
+  announcements = 0;
   /** The published messages that were sent to other nodes. */
   readonly relayed: string[] = [];
   readonly #listeners = new Set<ChangeListener>();
@@ -200,6 +202,7 @@ export class HandNode {
       look: async (_, look) => look(find),
       findNow: () => undefined,
       views: () => undefined,
+      announceBusy: () => void this.announcements++,
       withDefaults: (command) => command,
       submit: (command, receiver) => this.#append(command, receiver),
       listen: (listener) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { DcacheError } from '@dcache/protocol/commands';
+import { DcacheError, manyItems } from '@dcache/protocol/commands';
 import { turn } from '@dcache/testing';
 import { HandNode } from '#test/hand-node.js';
 
@@ -62,4 +62,15 @@ test('the writes that a client has sent before it could know of a failure are re
   await send('INCR b');
   await node.commit();
   assert.match(replies(), /:1$/);
+});
+
+test('a node announces a write with very many arguments before it builds the entry', async () => {
+  const node = new HandNode();
+  const { socket, send, replies } = node.connect();
+  await send('SADD few a b');
+  assert.equal(node.announcements, 0);
+  socket.push(`*${manyItems + 2}\r\n$4\r\nSADD\r\n${'$1\r\na\r\n'.repeat(manyItems + 1)}`);
+  await turn(5);
+  await node.commitAll();
+  assert.deepEqual([node.announcements, replies()], [1, ':2 :1']);
 });

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { endWith, SocketWriter } from '@dcache/base';
 import {
+  manyItems,
   noReply,
   queued,
   RespError,
@@ -372,6 +373,8 @@ export class RespConnection implements QuickConnection {
       server.pause.afterwards(this.#schedule);
       return false;
     }
+    // Building the write can take longer than followers wait for a silent leader. Reads have a limit, or run in steps.
+    if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
     // HELLO and RESET change the protocol only for their own replies and those after them.
     if (command?.kind === 'session') this.#replies.write();
     server.commands++;

@@ -217,6 +217,7 @@ export class Group {
     const longWrites = new LongWrites({
       state: stateMachine,
       append: (command) => this.groupCommit.append(command),
+      announceBusy: () => log.announceBusy(),
       defer: options.deferWork ?? options.raft?.defer ?? setImmediate,
       clock,
     });

@@ -6,6 +6,7 @@ import {
   CommandType,
   type ItemsOperation,
   ItemsOperationType,
+  manyItems,
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
@@ -41,6 +42,7 @@ function leader(): {
   const longWrites: LongWrites = new LongWrites({
     state: machine.inner,
     append: (command) => groupCommit.append(command),
+    announceBusy: () => log.push('busy'),
     defer: setImmediate,
     clock: { monotonicMs: () => performance.now(), after },
   });
@@ -102,4 +104,11 @@ test('updates of many items are prepared one after the other, also those of a tr
   const writes = [unite('d', 'a'), unite('e', 'a'), set('f', 'value')] as TransactionWrite[];
   await write({ type: CommandType.transaction, checks: [], writes });
   assert.deepEqual(log, ['prepare d', 'prepare e', 'several']);
+});
+
+test('a write of many small items is announced before it enters the log', async () => {
+  const { log, write } = leader();
+  await write(add('few', 'a', 'b'));
+  await write(add('many', ...Array<string>(manyItems).fill('a')));
+  assert.deepEqual(log, ['few', 'busy', 'many']);
 });

@@ -1,5 +1,13 @@
 import { type Clock, pause } from '@dcache/base';
-import { type Command, CommandType, type PrepareCommand, type Reply, UpdateType } from '@dcache/protocol/commands';
+import {
+  type Command,
+  CommandType,
+  itemCount,
+  manyItems,
+  type PrepareCommand,
+  type Reply,
+  UpdateType,
+} from '@dcache/protocol/commands';
 import type { Preparations } from '@dcache/state';
 import { changedKeysOf, fewItems, movedItems, nameOf, usedKeysOf } from '@dcache/state';
 import type { Store } from '@dcache/store';
@@ -15,6 +23,8 @@ export interface LongWritesParts {
   readonly state: { readonly store: Store; readonly preparations: Preparations };
   /** Appends a command to the log. Resolves when this node has applied it. */
   readonly append: (command: Command) => Promise<Reply>;
+  /** Tells the followers that this node may not answer for some seconds. */
+  readonly announceBusy: () => void;
   /** Calls a function in the next turn of the event loop. */
   readonly defer: (run: () => void) => void;
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
@@ -52,6 +62,8 @@ export class LongWrites {
    * undefined if it may be appended now.
    */
   delay(command: Command): Promise<void> | undefined {
+    // Small items take long although their entry is not large.
+    if (itemCount(command) >= manyItems) this.#parts.announceBusy();
     if (this.#prepared.delete(command)) {
       this.#current?.end();
       return undefined;

@@ -1,0 +1,16 @@
+import { type Command, CommandType, type TransactionWrite } from './command.js';
+import { UpdateType } from './update.js';
+
+/** Parsing, encoding or applying this many items can block a node for a good part of an election timeout. (ADR 139) */
+export const manyItems = 50_000;
+
+/** The number of entries or items of collections that a write contains. */
+export function itemCount(command: Command | TransactionWrite): number {
+  if (command.type === CommandType.setMany) return command.sets.length;
+  if (command.type === CommandType.transaction) return command.writes.reduce((sum, one) => sum + itemCount(one), 0);
+  if (command.type !== CommandType.update || command.update.type !== UpdateType.items) return 1;
+  const { operation } = command.update;
+  if ('items' in operation) return operation.items.length;
+  if ('members' in operation) return operation.members.length;
+  return 'elements' in operation ? operation.elements.length : 1;
+}
