@@ -63,6 +63,8 @@ const forms: readonly (readonly [RegExp, Form])[] = [
   [/^(XINFO|XPENDING)$/, (reply) => plain(without(withoutActivity(reply), isStreamDetail))],
   // dcache stores the score -0 as 0. Redis does so only in small sorted sets.
   [/^B?Z/, (reply) => withShortNumbers(plain(reply)).replaceAll('"-0"', '"0"')],
+  // A script can return a score.
+  [/^(EVAL|FCALL)/, (reply) => withShortNumbers(plain(reply))],
   [/^GEO(RADIUS|SEARCH)/, unordered(1)],
 ];
 
