@@ -364,6 +364,8 @@ describe('beside a real Redis', { skip }, () => {
       try {
         await Promise.all([ours.send('FLUSHALL'), theirs.send('FLUSHALL')]);
         for (const args of list) {
+          // The node answers this itself, and an engine of 7.0 demands an argument after the name.
+          if (engine && /^COMMAND GETKEYS\w* \S+$/.test(args.join(' '))) continue;
           const replies = await Promise.all([ours.send(...args), theirs.send(...args)]);
           const [mine, right] = replies.map((reply) => asOfRedis74(args, reply));
           if (!isOpenBesideRedis8(args)) assert.equal(mine, right, JSON.stringify(args));
