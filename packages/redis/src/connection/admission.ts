@@ -16,9 +16,11 @@ function checkCount(command: RespCommand, args: Arguments): void {
     return;
   const [what, counted] =
     command.kind === 'session' ? ['arguments', args.slice(1)] : ['keys', keysIn(command, args) ?? []];
-  if (counted.length > maxCount)
+  // Each stream has a second argument, its id.
+  const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
+  if (counted.length > limit)
     throw new RespError(
-      `ERR '${command.name}' takes at most ${maxCount} ${what}, because more would block the node; divide it`,
+      `ERR '${command.name}' takes at most ${limit} ${what}, because more would block the node; divide it`,
     );
 }
 

@@ -17,6 +17,7 @@ test('commands that would block the node are refused with advice, and the connec
     ['CLIENT', ['TRACKING', 'ON', 'BCAST', 'PREFIX', long.repeat(7)], /at most 131072 bytes/],
     ['PUBSUB', ['NUMSUB', ...many(200_000)], /at most 200000 arguments.*divide it/],
     ['SUNION', many(200_001), /at most 200000 keys.*divide it/],
+    ['XREAD', ['STREAMS', ...many(200_002)], /at most 100000 keys.*divide it/],
   ] as const)
     await assert.rejects(client.call(name, [...args]), message);
   assert.equal(await client.pfadd('0', 'a'), 1);
