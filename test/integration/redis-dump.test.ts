@@ -106,6 +106,9 @@ describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' 
     const reply = await client.call(name!, ...args);
     // The nodes of the tree are those of another one.
     if (name === 'XINFO') return withoutActivity((reply as unknown[]).toSpliced(2, 4));
+    // Redis 7.0 prints 17 digits of a score. Later versions and this server print the fewest that give the same number.
+    if (name === 'ZRANGE')
+      return (reply as string[]).map((one, at) => (at % 2 === 0 ? one : Number(one.replace('inf', 'Infinity'))));
     // The order of sets and hashes is not defined.
     if (name === 'SMEMBERS') return (reply as string[]).sort();
     if (name !== 'HGETALL') return reply;
