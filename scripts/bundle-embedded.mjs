@@ -1,6 +1,6 @@
 // The worker thread of `dcache/embedded` as one text. The bundler of an application does not follow the path of a worker or of a
 // WebAssembly file, so the module contains all that the thread needs.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const codeFile = 'embedded-thread.cjs';
@@ -10,19 +10,23 @@ function replacing(filter, from, to) {
   const setup = ({ onLoad }) =>
     onLoad({ filter }, ({ path }) => {
       const text = readFileSync(path, 'utf8');
-      if (!text.includes(from)) throw new Error(`${path} no longer has ${from}: update scripts/bundle-embedded.mjs`);
-      return { contents: text.replace(from, () => to) };
+      const contents = text.replace(from, () => to);
+      if (contents === text) throw new Error(`${path} no longer has ${from}: update scripts/bundle-embedded.mjs`);
+      return { contents };
     });
   return { name: `replace ${from}`, setup };
 }
 
-/** An embedded node serves no gRPC, and has one thread. It never loads these modules. */
+/** An embedded node has one thread, and no tracing. It never loads these modules. */
 const unused = {
   name: 'unused parts',
-  setup({ onResolve }) {
-    onResolve(
-      { filter: /^(prom-client|@opentelemetry\/api)$|\/(grpc\/grpc|io\/thread-port)\.js$/ },
-      ({ path, kind }) => (kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined),
+  setup({ onLoad, onResolve }) {
+    // The libraries for health and reflection of gRPC read files beside them. `dcache-client` needs neither.
+    onLoad({ filter: /server\/dist\/api\/grpc\/health\.js$/ }, () => ({
+      contents: 'export class GrpcHealth { addTo() {} leave() {} stop() {} } export function addReflection() {}',
+    }));
+    onResolve({ filter: /^@opentelemetry\/api$|\/io\/thread-port\.js$/ }, ({ path, kind }) =>
+      kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined,
     );
   },
 };
@@ -35,14 +39,20 @@ export async function bundleThread(build, common, built) {
   };
   const writer = Buffer.from(await textOf('raft/dist/disk/write-worker.js', { format: 'esm' })).toString('base64');
   const lua = readFileSync(built('lua/dist/lua.wasm')).toString('base64');
+  const page = readdirSync(built('server/page')).map((name) => [
+    name,
+    readFileSync(built(`server/page/${name}`), 'utf8'),
+  ]);
   const code = await textOf('server/dist/embedded/thread.js', {
     format: 'cjs',
     define: { 'import.meta.url': '"file:///dcache/embedded.js"' },
     plugins: [
       unused,
-      // The thread has neither the files of the page nor the library for metrics, so these paths do not exist.
-      replacing(/server\/dist\/page\/files\.js$/, '!Object.hasOwn(files, path)', 'true'),
-      replacing(/server\/dist\/api\/http\/internal\.js$/, "case '/-/metrics':", 'case undefined:'),
+      replacing(
+        /server\/dist\/page\/files\.js$/,
+        /readFileSync\(new URL\(.*\), 'utf8'\)/,
+        `(${JSON.stringify(Object.fromEntries(page))})[file]`,
+      ),
       replacing(
         /raft\/dist\/disk\/write-worker\.js$/,
         "new URL('./write-worker.js', import.meta.url)",

@@ -20,6 +20,8 @@ const intervalMs = 1_000;
 /** Time limit for an answer. After that, the page shows that the node does not answer. */
 const patienceMs = 4_000;
 const tokenName = 'dcache-token';
+/** An application serves the page, so the browser probably cannot reach the addresses of the members. */
+const isMounted = new URL('.', import.meta.url).pathname !== '/-/';
 
 const by = (id) => document.getElementById(id);
 const say = (id, text) => {
@@ -145,6 +147,7 @@ function showMembers({ members, status }) {
       dot.setAttribute('aria-label', dot.title);
       const name = element('span', 'name');
       if (isSelf) name.append(id, element('span', 'self', '  this node'));
+      else if (isMounted) name.append(id);
       else {
         const link = element('a', '', id);
         link.href = `${location.protocol}//${rpcAddr}/-/`;
@@ -208,12 +211,13 @@ function showSlowest(slowest) {
   by('slow').replaceChildren(...rows);
 }
 
+/** `path` is that of the node. It is resolved beside this file, which an application may serve under its own path. */
 function ask(path, options = {}) {
   const token = sessionStorage.getItem(tokenName);
   const headers = { ...options.headers, ...(token ? { authorization: `Bearer ${token}` } : {}) };
   // With the policy of the page, `no-referrer`, a browser may send `Origin: null` with a POST.
   const referrerPolicy = 'same-origin';
-  return fetch(path, {
+  return fetch(new URL(path.slice('/-/'.length), import.meta.url), {
     signal: AbortSignal.timeout(patienceMs),
     cache: 'no-store',
     referrerPolicy,

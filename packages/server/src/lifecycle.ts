@@ -19,9 +19,9 @@ export function basisOf(options: ServerOptions, context: ServerContext): NodeBas
   const guard = new InputGuard(logger, rawClock);
   const clock = guard.clock(rawClock);
   checkOptionNames(options);
-  const { token } = context;
-  const settings = { ...resolveOptions(options), token };
-  if (token !== undefined && (token === '' || settings.ioThreads > 0 || settings.authTokenFile))
+  const { token, otherTokens = [], otherKeys = [] } = context;
+  const settings = { ...resolveOptions(options), token, otherTokens, otherKeys };
+  if (token !== undefined && ([token, ...otherTokens].includes('') || settings.ioThreads > 0 || settings.authTokenFile))
     throw new TypeError('token must not be empty, and excludes --io-threads and --auth-token-file');
   const tracing = new Tracing();
   const slowLog = new SlowLog(settings.slowRequestMs, clock, logger);

@@ -21,6 +21,10 @@ export interface ServerContext {
   readonly yieldsToOlderCluster?: boolean;
   /** A token that clients must send and that allows everything, instead of those of `authTokenFile`. Not with `ioThreads`. */
   readonly token?: string;
+  /** Further tokens that allow everything, while `token` is being changed. Default none. */
+  readonly otherTokens?: readonly string[];
+  /** Further Serf keys that are accepted, while `encrypt` is being changed. Default none. */
+  readonly otherKeys?: readonly string[];
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
   readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */

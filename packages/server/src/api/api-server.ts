@@ -121,7 +121,10 @@ export class ApiServer {
     };
     const guarded = (accept: ClientProtocols['resp']) => accept && ((socket: Socket) => accept(guard.socket(socket)));
     if (port.resp)
-      this.#acceptOwn = ownClients({ http: guarded(port.http), resp: guarded(port.resp) }, limits.maxKeyBytes);
+      this.#acceptOwn = ownClients(
+        { grpc: guarded(port.grpc), http: guarded(port.http), resp: guarded(port.resp) },
+        limits.maxKeyBytes,
+      );
     return [(await options.makePort?.(port, apis)) ?? makePort(port), port];
   }
 
@@ -253,7 +256,7 @@ export class ApiServer {
     }
   }
 
-  /** Serves a Redis client that has connected to another port, also over HTTP if the node serves that. */
+  /** Serves a Redis client that has connected to another port, also over HTTP or gRPC if the node serves that. */
   acceptRedisClient(socket: Socket): void {
     if (this.#acceptOwn) this.#acceptOwn(socket);
     else socket.destroy();

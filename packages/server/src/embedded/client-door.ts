@@ -5,10 +5,12 @@ import { pause, systemClock } from '@dcache/base';
 /** Limit for connections that wait for a node. */
 const maxWaiting = 1_024;
 const lookMs = 10;
+/** How long a fixed port may be in use, in milliseconds. A process that restarts can overlap with the one before. */
+const takenMs = 2_000;
 
 /**
  * The port for the clients of this process, on the loopback. It stays the same when another process takes the node over, and tells
- * these clients from all others, so that a stop can wait for them.
+ * these clients from all others, so that a stop can wait for them. A fixed port is open only in the process that runs the node.
  */
 export class ClientDoor {
   readonly #server: Server;
@@ -30,9 +32,20 @@ export class ClientDoor {
     });
   }
 
-  /** Returns the port. */
-  async open(): Promise<number> {
-    await once(this.#server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
+  /** Returns the port, also if it is open already. With 0, the system chooses it. */
+  async open(port: number): Promise<number> {
+    const untilMs = systemClock.monotonicMs() + takenMs;
+    while (!this.#server.listening) {
+      try {
+        await once(this.#server.listen({ host: '127.0.0.1', port, exclusive: true }), 'listening');
+      } catch (error) {
+        const { code, message } = error as NodeJS.ErrnoException;
+        if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
+        const taken = `127.0.0.1:${port} (port) is in use; stop the program that has it, or choose another port`;
+        if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
+        await pause(systemClock, 5 * lookMs);
+      }
+    }
     return (this.#server.address() as AddressInfo).port;
   }
 

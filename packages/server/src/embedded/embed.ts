@@ -1,40 +1,43 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import type { Worker } from 'node:worker_threads';
-import { type Logger, silentLogger } from '@dcache/base';
+import type { Logger } from '@dcache/base';
+import { callSiteOf } from './call-site.js';
+import { consoleLogger } from './console-logger.js';
 import { beforeEnd } from './last-wish.js';
-import type { EmbeddedOptions, EmbeddedRedis } from './options.js';
-import { type Order, planOf, type Report } from './plan.js';
+import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
+import { type Order, type Plan, planOf, type Question, type Report } from './plan.js';
+import { keepOrStart, type Reloadable } from './reload.js';
+import { Routes } from './routes.js';
 import { startThread } from './start-thread.js';
-
-const toConsole = (level: 'warn' | 'error') => (fields: object, message: string) => {
-  const { err } = fields as { readonly err?: { readonly message?: string } };
-  console[level](`dcache: ${message}${err?.message ? `: ${err.message}` : ''}`);
-};
-const consoleLogger: Logger = { ...silentLogger, warn: toConsole('warn'), error: toConsole('error') };
 
 /** Without a limit, the young objects of a busy thread take 48 MiB or more. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 
 /** Time limit for a node that leaves while its process ends, in milliseconds. It needs a second or two if the others respond. */
 const leaveMs = 20_000;
+/** Time limit for the status and the metrics, in milliseconds. */
+const answerMs = 2_000;
 
 /** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
-class Embedded extends EventEmitter implements EmbeddedRedis {
+class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly host = '127.0.0.1';
   declare readonly password: string | undefined;
-  /** Rejects if the thread ends before it serves. */
-  readonly started: Promise<void>;
   port = 0;
+  readonly #plan: Plan;
   readonly #thread: Worker;
+  readonly #started: Promise<void>;
   /** Resolves when the thread has ended, with its error if there is one. */
   readonly #ended: Promise<Error | undefined>;
+  /** The functions that wait for answers of the thread, by the ids of their questions. */
+  readonly #asked = new Map<number, (text: string | undefined) => void>();
+  #lastId = 0;
+  #logger: Logger = consoleLogger;
   #isStopping = false;
 
-  constructor(options: EmbeddedOptions) {
+  constructor(plan: Plan) {
     super();
-    const { logger = consoleLogger } = options;
-    const plan = planOf(options, isWorkerProcess());
+    this.#plan = plan;
     // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
     const { secret } = plan;
     Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
@@ -52,23 +55,42 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
       failure ??= error;
     });
     this.#ended = new Promise((resolve) => thread.once('exit', () => resolve(failure)));
-    this.started = new Promise((resolve, reject) => {
-      thread.on('message', (report: Report) => {
-        if (report.kind === 'log') logger[report.level](report.fields, report.message);
-        else if (report.kind === 'data-lost') this.emit('data-lost');
-        else if (report.kind === 'ended')
+    this.#started = new Promise((resolve, reject) => {
+      // Others send messages in the name of the thread, too: `node --watch` reports each module that it loads.
+      thread.on('message', (report: Report | null) => {
+        if (report?.kind === 'log') this.#logger[report.level](report.fields, report.message);
+        else if (report?.kind === 'data-lost') this.emit('data-lost');
+        else if (report?.kind === 'answer') this.#asked.get(report.id)?.(report.text);
+        else if (report?.kind === 'ended')
           failure ??= report.error && Object.assign(report.error, report.code ? { code: report.code } : {});
-        else {
+        else if (report?.kind === 'ready') {
           this.port = report.port;
           resolve();
         }
       });
       thread.once('exit', () => {
         const error = failure ?? new Error('the thread of the embedded Redis has ended');
+        const isExpected = this.#isStopping;
+        this.#isStopping = true;
         if (this.port === 0) reject(error);
-        else if (!this.#isStopping) this.emit('error', error);
+        else if (!isExpected) this.emit('error', error);
       });
     });
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping;
+  }
+
+  get ended(): Promise<unknown> {
+    return this.#ended;
+  }
+
+  /** Gives the node to a caller of `embedRedis`, in place of the one before a reload. Rejects if the thread ends before it serves. */
+  adopt(logger: Logger): Promise<void> {
+    this.removeAllListeners();
+    this.#logger = logger;
+    return this.#started;
   }
 
   /** Omits the password. */
@@ -81,10 +103,51 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
     return `redis://${login}${this.host}:${this.port}`;
   }
 
+  async status(): Promise<EmbeddedStatus> {
+    const text = await this.#ask('status');
+    const status = text === undefined ? { isReady: false } : (JSON.parse(text) as EmbeddedStatus);
+    return { ...status, isReady: status.isReady && !this.#isStopping };
+  }
+
+  async metrics(): Promise<string> {
+    const text = await this.#ask('metrics');
+    if (text === undefined) throw new Error('the embedded Redis has no metrics: it has stopped, or does not answer');
+    return text;
+  }
+
+  nodeHandler(path: string): NodeHandler {
+    return new Routes(path, this.#plan, this.port).forNode;
+  }
+
+  fetchHandler(path: string): FetchHandler {
+    return new Routes(path, this.#plan, this.port).forFetch;
+  }
+
+  /** Undefined if no node answers in time. */
+  async #ask(question: Question): Promise<string | undefined> {
+    if (this.#thread.threadId === -1) return undefined;
+    const id = ++this.#lastId;
+    let timer: NodeJS.Timeout | undefined;
+    const text = await new Promise<string | undefined>((resolve) => {
+      this.#asked.set(id, resolve);
+      // If the application has blocked, the answer waits behind the timer.
+      timer = setTimeout(() => setImmediate(resolve, undefined), answerMs);
+      this.#thread.postMessage({ kind: 'ask', id, question } satisfies Order);
+    });
+    clearTimeout(timer);
+    this.#asked.delete(id);
+    return text;
+  }
+
+  abandon(): void {
+    this.#isStopping = true;
+    this.#thread.postMessage({ kind: 'leave-now' } satisfies Order);
+  }
+
   async stop(): Promise<void> {
     this.#isStopping = true;
     const hasEnded = this.#thread.threadId === -1;
-    this.#thread.postMessage('stop' satisfies Order);
+    this.#thread.postMessage({ kind: 'stop' } satisfies Order);
     const error = await this.#ended;
     // An earlier error was reported by its event.
     if (error && !hasEnded) throw error;
@@ -92,8 +155,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis {
 
   /** The thread leaves the cluster while the application is blocked, so that none of its code runs after the signal. */
   #leaveNow(hasEnded: Int32Array): () => void {
-    this.#isStopping = true;
-    this.#thread.postMessage('leave-now' satisfies Order);
+    this.abandon();
     return () => void Atomics.wait(hasEnded, 0, 0, leaveMs);
   }
 
@@ -110,15 +172,19 @@ function isWorkerProcess(): boolean {
 /**
  * Starts a node in a worker thread of this process. Resolves when it serves, which with `expect` is after the instances have met.
  * It keeps the process alive until `stop`. Rejects with an error that names the option if one cannot be used.
+ * When a development server runs the calling module again, the result is the node of its earlier run.
  */
 export async function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
-  const { signal } = options;
+  const { signal, logger = consoleLogger } = options;
   signal?.throwIfAborted();
-  const redis = new Embedded(options);
+  const plan = planOf(options, isWorkerProcess());
+  const redis = await keepOrStart(callSiteOf(embedRedis), plan, () => new Embedded(plan));
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {
-    await redis.started;
+    const started = redis.adopt(logger);
+    if (signal?.aborted) void stop();
+    await started;
     signal?.throwIfAborted();
     return redis;
   } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * A Redis inside the application. Each instance of the application is a node, so there is nothing else to operate.
+ * A Redis inside the application. Each instance of the application is a node, so there is no other server to run.
  *
  * ```ts
  * import { embedRedis } from 'dcache/embedded';
@@ -12,7 +12,14 @@
  * ```
  *
  * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`,
- * `last-wish.ts`.
+ * `last-wish.ts`, `reload.ts`, `routes.ts`.
  */
 export { embedRedis } from './embed.js';
-export type { EmbeddedEvents, EmbeddedOptions, EmbeddedRedis } from './options.js';
+export type {
+  EmbeddedEvents,
+  EmbeddedOptions,
+  EmbeddedRedis,
+  EmbeddedStatus,
+  FetchHandler,
+  NodeHandler,
+} from './options.js';

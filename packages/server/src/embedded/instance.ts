@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto';
+import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { type Logger, pause, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
@@ -7,7 +8,8 @@ import { Server } from '../server.js';
 import { idAt, type WrittenOptions } from '../settings/program-options.js';
 import { ClientDoor } from './client-door.js';
 import { linkTo } from './owner-link.js';
-import type { Plan, Report } from './plan.js';
+import type { Plan, Question, Report } from './plan.js';
+import { type Answerer, answerSiblings, answersOf, askOwner } from './questions.js';
 import { SharedFolder } from './shared-folder.js';
 import { checkNotSuperseded, markSuperseded } from './superseded-folder.js';
 
@@ -27,6 +29,8 @@ export class Instance {
   readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
   #failure: Error | undefined;
   #hasServed = false;
+  /** Undefined while no node serves this process. */
+  #answer: Answerer | undefined;
 
   constructor(plan: Plan, logger: Logger, report: (report: Report) => void) {
     this.#plan = plan;
@@ -50,6 +54,11 @@ export class Instance {
     void this.#door.drain(drainMs).then(() => this.#ending.abort());
   }
 
+  /** Undefined if no node answers. */
+  async answer(question: Question): Promise<string | undefined> {
+    return this.#answer?.(question).catch(() => undefined);
+  }
+
   async #share(folder: SharedFolder): Promise<void> {
     const { signal } = this.#ending;
     for (let waitedMs = 0; !signal.aborted; waitedMs += ownerMs) {
@@ -67,7 +76,7 @@ export class Instance {
 
   /** Returns false if no other process serves. */
   async #followOwner(folder: SharedFolder): Promise<boolean> {
-    const { listen, secret } = this.#plan;
+    const { listen, secret, port } = this.#plan;
     const owner = await folder.owner();
     const link = owner && (await linkTo(owner, secret));
     if (!link) return false;
@@ -75,25 +84,36 @@ export class Instance {
       throw new Error(
         `process ${owner.pid} uses dataDir ${folder.path} with listen ${owner.listen ?? 'unset'}; stop it first, or give each instance its own dataDir`,
       );
-    await this.#serve(link.relay, link.closed);
+    if (port !== 0 && owner.port !== port)
+      throw new Error(
+        `process ${owner.pid} uses dataDir ${folder.path} with port ${owner.port || 'unset'}; stop it first, or give both the same port`,
+      );
+    folder.noteSibling();
+    await this.#serve(port || (await this.#door.open(0)), link.relay, askOwner(owner.questions), link.closed);
     link.close();
     return true;
   }
 
   async #runNode(folder: SharedFolder | undefined): Promise<void> {
-    const { listen, secret } = this.#plan;
+    const { listen, secret, otherSecrets } = this.#plan;
     const { signal } = this.#ending;
     if (folder) await checkNotSuperseded(folder.path);
+    // Before the node joins a cluster, because the port may be in use.
+    const port = await this.#door.open(this.#plan.port);
+    const fail = (error: Error): void => {
+      this.#failure ??= error;
+      this.#ending.abort();
+    };
     const server = new Server(await serverOptions(this.#plan, folder), {
       logger: this.#logger,
       namesFlags: true,
       yieldsToOlderCluster: true,
-      ...(secret === undefined ? {} : { token: secret }),
+      ...(secret === undefined
+        ? {}
+        : { token: secret, otherTokens: otherSecrets, otherKeys: otherSecrets.map(gossipKey) }),
       onDataLost: () => this.#hasServed && this.#report({ kind: 'data-lost' }),
-      onFatal: (error) => {
-        this.#failure ??= error;
-        this.#ending.abort();
-      },
+      onFatal: fail,
+      onLeft: () => fail(new Error('the node has left its cluster at the request of a client')),
     });
     let leaving: Promise<void> | undefined;
     const end = (): Promise<void> => {
@@ -107,23 +127,31 @@ export class Instance {
       await server.start();
       while (!server.isReady && !signal.aborted) await pause(systemClock, readyMs);
       if (signal.aborted) return;
-      await folder?.announce({ pid: process.pid, address: server.rpcAddr, listen });
-      await this.#serve((socket) => server.acceptRedisClient(socket), this.#ended);
+      const answer = answersOf(server);
+      if (folder) {
+        const { at: questions, close } = await answerSiblings(answer);
+        void this.#ended.then(close);
+        await folder.announce({ pid: process.pid, address: server.rpcAddr, listen, port: this.#plan.port, questions });
+      }
+      await this.#serve(port, (socket) => server.acceptRedisClient(socket), answer, this.#ended);
       await folder?.withdraw();
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
       if (folder && this.#failure instanceof SupersededError) await markSuperseded(folder.path, this.#failure);
-      await end();
+      // The next owner of the folder needs a fixed port.
+      await end().finally(() => this.#door.close());
     }
   }
 
-  async #serve(accept: Parameters<ClientDoor['leadTo']>[0], until: Promise<void>): Promise<void> {
+  async #serve(port: number, accept: (socket: Socket) => void, answer: Answerer, until: Promise<void>): Promise<void> {
     this.#door.leadTo(accept);
-    if (!this.#hasServed) this.#report({ kind: 'ready', port: await this.#door.open() });
+    this.#answer = answer;
+    if (!this.#hasServed) this.#report({ kind: 'ready', port });
     this.#hasServed = true;
     await Promise.race([until, this.#ended]);
     this.#door.leadTo(undefined);
+    this.#answer = undefined;
   }
 }
 
@@ -132,6 +160,8 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
   return {
     resp: true,
     http: plan.http ?? false,
+    // For `dcache-client`. Loading it takes time and memory, so only a node that is meant to be reached has it.
+    grpc: plan.port !== 0,
     id: folder ? await folder.id(hostname().slice(0, 64)) : idAt(addr),
     addr,
     rpcPort: streamPort,
@@ -144,6 +174,10 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
     ...(folder && { inMemory: false, dataDir: folder.path }),
     ...(advertise === undefined ? {} : { advertise }),
     ...(maxBytes === undefined ? {} : { maxBytes }),
-    ...(secret === undefined ? {} : { encrypt: createHmac('sha256', secret).update('gossip key').digest('base64') }),
+    ...(secret === undefined ? {} : { encrypt: gossipKey(secret) }),
   };
+}
+
+function gossipKey(secret: string): string {
+  return createHmac('sha256', secret).update('gossip key').digest('base64');
 }

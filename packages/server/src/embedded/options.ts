@@ -1,8 +1,12 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Logger } from '@dcache/base';
+import type { ServerStatus } from '../observe/status.js';
 
 export interface EmbeddedOptions {
   /** Folder for the data. Processes with the same folder share one node. Default: the data is in memory. */
   readonly dataDir?: string | undefined;
+  /** Port for clients on `127.0.0.1`. A fixed one also serves `dcache-client`. Default 0: a free port. */
+  readonly port?: number | undefined;
   /** Address at which the instances meet, `host:port`, for TCP and UDP. Default none: this instance is alone. */
   readonly listen?: string | undefined;
   /** Address at which other instances reach this one, `host` or `host:port`. Default: that of `listen`, or of this machine. */
@@ -14,15 +18,16 @@ export interface EmbeddedOptions {
   /**
    * Encrypts gossip, proves the instances to each other, and is the password of clients. At least 16 visible ASCII characters.
    * Required if other machines can reach `listen`. Without it, every user of this machine can read and change the data.
+   * While it is being changed, give an array: the first secret is used, and all are accepted.
    */
-  readonly secret?: string | undefined;
+  readonly secret?: string | readonly (string | undefined)[] | undefined;
   /** TCP port on which the instances replicate, for firewalls. Default 0: a free port. */
   readonly streamPort?: number | undefined;
   /** Memory limit of all keys, in bytes or as text such as `'64mb'`. That of the first cluster counts. Default 1 GiB. */
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
   readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;
-  /** Also serves HTTP on the port, with Redis commands under `/-/redis`. Default false. */
+  /** Also serves HTTP on the port: the web UI under `/-/`, `/-/metrics`, and Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean | undefined;
   /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000. */
   readonly drainMs?: number | undefined;
@@ -42,17 +47,36 @@ export interface EmbeddedEvents {
   readonly error: (error: Error) => void;
 }
 
+/** The status of the node, as at `/-/status`. It has only `isReady` if no node answers. */
+export interface EmbeddedStatus extends Partial<ServerStatus> {
+  readonly isReady: boolean;
+}
+
+/** Serves a request of `node:http`, Express or Connect. Calls `next` for the paths of the application. */
+export type NodeHandler = (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
+
+/** Serves a request of Next.js, SvelteKit, Hono and others that use the Fetch API. */
+export type FetchHandler = (request: Request) => Promise<Response>;
+
 /** A Redis in this process. */
 export interface EmbeddedRedis {
   /** The address for the clients of this process, with the password. It stays the same until `stop`. */
   readonly url: string;
   readonly host: string;
   readonly port: number;
-  /** The `secret`, if there is one. */
+  /** The first `secret`, if there is one. */
   readonly password: string | undefined;
   on<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
   once<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
   off<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
+  /** For a health check. Never rejects: `isReady` is false if the node has no leader, stops, or does not answer within 2 s. */
+  status(): Promise<EmbeddedStatus>;
+  /** The metrics of the node in the text format of Prometheus, without those of the process. Rejects if no node answers. */
+  metrics(): Promise<string>;
+  /** Serves the web UI and the metrics below `path`, such as `'/admin/redis'`. Needs `http` and `secret`. */
+  nodeHandler(path: string): NodeHandler;
+  /** As `nodeHandler`, for the Fetch API. */
+  fetchHandler(path: string): FetchHandler;
   /** Waits until the clients of this process have disconnected, hands over the leadership, and leaves the cluster. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;

@@ -2,7 +2,11 @@ import { ArgumentError, isLoopback, type Known, parseAddress, show, warnOfUnknow
 import type { EmbeddedOptions } from './options.js';
 
 /** The checked options, as the worker thread gets them. The server checks the others. */
-export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers'> {
+export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers' | 'secret'> {
+  readonly secret: string | undefined;
+  /** Secrets that are accepted, but not used. */
+  readonly otherSecrets: readonly string[];
+  readonly port: number;
   readonly peers: readonly string[];
   readonly drainMs: number;
   /** Whether this process is one of several workers of `node:cluster` or PM2. */
@@ -13,19 +17,25 @@ export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers
 }
 
 /** What the application tells the worker thread. With `leave-now`, it does not wait for clients. */
-export type Order = 'stop' | 'leave-now';
+export type Order =
+  | { readonly kind: 'stop' | 'leave-now' }
+  | { readonly kind: 'ask'; readonly id: number; readonly question: Question };
+
+export type Question = 'status' | 'metrics';
 
 /** What the worker thread tells the application. */
 export type Report =
   | { readonly kind: 'ready'; readonly port: number }
   | { readonly kind: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
   | { readonly kind: 'data-lost' }
+  | { readonly kind: 'answer'; readonly id: number; readonly text: string | undefined }
   | { readonly kind: 'ended'; readonly error?: Error | undefined; readonly code?: unknown };
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 const known: Known<EmbeddedOptions> = {
   dataDir: true,
+  port: true,
   listen: true,
   advertise: true,
   peers: true,
@@ -43,12 +53,13 @@ const known: Known<EmbeddedOptions> = {
 /** Throws an `ArgumentError` that names the option. An empty string counts as not given, as from an unset variable. */
 export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   warnOfUnknownOptions('embedRedis', options, known);
-  const { expect, streamPort, maxBytes, eviction, http = false, drainMs = 5_000 } = options;
-  const [dataDir, listen, advertise, secret] = (['dataDir', 'listen', 'advertise', 'secret'] as const).map((name) => {
+  const { expect, streamPort, maxBytes, eviction, port = 0, http = false, drainMs = 5_000 } = options;
+  const [dataDir, listen, advertise] = (['dataDir', 'listen', 'advertise'] as const).map((name) => {
     const value = options[name] ?? '';
     if (typeof value !== 'string') throw new ArgumentError(`${name} takes a string, got a ${typeof value}`);
     return value || undefined;
   });
+  const [secret, ...otherSecrets] = secretsOf(options.secret);
   const address = listen === undefined ? undefined : parseAddress(listen);
   if (listen !== undefined && !address)
     throw new ArgumentError(`listen is ${show(listen)}; it takes host:port, such as '0.0.0.0:7946'`);
@@ -61,16 +72,43 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     );
   if (peers.length === 0 && expect !== undefined && Number(expect) !== 1)
     throw new ArgumentError(`expect is ${show(expect)}, which needs peers: the addresses of the other instances`);
-  if (secret !== undefined && !/^[!-~]{16,}$/.test(secret))
-    throw new ArgumentError('secret takes 16 or more visible ASCII characters without spaces');
   if (address && !isLoopback(address.host) && secret === undefined)
     throw new ArgumentError(`listen is ${show(listen)}, which others can reach: give all instances the same secret`);
   if (!Number.isSafeInteger(drainMs) || drainMs < 0)
     throw new ArgumentError(`drainMs is ${show(drainMs)}; it takes milliseconds, 0 or more`);
   if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
   const logsDetails = options.logger !== undefined;
-  const own = { dataDir, listen, advertise, secret, peers, drainMs, hasSiblings, logsDetails };
+  const own = {
+    dataDir,
+    listen,
+    advertise,
+    secret,
+    otherSecrets,
+    port: portOf(port),
+    peers,
+    drainMs,
+    hasSiblings,
+    logsDetails,
+  };
   return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
+}
+
+/** Without the missing ones. The errors do not show a secret. */
+function secretsOf(given: EmbeddedOptions['secret']): string[] {
+  const list: readonly unknown[] = [given].flat().filter((one) => (one ?? '') !== '');
+  if (!list.every((one) => typeof one === 'string'))
+    throw new ArgumentError('secret takes a string, or an array of strings');
+  if (!list.every((one) => /^[!-~]{16,}$/.test(one)))
+    throw new ArgumentError('secret takes 16 or more visible ASCII characters without spaces');
+  return [...new Set(list)];
+}
+
+/** Also takes the text of an environment variable. */
+function portOf(given: unknown): number {
+  const port = typeof given === 'string' && /^\d*$/.test(given) ? Number(given) : given;
+  if (typeof port !== 'number' || !Number.isInteger(port) || port < 0 || port > 65_535)
+    throw new ArgumentError(`port is ${show(given)}; it takes 1 to 65535, or 0 for a free port`);
+  return port;
 }
 
 function peersOf(peers: string | readonly string[], port: number | undefined): string[] {

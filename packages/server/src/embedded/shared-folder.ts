@@ -1,5 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { lstat, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -8,27 +9,37 @@ import { parseAddress } from '@dcache/base';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from '../log/local-log.js';
 import type { Plan } from './plan.js';
+import type { QuestionPort } from './questions.js';
 
 /** Where the process that runs the node serves the others. */
 export interface Owner {
   readonly pid: number;
   readonly address: string;
   readonly listen?: string | undefined;
+  /** The fixed port for clients, or 0. Missing for version 0.3.0, like `questions`. */
+  readonly port?: number;
+  readonly questions?: QuestionPort;
   /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
   readonly hasSocketLock?: boolean;
 }
 
+/** Version 0.3.0 uses the second name. Tools such as nodemon restart an application when a JSON file changes. */
+const ownerFiles = ['owner', 'owner.json'] as const;
+
+/** The names that a node creates in its folder. */
+const ownNames =
+  /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|owner|dcache\.json|serf\.snapshot)(\..*)?)$/;
+
 /**
  * The folder of a node, which all processes of a host may use. The one that has its lock runs the node, and writes its address into
- * `owner.json`. (ADR 113)
+ * the file `owner`. (ADR 113)
  */
 export class SharedFolder {
   readonly path: string;
-  readonly #ownerFile: string;
+  #hasOldSibling = false;
 
   private constructor(path: string) {
     this.path = path;
-    this.#ownerFile = join(path, 'owner.json');
   }
 
   /** Undefined if the data is in memory. Workers without a `dataDir` get a temporary one, so that a reload keeps their data. */
@@ -48,6 +59,7 @@ export class SharedFolder {
     try {
       const release = await nodeFileSystem.lock(this.path);
       await this.withdraw();
+      await this.#hideFromGit();
       return release;
     } catch (error) {
       if (error instanceof RaftError && / by (process|other)/.test(error.message)) return undefined;
@@ -61,22 +73,39 @@ export class SharedFolder {
   }
 
   async announce(owner: Owner): Promise<void> {
-    await writeFile(`${this.#ownerFile}.part`, JSON.stringify({ ...owner, hasSocketLock: true }));
-    await rename(`${this.#ownerFile}.part`, this.#ownerFile);
+    const file = join(this.path, ownerFiles[this.#hasOldSibling ? 1 : 0]);
+    await writeFile(`${file}.part`, JSON.stringify({ ...owner, hasSocketLock: true }), { mode: 0o600 });
+    await rename(`${file}.part`, file);
   }
 
-  withdraw(): Promise<void> {
-    return rm(this.#ownerFile, { force: true });
+  async withdraw(): Promise<void> {
+    for (const name of ownerFiles) await rm(join(this.path, name), { force: true, maxRetries: 5 });
+  }
+
+  /** This process follows a running one. If that one uses the file of version 0.3.0, such processes may follow this one later. */
+  noteSibling(): void {
+    this.#hasOldSibling = existsSync(join(this.path, ownerFiles[1]));
   }
 
   /** The last process that has served. Undefined if it has stopped in order. */
   async owner(): Promise<Owner | undefined> {
-    try {
-      const owner = JSON.parse(await readFile(this.#ownerFile, 'utf8')) as Owner;
-      return parseAddress(owner.address) && owner;
-    } catch {
-      return undefined;
+    // A process of version 0.3.0 does not remove the file of a killed one of this version.
+    for (const name of ownerFiles.toReversed()) {
+      try {
+        const owner = JSON.parse(await readFile(join(this.path, name), 'utf8')) as Owner;
+        if (parseAddress(owner.address)) return owner;
+      } catch {
+        // It is missing or incomplete.
+      }
     }
+    return undefined;
+  }
+
+  /** Not in a folder that also has files of the user, or a `.gitignore`. The node does not need the file, so errors are ignored. */
+  async #hideFromGit(): Promise<void> {
+    const names = await readdir(this.path).catch(() => undefined);
+    if (names?.every((name) => ownNames.test(name)))
+      await writeFile(join(this.path, '.gitignore'), '*\n', { flag: 'wx' }).catch(() => {});
   }
 }
 

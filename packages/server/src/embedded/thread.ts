@@ -1,4 +1,5 @@
 /** The entry point of the worker thread. */
+import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Logger } from '@dcache/base';
 import { inOptionNames } from '../settings/program-options.js';
@@ -17,7 +18,11 @@ const log = (level: LogLevel) => (fields: object, text: string) => {
     report({ kind: 'log', level, fields, message });
   } catch {
     // A field cannot be copied to another thread.
-    report({ kind: 'log', level, fields: {}, message });
+    const texts = Object.entries(fields).map(([name, value]) => [
+      name,
+      Object(value) === value ? inspect(value) : value,
+    ]);
+    report({ kind: 'log', level, fields: Object.fromEntries(texts), message });
   }
 };
 // The debug log would fill the queue of a blocked application.
@@ -29,7 +34,12 @@ const logger: Logger = {
 };
 
 const instance = new Instance(plan, logger, report);
-parentPort!.on('message', (order: Order) => instance.stop(order === 'stop' ? plan.drainMs : 0));
+parentPort!.on('message', (order: Order | null) => {
+  if (order?.kind === 'stop') instance.stop(plan.drainMs);
+  else if (order?.kind === 'leave-now') instance.stop(0);
+  else if (order?.kind === 'ask')
+    void instance.answer(order.question).then((text) => report({ kind: 'answer', id: order.id, text }));
+});
 process.on('exit', () => {
   Atomics.store(plan.hasEnded, 0, 1);
   Atomics.notify(plan.hasEnded, 0);

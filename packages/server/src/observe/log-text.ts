@@ -21,9 +21,15 @@ export function toText(json: string): string {
   }
   const { level, time, msg = '', err, ...rest } = line;
   const name = level === 30 ? '' : `${levels[level as number] ?? String(level)} `;
-  const fields = Object.entries(rest).map(([key, value]) => `${key}=${show(value)}`);
-  const said = `${timeOfDay(time)} ${name}${show(msg)}${faultOf(err)}`;
-  return `${fields.length === 0 ? said : `${said}  (${fields.join(' ')})`}\n${callsOf(err)}`;
+  const fields = fieldsAsText(rest);
+  const said = `${timeOfDay(time)} ${name}${printable(msg)}${faultOf(err)}`;
+  return `${fields === '' ? said : `${said}  (${fields})`}\n${callsOf(err)}`;
+}
+
+/** `key=value` for each field that has a value. */
+export function fieldsAsText(fields: object): string {
+  const given = Object.entries(fields).filter(([, value]) => value !== undefined);
+  return given.map(([key, value]) => `${key}=${printable(value)}`).join(' ');
 }
 
 /** If the message of the error is that of the line, it has only a type and a stack. */
@@ -34,14 +40,14 @@ interface Fault {
 
 function faultOf(err: unknown): string {
   if (err === undefined || isStackAlone(err)) return '';
-  return `: ${show((err as Fault).message ?? err)}`;
+  return `: ${printable((err as Fault).message ?? err)}`;
 }
 
 /** The calls of the stack, one per line. */
 function callsOf(err: unknown): string {
   if (!isStackAlone(err)) return '';
   const calls = err.stack.split('\n').filter((call) => call.trim() !== '');
-  return calls.map((call) => `  ${show(call.trim())}\n`).join('');
+  return calls.map((call) => `  ${printable(call.trim())}\n`).join('');
 }
 
 function isStackAlone(err: unknown): err is { readonly stack: string } {
@@ -56,7 +62,7 @@ function timeOfDay(time: unknown): string {
 }
 
 /** Escapes control characters, because text from clients must not control the terminal. */
-function show(value: unknown): string {
-  const text = typeof value === 'string' ? value : JSON.stringify(value);
+export function printable(value: unknown): string {
+  const text = typeof value === 'string' || typeof value === 'bigint' ? String(value) : JSON.stringify(value);
   return text.replace(/\p{C}/gu, (one) => `\\x${one.codePointAt(0)!.toString(16).padStart(2, '0')}`);
 }

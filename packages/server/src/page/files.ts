@@ -29,9 +29,11 @@ export function pageFile(
   | undefined {
   if (!Object.hasOwn(files, path)) return undefined;
   const [file, type] = files[path]!;
+  const text = readFileSync(new URL(`../../page/${file}`, import.meta.url), 'utf8');
   return {
     status: 200,
-    content: readFileSync(new URL(`../../page/${file}`, import.meta.url), 'utf8'),
+    // The links are relative, so that an application can serve the page under its own path.
+    content: path === '/-' ? text.replaceAll('="./', '="/-/') : text,
     headers: {
       'content-type': type,
       'cache-control': 'no-cache',

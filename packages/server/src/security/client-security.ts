@@ -11,7 +11,8 @@ export class ClientSecurity {
   constructor(options: ResolvedOptions, nowMs: number) {
     const files = tlsFiles(options);
     this.tls = files && new Tls(files, options.id, nowMs);
-    const source = options.token === undefined ? options.authTokenFile : { token: options.token };
+    const { token, otherTokens = [], authTokenFile } = options;
+    const source = token === undefined ? authTokenFile : [token, ...otherTokens];
     this.tokens = source === undefined ? undefined : new Tokens(source);
   }
 

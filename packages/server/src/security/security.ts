@@ -92,14 +92,14 @@ export class Security {
 }
 
 function keyring(options: ResolvedOptions): Keyring | undefined {
-  const { encrypt, keyringFile } = options;
+  const { encrypt, otherKeys = [], keyringFile } = options;
   const inFile = keyringFile === undefined ? undefined : readKeyring(keyringFile);
   if (encrypt === undefined && inFile === undefined) {
     if (keyringFile === undefined) return undefined;
     throw new TypeError(`--keyring-file ${keyringFile} does not exist; give --encrypt KEY once to create it`);
   }
   try {
-    return Keyring.fromBase64(inFile ?? [encrypt!]);
+    return Keyring.fromBase64(inFile ?? [encrypt!, ...otherKeys]);
   } catch (error) {
     const flag = inFile ? `--keyring-file ${keyringFile}` : '--encrypt';
     throw new TypeError(`${flag} cannot be used: ${(error as Error).message}`);

@@ -22,12 +22,12 @@ interface Content {
 
 /** The tokens that clients must send. The time of a check does not depend on their number. */
 export class Tokens {
-  readonly #source: string | { readonly token: string };
+  readonly #source: string | readonly string[];
   readonly #holders = new Set<Holder>();
   #content: Content;
 
-  /** Takes a file, or one token that may write. Throws a `TypeError` that names the file and the line. */
-  constructor(source: string | { readonly token: string }) {
+  /** Takes a file, or tokens that may write. Throws a `TypeError` that names the file and the line. */
+  constructor(source: string | readonly string[]) {
     this.#source = source;
     this.#content = this.#read();
   }
@@ -38,7 +38,9 @@ export class Tokens {
 
   #read(): Content {
     const source = this.#source;
-    return contentOf(typeof source === 'string' ? readTokenFile(source) : [{ ...source, access: 'write' }]);
+    return contentOf(
+      typeof source === 'string' ? readTokenFile(source) : source.map((token) => ({ token, access: 'write' })),
+    );
   }
 
   /**

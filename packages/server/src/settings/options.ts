@@ -170,6 +170,8 @@ type FilledOptions = Required<Omit<ServerOptions, 'advertise' | 'serfRpc' | Opti
 export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   /** As in `ServerContext`. */
   readonly token?: string | undefined;
+  readonly otherTokens?: readonly string[];
+  readonly otherKeys?: readonly string[];
   /** The limits that were given, without defaults. They are needed to report that an existing cluster has others. */
   readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined };
   readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined;

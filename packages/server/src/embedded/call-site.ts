@@ -1,0 +1,48 @@
+/** The place in an application that calls a function. */
+export interface CallSite {
+  readonly file: string;
+  /** Differs after an edit of the file, and if it is imported again with another query. */
+  readonly version: string;
+  /** The lines and columns of the calls within the file. */
+  readonly position: string;
+  /** Whether a development server has loaded the file. It also runs an unchanged file again, if one of its imports changes. */
+  readonly isHot: boolean;
+}
+
+/** The methods that are missing in some runtimes, or in the types of Node.js. */
+type Frame = NodeJS.CallSite & { getScriptNameOrSourceURL?(): string | null; getScriptHash?(): string };
+
+/** Where `callee` is being called. Undefined if the runtime does not tell. */
+export function callSiteOf(callee: (...args: never[]) => unknown): CallSite | undefined {
+  const frames = framesAbove(callee);
+  const [first] = frames;
+  const name = first && nameOf(first);
+  if (!name) return undefined;
+  const own = frames.filter((frame) => nameOf(frame) === name);
+  return {
+    file: name.replace(/\?.*/, ''),
+    version: `${name} ${first.getScriptHash?.()}`,
+    position: own.map((frame) => `${frame.getLineNumber()}:${frame.getColumnNumber()}`).join(),
+    // Vite and webpack evaluate the text of modules, and Turbopack writes files. Test runners set NODE_ENV to `test`.
+    isHot: process.env['NODE_ENV'] === 'development' && (first.isEval() || /[\\/]\.next[\\/]/.test(name)),
+  };
+}
+
+function nameOf(frame: Frame): string | null | undefined {
+  return frame.getScriptNameOrSourceURL?.() ?? frame.getFileName();
+}
+
+function framesAbove(callee: (...args: never[]) => unknown): readonly Frame[] {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  // With `Reflect`, because an application may have frozen `Error`.
+  Reflect.set(Error, 'prepareStackTrace', (_: Error, frames: Frame[]) => frames);
+  Reflect.set(Error, 'stackTraceLimit', 10);
+  try {
+    const holder: { stack?: unknown } = {};
+    Error.captureStackTrace(holder, callee);
+    return Array.isArray(holder.stack) ? holder.stack : [];
+  } finally {
+    Reflect.set(Error, 'prepareStackTrace', prepareStackTrace);
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  }
+}

@@ -1,0 +1,167 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, get } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { silentLogger } from '@dcache/base';
+import { eventually, freePort } from '@dcache/testing';
+import express from 'express';
+import { Redis } from 'ioredis';
+import { Application } from '#test/application.js';
+import { type EmbeddedOptions, embedRedis } from './index.js';
+
+const secret = 'the-secret-of-the-application';
+const headers = { authorization: `Bearer ${secret}` };
+const folders = mkdtempSync(join(tmpdir(), 'dcache-operate-'));
+process.on('exit', () => rmSync(folders, { recursive: true, force: true }));
+
+async function start(t: TestContext, options: EmbeddedOptions) {
+  const redis = await embedRedis({ logger: silentLogger, drainMs: 0, ...options });
+  const client = new Redis(redis.url, { maxRetriesPerRequest: null }).on('error', () => {});
+  const stop = (): Promise<void> => {
+    client.disconnect();
+    return redis.stop();
+  };
+  t.after(stop);
+  return { redis, client, stop };
+}
+
+test('a fixed port moves with the node to the next user of its folder', async (t) => {
+  const options = { dataDir: join(folders, 'port'), port: await freePort() };
+  const [first, second] = [await start(t, options), await start(t, options)];
+  for (const { redis } of [first, second]) assert.equal(redis.url, `redis://127.0.0.1:${options.port}`);
+  await second.client.set('job', '1');
+  await assert.rejects(embedRedis({ port: options.port }), { code: 'address-in-use', message: /\(port\) is in use/ });
+  await assert.rejects(embedRedis({ ...options, port: await freePort() }), /give both the same port/);
+  for (const port of [-1, 65_536, 1.5, Number.NaN]) await assert.rejects(embedRedis({ port }), /^\w+: port is /);
+  await first.stop();
+  assert.equal(await second.client.get('job'), '1');
+});
+
+test('each user of a folder gets the status and the metrics of the node, until it stops', async (t) => {
+  const dataDir = join(folders, 'status');
+  const users = [await start(t, { dataDir }), await start(t, { dataDir })];
+  await users[0]!.client.set('job', '1');
+  for (const { redis } of users) {
+    await eventually('it is ready', async () => (await redis.status()).entries === 1);
+    await eventually('it has metrics', async () => {
+      const metrics = await redis.metrics().catch(() => '');
+      assert.doesNotMatch(metrics, /^(process|nodejs)_/m);
+      return /^dcache_request_duration_seconds_count\{protocol="resp",verb="set"\} 1$/m.test(metrics);
+    });
+  }
+  await users[0]!.stop();
+  assert.deepEqual(await users[0]!.redis.status(), { isReady: false });
+  await assert.rejects(users[0]!.redis.metrics(), /it has stopped/);
+  await eventually('the other one has taken over', async () => (await users[1]!.redis.status()).isReady);
+});
+
+test('an instance without a majority is not ready', async (t) => {
+  const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const other = new Application(t, { peers, expect: 2, listen: peers[1] });
+  const { redis } = await start(t, { peers, expect: 2, listen: peers[0] });
+  await other.ready();
+  await eventually('both vote', async () => {
+    const { isReady, servers = [] } = await redis.status();
+    return isReady && servers.filter(({ voteStatus }) => voteStatus === 'Voter').length === 2;
+  });
+  await other.signal('SIGKILL');
+  await eventually('it says so', async () => {
+    const { isReady, id } = await redis.status();
+    return !isReady && id !== undefined;
+  });
+});
+
+test('an application serves the web UI and the metrics under its own path, with the secret', async (t) => {
+  const { redis } = await start(t, { http: true, secret });
+  const app = express().use(express.json()).use('/admin', redis.nodeHandler('/admin/redis'));
+  const server = createServer(app.get('/admin/redis2', (_, response) => void response.send('own'))).listen(
+    0,
+    '127.0.0.1',
+  );
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const base = `http://127.0.0.1:${port}/admin/redis`;
+  const handler = redis.fetchHandler('/admin/redis/');
+  const ways: ((url: string, init?: RequestInit) => Promise<Response>)[] = [
+    (url, init) => fetch(url, { redirect: 'manual', ...init }),
+    (url, init) => handler(new Request(url, init)),
+  ];
+  for (const [at, ask] of ways.entries()) {
+    for (const url of [base, `${base}/`])
+      assert.equal(new URL((await ask(url)).headers.get('location')!, url).href, `${base}/ui`);
+    const links = [...(await (await ask(`${base}/ui`)).text()).matchAll(/(?:src|href)="([^"#]+)"/g)];
+    assert.ok(links.length > 3);
+    for (const [, link] of links) {
+      const response = await ask(new URL(link!, `${base}/ui`).href, { headers });
+      assert.ok(response.ok && (await response.text()) !== '', link);
+    }
+    for (const path of ['metrics', 'status', 'overview', 'redis/flushall'])
+      assert.equal((await ask(`${base}/${path}`)).status, 401, path);
+    const own = { ...headers, origin: 'https://shop.example', 'content-type': 'application/json' };
+    const counted = await ask(`${base}/redis/pipeline`, { method: 'POST', headers: own, body: '[["INCR","n"]]' });
+    assert.deepEqual(await counted.json(), [{ result: at + 1 }]);
+  }
+  assert.equal(await (await fetch(`${base}2`)).text(), 'own');
+  const [outside] = await once(get({ host: '127.0.0.1', port, path: '/admin/redis/../n', headers }), 'response');
+  assert.equal(outside.resume().statusCode, 404);
+  await redis.stop();
+  for (const ask of ways) assert.equal((await ask(`${base}/ready`)).status, 503);
+});
+
+test('an application cannot serve the web UI without a secret', async (t) => {
+  const [open, plain] = [await start(t, { http: true }), await start(t, { secret })];
+  assert.throws(() => open.redis.nodeHandler('/redis'), /needs the option secret/);
+  assert.throws(() => plain.redis.fetchHandler('/redis'), /needs the option http/);
+  assert.throws(() => plain.redis.nodeHandler('redis'), /the path is "redis"/);
+});
+
+test('three rolling deployments change the secret of instances in memory, and keep the data', async (t) => {
+  const next = 'the-next-secret-of-the-application';
+  const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const startAt = (at: number, secrets: EmbeddedOptions['secret'], expect: number) =>
+    start(t, { peers, expect, listen: peers[at], secret: secrets, signal: AbortSignal.timeout(60_000) });
+  const instances = await Promise.all(peers.map((_, at) => startAt(at, secret, 2)));
+  let count = await instances[0]!.client.incr('n');
+  for (const secrets of [
+    [secret, next],
+    [next, secret],
+    [next, undefined],
+  ])
+    for (const at of peers.keys()) {
+      await instances[at]!.stop();
+      instances[at] = await startAt(at, secrets, 0);
+      assert.equal(instances[at].redis.password, secrets[0]);
+      for (const { client } of instances) assert.equal(await client.incr('n'), ++count);
+      const auth = instances[at].client.auth(secrets[1] ?? secret);
+      await (secrets[1] ? auth : assert.rejects(auth, /WRONGPASS/));
+    }
+});
+
+test('a warning on the console has its facts', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => {});
+  const { client } = await start(t, { logger: undefined });
+  const line = /^dcache: a slow request \(protocol=resp verb=eval key=cart:\S+7 ms=[\d.]+ at=\d{4}-\S+Z\)$/;
+  const lines = (): string[] => warn.mock.calls.map(({ arguments: [text] }) => String(text));
+  for (let rounds = 1e6; !lines().some((text) => text.includes('verb=eval')); rounds *= 2)
+    await client.eval('for _ = 1, tonumber(ARGV[1]) do end', 1, 'cart:\n7', rounds);
+  assert.match(lines().find((text) => text.includes('verb=eval'))!, line);
+});
+
+test('a data folder hides from git, unless it has files of the user, and a restart writes no JSON', async (t) => {
+  const project = join(folders, 'project');
+  mkdirSync(join(project, 'mixed'), { recursive: true });
+  writeFileSync(join(project, 'mixed/seed.sql'), '');
+  execFileSync('git', ['init', '-q', project]);
+  for (const name of ['data', 'mixed']) await start(t, { dataDir: join(project, name) });
+  assert.equal(execFileSync('git', ['status', '--porcelain'], { cwd: project, encoding: 'utf8' }), '?? mixed/\n');
+  assert.deepEqual(
+    readdirSync(join(project, 'data')).filter((name) => name.endsWith('.json')),
+    ['dcache.json'],
+  );
+});
