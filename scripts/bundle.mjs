@@ -228,7 +228,7 @@ const { outside } = bundleTypes({
     '@dcache/redis/thread': built('redis/dist/thread.d.ts'),
     '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
     ...Object.fromEntries(
-      ['base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map((name) => [
+      ['backup', 'base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map((name) => [
         `@dcache/${name}`,
         index(name),
       ]),

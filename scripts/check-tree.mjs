@@ -19,6 +19,7 @@ const arrows = {
   protocol: ['@dcache/base'],
   lua: ['@dcache/base'],
   state: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol'],
+  backup: ['@dcache/base', '@dcache/protocol', '@dcache/state'],
   redis: ['@dcache/base', '@dcache/store', '@dcache/protocol', '@dcache/state', '@dcache/lua'],
   server: [
     '@dcache/base',
@@ -30,8 +31,9 @@ const arrows = {
     '@dcache/protocol',
     '@dcache/state',
     '@dcache/redis',
+    '@dcache/backup',
   ],
-  client: ['@dcache/base', '@dcache/protocol'],
+  client: ['@dcache/base', '@dcache/protocol', '@dcache/backup'],
   bcache: ['@dcache/base', '@dcache/serf'],
   all: ['dcache', '@dcache/client', 'bcache'],
   sim: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol', 'bcache', 'dcache', '@dcache/client'],
@@ -40,14 +42,14 @@ const arrows = {
 const entries = {
   'dcache/simulation': ['sim'],
   '@dcache/client/simulation': ['sim'],
-  '@dcache/protocol/commands': ['state', 'redis', 'server'],
+  '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server'],
   '@dcache/redis/thread': ['server'],
   '@dcache/state/testing': ['redis', 'server'],
 };
 /** The folders of a package. Each may import only from those before it. Tests and the files beside the folders may import all. */
 const folderOrders = {
   redis: 'node syntax shared command execution types rdb scripts admin connection rest'.split(' '),
-  server: 'settings security log peers members watch near group observe page api admin io engine solo embedded'.split(
+  server: 'settings security log peers members watch near group backup observe page api admin io engine solo embedded'.split(
     ' ',
   ),
 };

@@ -1,0 +1,22 @@
+/**
+ * - `storage`: the storage cannot be reached, or refuses a request
+ * - `unsupported`: the storage ignores conditions, or a newer version wrote the backup
+ * - `damaged`: an object is cut, changed or missing
+ * - `not-found`: there is no backup, or none of this time
+ * - `foreign`: the place has the backup of another cluster
+ */
+export type BackupErrorCode = 'storage' | 'unsupported' | 'damaged' | 'not-found' | 'foreign';
+
+export class BackupError extends Error {
+  override readonly name = 'BackupError';
+  readonly code: BackupErrorCode;
+
+  constructor(code: BackupErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+export function isDamage(error: unknown): error is BackupError {
+  return error instanceof BackupError && error.code === 'damaged';
+}
