@@ -228,10 +228,9 @@ const { outside } = bundleTypes({
     '@dcache/redis/thread': built('redis/dist/thread.d.ts'),
     '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
     ...Object.fromEntries(
-      ['backup', 'base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map((name) => [
-        `@dcache/${name}`,
-        index(name),
-      ]),
+      ['backup', 'base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map(
+        (name) => [`@dcache/${name}`, index(name)],
+      ),
     ),
   },
   entries: Object.fromEntries(Object.entries(libraries).map(([name, file]) => [name, file.replace(/\.js$/, '.d.ts')])),

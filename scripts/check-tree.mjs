@@ -49,9 +49,10 @@ const entries = {
 /** The folders of a package. Each may import only from those before it. Tests and the files beside the folders may import all. */
 const folderOrders = {
   redis: 'node syntax shared command execution types rdb scripts admin connection rest'.split(' '),
-  server: 'settings security log peers members watch near group backup observe page api admin io engine solo embedded'.split(
-    ' ',
-  ),
+  server:
+    'settings security log peers members watch near group backup observe page api admin io engine solo embedded'.split(
+      ' ',
+    ),
 };
 const maxFolderFiles = 40;
 /**

@@ -1,1 +1,23 @@
+/**
+ * The continuous backup of a cluster in S3-compatible storage or in a folder: a chain of records with the entries of its log, and
+ * snapshots of its state.
+ *
+ * ```ts
+ * import { Archive, openStorage, rebuild } from '@dcache/backup';
+ *
+ * const { entries, timeMs } = await rebuild(new Archive(openStorage('file:///var/backups/cache')));
+ * ```
+ *
+ * Reading order: `record.ts` (the format), `archive.ts` (the objects), `replay.ts`, `takeover.ts` (one writer), `storage.ts`.
+ */
+export { type Addition, Archive, type Checkpoint, type Head } from './archive.js';
+export { EntryBuffer } from './entry-buffer.js';
 export { BackupError, type BackupErrorCode } from './errors.js';
+export { listBackup, type Rebuilt, rebuild, type SavedState, verifyObjects } from './inspect.js';
+export { openStorage, type StorageOptions } from './open-storage.js';
+export type { Position, Snapshot } from './record.js';
+export { formatTime, Replay, type ReplayOptions } from './replay.js';
+export { prune } from './retention.js';
+export { firstPosition, rewind, skippedRevisions } from './rewind.js';
+export type { Content, Credentials, CredentialsProvider, ObjectStorage } from './storage.js';
+export { takeOver } from './takeover.js';

@@ -1,6 +1,7 @@
 import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
 import { ReadLevel } from '@dcache/protocol';
 import { Command, Option } from 'commander';
+import { addBackupCommands, type BackupAction } from './command-backup.js';
 import { addImportCommand, type ImportAction, type TlsFiles } from './command-import.js';
 import { addKeyCommands, type KeyAction } from './command-keys.js';
 import { count, durationOption, levelOption, revision, timeToLive } from './command-values.js';
@@ -33,6 +34,7 @@ export type Action =
   | { readonly kind: 'delete'; readonly key: string; readonly ifRevision: number | undefined }
   | KeyAction
   | ImportAction
+  | BackupAction
   | { readonly kind: 'servers' }
   | { readonly kind: 'status' }
   | { readonly kind: 'transfer-leadership'; readonly to: string | undefined }
@@ -89,13 +91,14 @@ Environment variables. Flags have priority:
   DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
   DCACHE_TOKEN        same as --token
   DCACHE_SOURCE_PASSWORD  the password for import, if its URL has none
+  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL  for a backup in s3://
 
 Exit codes:
   0  success
   1  refused or failed; standard error contains the reason. From status: nothing can be written, because too many
      voters have full disks
   2  the command line is wrong, or one of its files for TLS or the token
-  3  the key or member does not exist
+  3  the key, member or backup does not exist
   4  the condition of a write was false
   5  no server could be reached, or none responded in time; nothing was done. From status: there is no leader, or no
      majority of the voters responds
@@ -244,6 +247,9 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .action((file: string, { replace }: { replace?: boolean }) => {
       action = { kind: 'snapshot-restore', file, replace: replace ?? false };
     });
+  addBackupCommands(command, (asked) => {
+    action = asked;
+  });
   addImportCommand(command, (asked) => {
     action = asked;
   });

@@ -74,6 +74,7 @@ function checkSizes(command: Command, limits: Limits): void {
     case CommandType.swap:
     case CommandType.renew:
     case CommandType.raise:
+    case CommandType.seal:
     case CommandType.prepare:
       return;
     default:

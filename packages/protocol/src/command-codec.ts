@@ -214,6 +214,12 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     read: (reader) => ({ type: CommandType.raise, level: checkedLevel(reader.varint()) }),
     bytes: () => overheadBytes,
   },
+  [CommandType.seal]: {
+    allows: 0,
+    write: (writer, { isSealed }) => void writer.u8(Number(isSealed)),
+    read: (reader) => ({ type: CommandType.seal, isSealed: reader.u8() !== 0 }),
+    bytes: () => overheadBytes,
+  },
   [CommandType.prepare]: {
     allows: 0,
     write: (writer, { key, update }) => void writeUpdate(writer.bytes(key), checkedPreparation(update)),

@@ -23,6 +23,7 @@ export const CommandType = {
   renew: 14,
   raise: 15,
   prepare: 16,
+  seal: 17,
 } as const;
 export type CommandType = (typeof CommandType)[keyof typeof CommandType];
 
@@ -212,6 +213,15 @@ export interface RaiseCommand {
 }
 
 /**
+ * Tells all nodes that the cluster hands its backup over to another one, or no longer does. It changes no state. A leader appends no
+ * writes meanwhile.
+ */
+export interface SealCommand {
+  readonly type: typeof CommandType.seal;
+  readonly isSealed: boolean;
+}
+
+/**
  * Announces an update of a large collection. It changes nothing. Each node starts to compute the result, and serves others
  * meanwhile, so that the update itself takes little time.
  */
@@ -283,6 +293,7 @@ export type Command =
   | SwapCommand
   | RenewCommand
   | RaiseCommand
+  | SealCommand
   | PrepareCommand;
 
 /** The commands that can have a session stamp. */

@@ -134,6 +134,7 @@ export {
   LogEntryType,
   logEntryFormat,
   maxBatchBytes,
+  stampOfEntry,
 } from './log-entry.js';
 export { atomicOf } from './marker-checks.js';
 export { crc64 } from './rdb/crc64.js';

@@ -18,6 +18,8 @@ export const collectionsLevel = 7;
 export const atomicLevel = 8;
 /** Feature level of nodes that answer a `timeRequest` of another node. */
 export const timeProbeLevel = 9;
+/** Feature level for `SealCommand`. */
+const sealLevel = 9;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = 9;
 
@@ -64,6 +66,8 @@ export function levelOf(command: Command): number {
       return renewalLevel;
     case CommandType.raise:
       return Math.max(command.level, collectionsLevel);
+    case CommandType.seal:
+      return sealLevel;
     case CommandType.prepare:
       return collectionsLevel;
     default:

@@ -95,6 +95,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     checksKeys: fc.constantFrom(true as const, undefined),
     session,
   }),
+  record({ type: fc.constant(CommandType.seal), isSealed: fc.boolean() }),
   record({ type: fc.constant(CommandType.raise), level: fc.nat(latestLevel) }),
   record({ type: fc.constant(CommandType.prepare), key: bytes, update: anyItemsUpdate }),
   record({

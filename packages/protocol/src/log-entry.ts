@@ -69,6 +69,11 @@ export function decodeLogEntry(bytes: Uint8Array, onLeftOut?: (command: Command,
   return { stampMs, commands };
 }
 
+/** The stamp of an encoded entry. */
+export function stampOfEntry(bytes: Uint8Array): number {
+  return new ByteReader(bytes, 4).u64();
+}
+
 const noChange: Command = { type: CommandType.touch, keys: [] };
 
 function readValidCommands(reader: ByteReader, onLeftOut: (command: Command, fault: string) => void): Command[] {

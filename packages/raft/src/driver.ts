@@ -16,7 +16,7 @@ import { Proposals } from './proposals.js';
 import { ReadBarriers } from './reads.js';
 import { Compactor, compactionFloor } from './snapshot/compactor.js';
 import { SnapshotExchange } from './snapshot/snapshot-exchange.js';
-import { restoreState } from './startup.js';
+import { foundWithState, restoreState } from './startup.js';
 import { describeStatus, type RaftEvents, type RaftStats, type RaftStatus } from './status.js';
 import { Supplies } from './supplies.js';
 
@@ -130,8 +130,9 @@ export class Driver<Reply> {
 
   /** Restores the state machine from the storage. */
   async restore(): Promise<void> {
-    const { storage, stateMachine } = this.#options;
-    const metadata = await restoreState(storage, stateMachine);
+    const { storage, stateMachine, id, bootstrap } = this.#options;
+    const founded = bootstrap?.keepsState && (await foundWithState(storage, stateMachine, id, bootstrap.context));
+    const metadata = founded || (await restoreState(storage, stateMachine));
     if (metadata === undefined) return;
     this.applier.restored(metadata);
     this.compactor.onSnapshot(metadata.index);

@@ -15,9 +15,9 @@ export interface RaftNodeOptions<Reply> {
   /**
    * Creates a cluster with this single node if the log is empty. `context` is that of the first membership change. Has
    * no effect if the log is not empty. Set it on exactly one node of a cluster. Default: wait until the leader adds
-   * this node.
+   * this node. With `keepsState`, the cluster begins with what the state machine has, and other nodes get that as a snapshot.
    */
-  readonly bootstrap?: { readonly context?: Uint8Array };
+  readonly bootstrap?: { readonly context?: Uint8Array; readonly keepsState?: boolean };
 
   /** Length of a tick in milliseconds, from 1 to 60000. Default 50. */
   readonly tickMs?: number;

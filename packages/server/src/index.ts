@@ -17,6 +17,7 @@
 
 /** The replicated state without a server, for simulations and tools. */
 export { CacheStateMachine } from '@dcache/state';
+export type { BackupHooks, BackupStatus } from './backup/hooks.js';
 export { main } from './main.js';
 export type { ServerStatus } from './observe/status.js';
 export { Server } from './server.js';

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '@dcache/base';
+import type { BackupHooks } from './backup/hooks.js';
 
 /** What the program around a server provides: a logger, a clock and callbacks. */
 export interface ServerContext {
@@ -25,6 +26,8 @@ export interface ServerContext {
   readonly otherTokens?: readonly string[];
   /** Further Serf keys that are accepted, while `encrypt` is being changed. Default none. */
   readonly otherKeys?: readonly string[];
+  /** Only used with the option `backup`. */
+  readonly backup?: BackupHooks;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
   readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */

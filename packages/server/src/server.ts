@@ -17,6 +17,8 @@ import { StoreSharing } from '@dcache/store';
 import { Admin } from './admin/admin.js';
 import { withRescue, withSavedData } from './admin/rescue.js';
 import { ApiServer } from './api/api-server.js';
+import { BufferingMachine } from './backup/buffering-machine.js';
+import { NodeBackup } from './backup/node-backup.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Group } from './group/group.js';
 import { peersOf } from './group/peer-links.js';
@@ -51,6 +53,7 @@ export class Server implements CommandHandler {
   readonly #basis: NodeBasis;
   readonly #localNode: LocalNode;
   readonly #group: Group;
+  readonly #backup: NodeBackup | undefined;
   readonly #diagnostics: NodeDiagnostics;
   readonly #readiness: ReadinessReporter;
   readonly #apiServer: ApiServer;
@@ -62,6 +65,8 @@ export class Server implements CommandHandler {
   #meeting: Promise<void> | undefined;
   /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
   #leavesForGood = false;
+  /** The state comes from a backup, whose limits this founder has not changed yet. */
+  #isRestoring = false;
 
   /** Throws a `TypeError` for an invalid option. Opens no ports or connections. */
   constructor(options: WrittenOptions, context: ServerContext = {}) {
@@ -84,6 +89,7 @@ export class Server implements CommandHandler {
     });
     this.#localNode = localNode;
     const bounds = new FoundingBounds(settings, logger);
+    const Machine = settings.backup === undefined ? CacheStateMachine : BufferingMachine;
     const group = new Group({
       ...basis,
       localNode,
@@ -93,18 +99,21 @@ export class Server implements CommandHandler {
       raft: { clock: rawClock },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       makeStateMachine: (onStamp) =>
-        new CacheStateMachine({ maxBytes, eviction, sharing }, onStamp, (founded) => bounds.are(founded)),
+        new Machine({ maxBytes, eviction, sharing }, onStamp, (founded) => this.#isRestoring || bounds.are(founded)),
+      checkWrite: (command) => this.#backup?.checkWrite(command),
       connect: (to) => peersOf(to, localNode, security, { guard, clock, logger }),
       observeRead: (isHit) => metrics.observeRead(isHit),
     });
     this.#group = group;
+    const backup = backupOf(basis, group, localNode, context);
+    this.#backup = backup;
     localNode.onGossip(() => group.membership.look());
     if (context.onDataLost) onRenewal(group, context.onDataLost);
 
     const diagnostics = new NodeDiagnostics(basis, context, {
-      isReady: readinessOf(group, () => this.#lifecycle.isServing, clock),
+      isReady: readinessOf(group, () => this.#lifecycle.isServing && !backup?.isHandedOver, clock),
       servers: () => group.requests.servers(),
-      report: () => reportOf(group, localNode),
+      report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
       apiServer: () => this.#apiServer,
     });
     this.#diagnostics = diagnostics;
@@ -135,6 +144,7 @@ export class Server implements CommandHandler {
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
       canServe: () => group.hasLeader,
+      backup,
       takeOver: async () => {
         requests.check();
         await group.takeOver();
@@ -159,14 +169,18 @@ export class Server implements CommandHandler {
       },
       linger: (signal) => waitUntilSpared(basis, group, localNode, signal),
       interrupt: () => {
+        // Ends a start from the backup.
+        if (!group.status()) backup?.close();
         this.#readiness.stop();
         localNode.stop();
       },
       depart: async () => {
         await this.#meeting;
         await depart(group, localNode, logger, this.#leavesForGood);
+        await backup?.finish();
       },
       takeDown: () => {
+        backup?.close();
         this.#readiness.stop();
         return takeDown({ localNode, group, apiServer: this.#apiServer, security, serfRpc: this.#serfRpc, logger });
       },
@@ -270,6 +284,7 @@ export class Server implements CommandHandler {
   async #startUp(): Promise<void> {
     const [localNode, group, lifecycle] = [this.#localNode, this.#group, this.#lifecycle];
     await localNode.open(() => group.stateMachine.revision > foundingRevision);
+    if (localNode.openLog.hasHistory) await this.#backup?.checkDisk();
     lifecycle.checkStarting();
     await localNode.setAddress(await this.#bind(), this.#apiServer.redisPorts);
     lifecycle.checkStarting();
@@ -283,9 +298,18 @@ export class Server implements CommandHandler {
   /** Founds a cluster, or starts as a node that a leader can add. */
   async #enterCluster(): Promise<void> {
     const [localNode, group, lifecycle] = [this.#localNode, this.#group, this.#lifecycle];
-    const founds = await localNode.settle();
+    const backup = this.#backup;
+    const founds = await localNode.settle(
+      backup &&
+        (async (cluster) => {
+          this.#isRestoring = true;
+          this.#isRestoring = await backup.restore(cluster);
+        }),
+    );
     lifecycle.checkStarting();
+    backup?.listen();
     await group.start(founds, () => this.#configure());
+    backup?.start();
     group.log.onLeaderChange(() => localNode.setLeading(group.log.isLeader));
     localNode.setLeading(group.log.isLeader);
     if (this.#basis.settings.applyMaxBytes)
@@ -335,12 +359,25 @@ export class Server implements CommandHandler {
 
   /**
    * The founder writes the cache's limits into the log, so that all nodes evict the same entries. No node of an earlier
-   * version is a member, so the log may have all commands.
+   * version is a member, so the log may have all commands. A state from a backup keeps its limits, unless others are given.
    */
   async #configure(): Promise<void> {
     await this.#group.router.write({ type: CommandType.raise, level: featureLevel });
-    const { maxBytes, eviction } = this.#basis.settings;
-    await this.#group.router.write({ type: CommandType.configure, maxBytes, eviction });
+    const { maxBytes, eviction, asked } = this.#basis.settings;
+    const given = (['eviction', 'maxBytes'] as const).filter((limit) => asked[limit] !== undefined);
+    for (const only of this.#isRestoring ? given : [undefined])
+      await this.#group.router.write({ type: CommandType.configure, maxBytes, eviction, only });
+    this.#isRestoring = false;
+  }
+}
+
+function backupOf(basis: NodeBasis, group: Group, node: LocalNode, context: ServerContext): NodeBackup | undefined {
+  const { stateMachine } = group;
+  if (!(stateMachine instanceof BufferingMachine)) return undefined;
+  try {
+    return new NodeBackup(basis, group, stateMachine, () => node.openLog.cluster!, context.backup ?? {});
+  } catch (error) {
+    throw context.namesFlags ? error : withOptionNames(error);
   }
 }
 

@@ -38,6 +38,7 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
     case CommandType.closeSession:
     case CommandType.configure:
     case CommandType.raise:
+    case CommandType.seal:
     case CommandType.prepare:
       return [];
   }

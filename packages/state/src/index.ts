@@ -33,6 +33,7 @@ export { Overlay, type ScannedPage } from './overlay/overlay.js';
 export { limited, maxReadBytes, tooManyBytes } from './read-limit.js';
 export { isRefused } from './refused.js';
 export { maxUnanswered, SessionTable } from './sessions/session-table.js';
+export { snapshotFileMagic, writeSnapshotFile } from './snapshot-file.js';
 export { type Bounds, CacheStateMachine, type StampListener } from './state-machine.js';
 export { unlessExpired, viewIn } from './unless-expired.js';
 export { hasNoRoom } from './whole-transaction.js';

@@ -61,6 +61,8 @@ const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
 export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   readonly #content: CacheContent;
   directory: Directory = new Directory();
+  /** Called for each `SealCommand`. */
+  onSeal: (isSealed: boolean) => void = () => {};
   #sessions = new SessionTable();
   #idempotency = new IdempotencyTable();
   #onReceipt: (content: Uint8Array | undefined) => void = () => {};
@@ -313,6 +315,9 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
         return content.apply(command);
       case CommandType.raise:
         content.level = Math.max(content.level, command.level);
+        return ok(content.revision);
+      case CommandType.seal:
+        this.onSeal(command.isSealed);
         return ok(content.revision);
       case CommandType.configure: {
         const reply = content.apply(command);

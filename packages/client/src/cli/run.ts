@@ -1,4 +1,4 @@
-import type { SavedMoment } from '@dcache/protocol';
+import type { RestoreResult, SavedMoment } from '@dcache/protocol';
 import type { Client } from '../client.js';
 import type { ImportAction } from '../command-import.js';
 import { type Action, ExitCode } from '../command-line.js';
@@ -77,6 +77,18 @@ export async function run(
       return save(client, action, surroundings);
     case 'snapshot-restore':
       return restore(client, action, surroundings);
+    case 'backup-list':
+    case 'backup-check':
+    case 'backup-restore': {
+      // It loads the state machine, which no other command needs.
+      const { runBackup } = await import('./run-backup.js');
+      return runBackup(action, {
+        ...surroundings,
+        restore: (chunks, replace) =>
+          inWords(client.admin.restoreSnapshot(chunks, { replace, signal }), (error) => withReplace(error, replace)),
+        describe: formatRestored,
+      });
+    }
     case 'bench': {
       const progress = new Progress(surroundings.progress);
       const result = await bench(client, { ...action, signal }, (share, text) => progress.show(text, share)).finally(
@@ -189,18 +201,14 @@ async function restore(client: Client, action: Of<'snapshot-restore'>, surroundi
   try {
     refuseTerminal(handle?.fd ?? process.stdin.fd, handle ? file : 'standard input', 'read');
     const restoring = client.admin.restoreSnapshot(watched(), { replace, signal });
-    const result = await inWords(restoring, ({ code, message }) => {
-      if (code === 'precondition-failed' && !replace) return `${message}: --replace does that`;
-      return code === 'bad-argument' ? `${handle ? file : 'standard input'}: ${message}` : message;
-    });
+    const result = await inWords(restoring, (error) =>
+      error.code === 'bad-argument'
+        ? `${handle ? file : 'standard input'}: ${error.message}`
+        : withReplace(error, replace),
+    );
     progress.clear();
     if (surroundings.isJson) json(result);
-    else {
-      const { restored, expired, skipped, evicted } = result;
-      const gone =
-        evicted === 0 ? '' : `, ${evicted} were evicted again, because the cache is smaller than what was saved`;
-      line(`restored ${counted(restored)}; ${expired} had expired, ${skipped} were left out${gone}`);
-    }
+    else line(formatRestored(result));
     return ExitCode.ok;
   } catch (error) {
     throw isOfDisk(error) ? new FileError(file, 'read', error) : error;
@@ -208,6 +216,15 @@ async function restore(client: Client, action: Of<'snapshot-restore'>, surroundi
     progress.clear();
     source.destroy();
   }
+}
+
+function withReplace({ code, message }: ClientError, replace: boolean): string {
+  return code === 'precondition-failed' && !replace ? `${message}: --replace does that` : message;
+}
+
+function formatRestored({ restored, expired, skipped, evicted }: RestoreResult): string {
+  const gone = evicted === 0 ? '' : `, ${evicted} were evicted again, because the cache is smaller than what was saved`;
+  return `restored ${counted(restored)}; ${expired} had expired, ${skipped} were left out${gone}`;
 }
 
 /** Waits for the promise. `toText` converts the message of a `ClientError` for the command line. */

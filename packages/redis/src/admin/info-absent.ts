@@ -18,7 +18,6 @@ export const absentFields: Readonly<Record<string, Readonly<Record<string, strin
   Persistence: {
     async_loading: 0,
     rdb_changes_since_last_save: 0,
-    rdb_last_bgsave_status: 'ok',
     rdb_last_bgsave_time_sec: -1,
     rdb_current_bgsave_time_sec: -1,
     rdb_saves: 0,

@@ -6,6 +6,7 @@ import { modeOf } from '../shared/roles.js';
 import { places, runIdOf } from '../shared/topology.js';
 import { textOf } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
+import { lastSaveOf } from './backup-commands.js';
 import { policyOf } from './eviction-policy.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
@@ -129,10 +130,10 @@ function sectionsOf(asker: Asker): Readonly<Record<string, () => Fields>> {
     }),
     Persistence: () => ({
       loading: Number(server.isLoading),
-      rdb_bgsave_in_progress: 0,
+      rdb_bgsave_in_progress: Number(server.backup?.isSaving ?? false),
+      rdb_last_bgsave_status: server.backup?.stats().error === undefined ? 'ok' : 'err',
       aof_enabled: 0,
-      // As in a Redis that never saves, this is its start.
-      rdb_last_save_time: Math.floor((clock.wallMs() - clock.monotonicMs() + server.startedMs) / 1_000),
+      rdb_last_save_time: lastSaveOf(server, server.backup?.stats().savedAtMs),
     }),
     Stats: () => {
       const { received, sent, perSecond } = server.traffic.read(

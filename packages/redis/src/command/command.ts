@@ -14,6 +14,7 @@ import type {
 } from '@dcache/protocol';
 import type { JobResult } from '@dcache/protocol/commands';
 import type { ScannedPage } from '@dcache/state';
+import type { RespBackup } from '../node/backup.js';
 import type { RespCache, RespData } from '../node/cache.js';
 import type { Metrics } from '../node/metrics.js';
 import type { RespRelay } from '../node/peers.js';
@@ -405,6 +406,8 @@ export interface RespServer extends Topology {
   readonly refusedClients?: (() => number) | undefined;
   /** Lets the remaining nodes continue after a majority is gone for good. Undefined on a node without a log. */
   readonly takeOver?: (() => Promise<void>) | undefined;
+  /** Undefined on a node without a backup. */
+  readonly backup?: RespBackup | undefined;
   /** Settings for `OBJECT ENCODING`. */
   readonly encodingLimits: EncodingLimits;
   /** Connections and commands since the start. */

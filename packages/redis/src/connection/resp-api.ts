@@ -47,6 +47,7 @@ export interface RespApiOptions
       | 'metrics'
       | 'refusedClients'
       | 'takeOver'
+      | 'backup'
     >,
     Partial<
       Pick<

@@ -1,4 +1,5 @@
 import { aclCommand } from '../admin/acl.js';
+import { backupCommands } from '../admin/backup-commands.js';
 import { clusterCommands } from '../admin/cluster-commands.js';
 import { commandCommand } from '../admin/command-info.js';
 import { connectionCommands } from '../admin/connection-commands.js';
@@ -58,6 +59,7 @@ export const definitions: readonly RespCommand[] = [
   ...transactionCommands,
   ...connectionCommands,
   ...serverCommands,
+  ...backupCommands,
   ...syncCommands,
   ...clusterCommands,
   ...sentinelCommands,

@@ -1,6 +1,7 @@
 import { pause } from '@dcache/base';
 import type { RestoreResult } from '@dcache/protocol';
 import { DcacheError, ReadLevel, type ServerInfo } from '@dcache/protocol/commands';
+import { writeSnapshotFile } from '@dcache/state';
 import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
 import type { Group } from '../group/group.js';
@@ -8,7 +9,7 @@ import type { Router } from '../group/router.js';
 import { LeaderWait } from '../log/leader-wait.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
 import type { NodeBasis } from '../node-basis.js';
-import { SnapshotFileReader, writeSnapshotFile } from './snapshot-file.js';
+import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 
 /** Adds to the error how a snapshot can be saved without a majority. */

@@ -1,8 +1,8 @@
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { RaftError } from '@dcache/raft';
+import { writeSnapshotFile } from '@dcache/state';
 import type { Store } from '@dcache/store';
-import { writeSnapshotFile } from './snapshot-file.js';
 
 /**
  * For a node in memory that must stop. If it could not apply an entry of the log, the other nodes probably stop at the same entry, and

@@ -1,25 +1,7 @@
-import { concatBytes, equalBytes, utf8 } from '@dcache/base';
+import { concatBytes, equalBytes } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
-import { damageMessage } from '@dcache/state';
+import { damageMessage, snapshotFileMagic as magic } from '@dcache/state';
 import { type DamageListener, Store, StoreError } from '@dcache/store';
-
-/*
- * The format of a saved snapshot:
- *
- *   0  8 bytes   "DCACHE1\n"
- *   8  the snapshot of the store: frames with a CRC-32 each, then a hash of the state
- *
- * It contains the entries with their revisions and expiry times, and the log time of the snapshot. It contains nothing
- * that belongs to the cluster, such as members and sessions.
- */
-
-const magic = utf8('DCACHE1\n');
-
-/** The file in chunks of at most about 256 KiB. */
-export function* writeSnapshotFile(stored: Iterable<Uint8Array>): Generator<Uint8Array> {
-  yield magic;
-  yield* stored;
-}
 
 /**
  * Reads a file in chunks of any size into a separate store, so that no part of a damaged file is used. Throws a

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, fromUtf8, item, systemClock, utf8 } from '@dcache/base';
 import { type Command, CommandType, DcacheError, encodeLogEntry, typedValue } from '@dcache/protocol';
-import { CacheStateMachine } from '@dcache/state';
+import { CacheStateMachine, writeSnapshotFile } from '@dcache/state';
 import { Store } from '@dcache/store';
-import { SnapshotFileReader, writeSnapshotFile } from './snapshot-file.js';
+import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 
 const mebibyte = 1_048_576;

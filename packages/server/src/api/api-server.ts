@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, formatAddress, isUnspecified, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
-import type { JobLink, RespApi, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
+import type { JobLink, RespApi, RespBackup, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
@@ -55,6 +55,8 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly canServe: () => boolean;
   /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
   readonly takeOver?: () => Promise<void>;
+  /** For `BGSAVE` and `LASTSAVE`. Undefined without a backup. */
+  readonly backup?: RespBackup | undefined;
   /** Creates the port. Default: one in this thread. */
   readonly makePort?: (options: PortOptions, apis: ClientApis) => Promise<ClientPort>;
 }
@@ -142,9 +144,9 @@ export class ApiServer {
   }
 
   #respParts(maxConnections: number): NonNullable<ProtocolParts['resp']> {
-    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, takeOver } = this.#options;
+    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, takeOver, backup } = this.#options;
     return {
-      ...{ data, relay, canServe, takeOver },
+      ...{ data, relay, canServe, takeOver, backup },
       status: () => diagnostics.status(),
       // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
       firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,

@@ -1,7 +1,7 @@
 import type { RestoreResult } from '@dcache/protocol';
 import { type Command, DcacheError } from '@dcache/protocol/commands';
-import { keyCountOf } from '@dcache/state';
-import { SnapshotFileReader, writeSnapshotFile } from '../admin/snapshot-file.js';
+import { keyCountOf, writeSnapshotFile } from '@dcache/state';
+import { SnapshotFileReader } from '../admin/snapshot-file.js';
 import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
 import type { NodeBasis } from '../node-basis.js';

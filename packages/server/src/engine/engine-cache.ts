@@ -167,6 +167,7 @@ export class EngineCache implements CommandHandler, RequestTarget {
         throw new DcacheError('unsupported', 'the engine has limits of its own: set them there');
       case CommandType.renew:
       case CommandType.raise:
+      case CommandType.seal:
       case CommandType.prepare:
         throw new DcacheError('unsupported', 'only the log of a cluster contains this command');
     }

@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '@dcache/base';
-import type { Reply } from '@dcache/protocol/commands';
+import type { Command, Reply } from '@dcache/protocol/commands';
 import type { RaftNodeOptions, Transport } from '@dcache/raft';
 import type { Serf } from '@dcache/serf';
 import type { CacheStateMachine, StampListener } from '@dcache/state';
@@ -30,7 +30,7 @@ export interface GroupOptions<Owner> {
     | 'inMemory'
     | 'lostMajority'
   > &
-    Partial<Pick<ResolvedOptions, 'skipEntry'>>;
+    Partial<Pick<ResolvedOptions, 'skipEntry' | 'backup'>>;
   /** The identity of this node, and the members that gossip knows. */
   readonly localNode: Pick<LocalNode, 'identity' | 'setQuorumLost'> & {
     readonly openLog: Pick<LocalLog, 'storage' | 'raftId' | 'cluster'>;
@@ -51,6 +51,8 @@ export interface GroupOptions<Owner> {
   readonly watchSegmentBytes?: number;
   /** Handles exceptions in handlers of external input. By default they reach the caller, so that simulations end. */
   readonly guard?: InputGuard;
+  /** Throws a `DcacheError` for a command that the leader must not append now. */
+  readonly checkWrite?: ((command: Command) => void) | undefined;
   /** Called for each key that a client reads. */
   readonly observeRead: (isHit: boolean) => void;
   readonly clock: Clock;

@@ -80,6 +80,7 @@ export class Group {
   readonly #stops: (() => void)[] = [];
   #node: RaftNode<readonly Reply[]> | undefined;
   #isStarted = false;
+  #hasState = false;
 
   constructor(options: GroupOptions<Group>) {
     const { settings, localNode, clock, logger } = options;
@@ -163,6 +164,7 @@ export class Group {
       directory: () => stateMachine.directory,
       time,
       isInMemory: settings.inMemory,
+      hasBackup: settings.backup !== undefined,
       mayRenew: settings.lostMajority === 'renew',
       clock,
       logger,
@@ -225,7 +227,10 @@ export class Group {
       settled: () => log.settled(),
       maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
       isLeader: () => log.isLeader,
-      checkReadable: (command) => gate.checkMembers(command),
+      checkReadable: (command) => {
+        gate.checkMembers(command);
+        options.checkWrite?.(command);
+      },
       delay: (command) => longWrites.delay(command),
       conflict: (command) => longWrites.conflict(command),
       admit: (command) => near.admit(command),
@@ -261,7 +266,7 @@ export class Group {
       storage: localNode.openLog.storage,
       transport: this.links,
       stateMachine: skippingMachine(stateMachine, settings.skipEntry ?? [], logger),
-      ...(isFounder ? { bootstrap: { context: localNode.identity() } } : {}),
+      ...(isFounder ? { bootstrap: { context: localNode.identity(), keepsState: this.#hasState } } : {}),
       maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
       trailingEntries: settings.trailingEntries,
       trailingBytes: trailingBytesOf(stateMachine.store.stats().maxBytes, settings.inMemory, settings.standalone),
@@ -300,6 +305,17 @@ export class Group {
     this.requests.open();
     if (isFounder && configure) await configure();
     membership.start();
+  }
+
+  /** Lets a founder fill the state machine before `start`. `fill` returns whether it has. Nobody watches these changes. */
+  async replaceState(fill: () => Promise<boolean>): Promise<boolean> {
+    const { stateMachine, changes } = this;
+    stateMachine.onChange = undefined;
+    this.#hasState = await fill();
+    stateMachine.onChange = changes.take;
+    const { appliedIndex: index, revision } = stateMachine;
+    if (this.#hasState) changes.take({ index, place: 0, kind: 'replaced', key: new Uint8Array(), revision });
+    return this.#hasState;
   }
 
   /** Stops the periodic tasks. Requests are still answered. */

@@ -45,6 +45,7 @@ export class RequestGate implements CommandHandler {
   readonly #limits: Limits;
   readonly #observeRead: (isHit: boolean) => void;
   #pendingReads = 0;
+  #closedFor: string | undefined;
   #state: 'starting' | 'open' | 'closed' = 'starting';
 
   /** `observeRead` is called for each key that a client reads. */
@@ -68,8 +69,9 @@ export class RequestGate implements CommandHandler {
     if (this.#state === 'starting') this.#state = 'open';
   }
 
-  /** Refuses new requests from now on. Pending ones continue. */
-  close(): void {
+  /** Refuses new requests from now on. Pending ones continue. The first `reason` is their error. */
+  close(reason = 'this node is stopping; ask another'): void {
+    this.#closedFor ??= reason;
     this.#state = 'closed';
   }
 
@@ -83,7 +85,7 @@ export class RequestGate implements CommandHandler {
   /** Throws a `DcacheError` while requests are refused. */
   check(): void {
     if (this.#state === 'open') return;
-    if (this.#state === 'closed') throw new DcacheError('stopping', 'this node is stopping; ask another');
+    if (this.#state === 'closed') throw new DcacheError('stopping', this.#closedFor!);
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }
 

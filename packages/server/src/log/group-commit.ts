@@ -55,7 +55,7 @@ export interface GroupCommitParts {
    */
   readonly settled?: () => Promise<void> | undefined;
   readonly isLeader?: () => boolean;
-  /** Throws a `DcacheError` if a member cannot read a command. */
+  /** Throws a `DcacheError` if a member cannot read a command, or the log is sealed. */
   readonly checkReadable?: (command: Command) => void;
   /** Returns a promise if a write must wait for a long update, or is one. */
   readonly delay?: (command: Command) => Promise<void> | undefined;

@@ -147,8 +147,11 @@ export class LocalNode {
     return this.#vote !== undefined && this.openLog.cluster === undefined;
   }
 
-  /** Decides whether this node founds the cluster. If it does, the node belongs to a new cluster afterwards. */
-  async settle(): Promise<boolean> {
+  /**
+   * Decides whether this node founds the cluster. If it does, the node belongs to a new cluster afterwards. `prepare` runs before other
+   * nodes learn of that cluster, so that they can choose another founder if it fails.
+   */
+  async settle(prepare?: (cluster: string) => Promise<void>): Promise<boolean> {
     const log = this.openLog;
     const { bootstrap, firstStartFile } = this.#options.settings;
     const isFirstStart = await takeFirstStart(firstStartFile);
@@ -156,8 +159,14 @@ export class LocalNode {
       ? await this.#isChosen(this.#vote)
       : bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
     if (!founds || this.#isStopped) return false;
-    this.#watch?.founded();
     const cluster = log.cluster ?? this.#newClusterId();
+    if (prepare) {
+      this.#options.onCluster?.(cluster);
+      await prepare(cluster);
+      if (log.cluster !== undefined && log.cluster !== cluster)
+        throw new Error(`cluster ${log.cluster} has appeared while this node prepared a new one; start it again`);
+    }
+    this.#watch?.founded();
     if (this.#vote) await beginFounding(log, cluster);
     await this.#belongTo(cluster);
     return true;

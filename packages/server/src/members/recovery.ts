@@ -24,6 +24,8 @@ export interface RecoveryOptions {
   readonly isInMemory: boolean;
   /** Whether the cluster may begin empty. Otherwise only recoveries that keep all data are made. */
   readonly mayRenew: boolean;
+  /** Such a cluster keeps its data instead of beginning empty, because the backup would become empty, too. (ADR 158) */
+  readonly hasBackup?: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -63,10 +65,11 @@ export class Recovery {
     if (!plan.keepsData && !mayRenew) return '--lost-majority=wait keeps the old data until an operator decides';
     this.#hasRecovered = true;
     const ended = plan.lost.some((id) => farewells.has(id)) ? 'stopped for good' : 'restarted without data';
-    if (plan.keepsData) {
+    if (plan.keepsData || this.#options.hasBackup) {
+      const have = plan.keepsData ? 'have every acknowledged write' : 'may lack the last acknowledged writes';
       logger.warn(
         { lost },
-        `${lost.join(' and ')} ${ended}; the remaining members have every acknowledged write, and elect a leader without the lost ones`,
+        `${lost.join(' and ')} ${ended}; the remaining members ${have}, and elect a leader without the lost ones`,
       );
       log.forsakeVoters(plan.lost);
       return undefined;

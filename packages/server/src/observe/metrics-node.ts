@@ -2,6 +2,7 @@ import type { RaftStats, RaftStatus } from '@dcache/raft';
 import type { SerfStats } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
 import type { StoreStats } from '@dcache/store';
+import type { BackupStats } from '../backup/node-backup.js';
 import {
   counter,
   type Family,
@@ -21,6 +22,8 @@ export interface NodeStats {
   readonly nameOf: (id: number) => string | undefined;
   /** Undefined on a node without gossip. */
   readonly serf: SerfStats | undefined;
+  /** Undefined without `--backup`. */
+  readonly backup?: BackupStats | undefined;
   readonly store: StoreStats;
   readonly mux: PortStats;
   readonly isReady: boolean;
@@ -50,6 +53,18 @@ function nodeFamilies(node: NodeStats): Family[] {
     ...raftFamilies(node),
     ...(node.serf ? serfFamilies(node.serf) : []),
     ...storeFamilies(node.store),
+    ...(node.backup ? backupFamilies(node.backup) : []),
+  ];
+}
+
+function backupFamilies({ ageMs, failures }: BackupStats): Family[] {
+  return [
+    gauge(
+      'dcache_backup_age_seconds',
+      'On the leader: the time for which writes have waited for their upload. 0 if the backup has all.',
+      ...(ageMs === undefined ? [] : [ageMs / 1_000]),
+    ),
+    counter('dcache_backup_failures_total', 'Uploads and other tasks of the backup that have failed.', failures),
   ];
 }
 

@@ -41,6 +41,7 @@ export interface Overview {
   readonly hits: number;
   readonly misses: number;
   readonly store: NodeStats['store'];
+  readonly backup?: NodeStats['backup'];
   readonly memory: { readonly rssBytes: number; readonly heapBytes: number; readonly externalBytes: number };
   readonly connections: number;
   readonly commit: { readonly count: number; readonly sumSeconds: number };
@@ -90,6 +91,7 @@ export function overview(source: OverviewSource): Overview {
     hits: requests.hits,
     misses: requests.misses,
     store: stats.store,
+    ...(stats.backup && { backup: stats.backup }),
     memory: { rssBytes: rss, heapBytes: heapUsed, externalBytes: external },
     connections: stats.mux.open,
     commit: {

@@ -84,6 +84,14 @@ export interface ServerOptions {
   readonly trailingEntries?: number;
   /** Entries of the log that this node leaves out, as named in the error of a node that could not apply one. Default none. */
   readonly skipEntry?: readonly string[];
+  /** Place of a continuous backup, from which a new cluster starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
+  readonly backup?: string;
+  /** Time between two uploads, in milliseconds. A crash of all nodes loses about that much. Default 5,000. */
+  readonly backupIntervalMs?: number;
+  /** Time for which earlier states can be restored, in milliseconds. Default three days. */
+  readonly backupRetentionMs?: number;
+  /** How long a new cluster waits for an old one that does not answer through the backup, in milliseconds. Default 10,000. */
+  readonly backupTakeoverMs?: number;
   /** Memory for recent changes, which watches need that lag or reconnect, in bytes. Default 16 MiB. */
   readonly watchBytes?: number;
   /**
@@ -162,7 +170,7 @@ export interface ServerOptions {
 /** Options that stay undefined without a value. */
 type Optional = Extract<
   keyof ServerOptions,
-  `${string}File` | 'encrypt' | 'serfRpcAuth' | 'engine' | (typeof redisPorts)[number]['option']
+  `${string}File` | 'encrypt' | 'serfRpcAuth' | 'engine' | 'backup' | (typeof redisPorts)[number]['option']
 >;
 
 type FilledOptions = Required<Omit<ServerOptions, 'advertise' | 'serfRpc' | Optional>> & Pick<ServerOptions, Optional>;
@@ -316,6 +324,7 @@ function checkEngine(options: ServerOptions): void {
     ['--bootstrap-expect', options.bootstrapExpect, nodesAreAlone],
     ['--standalone', options.standalone, nodesAreAlone],
     ['--in-memory=false', options.inMemory === false, nodesAreAlone],
+    ['--backup', options.backup, 'the engine holds the data, so use its backups'],
     ['--io-threads', options.ioThreads, 'the threads read the data of this node, and it has none'],
     ['--notify-keyspace-events', options.notifyKeyspaceEvents, 'the engine has a setting of that name'],
     [

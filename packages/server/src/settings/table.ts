@@ -335,6 +335,33 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       description: 'keep even the Raft log in memory; --in-memory=false keeps it on disk',
     },
     {
+      name: 'backup',
+      placeholder: 'url',
+      description:
+        'keep a continuous backup in s3://bucket/prefix or file:///folder, and start a new cluster from it (docs/backup.md)',
+    },
+    {
+      name: 'backup-interval',
+      kind: 'duration',
+      range: [50, 3_600_000],
+      byDefault: '5s',
+      description: 'time between two uploads; a crash of all nodes loses about that much',
+    },
+    {
+      name: 'backup-retention',
+      kind: 'duration',
+      range: [1_000, maxDurationMs],
+      byDefault: '3d',
+      description: 'time for which earlier states can be restored; the latest state always stays',
+    },
+    {
+      name: 'backup-takeover',
+      kind: 'duration',
+      range: [100, 3_600_000],
+      byDefault: '10s',
+      description: 'how long a new cluster waits for an old one that does not answer through the backup',
+    },
+    {
       name: 'trailing-entries',
       kind: 'count',
       range: [0, Number.MAX_SAFE_INTEGER],

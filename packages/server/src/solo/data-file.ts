@@ -1,7 +1,8 @@
 import { access, constants, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Clock, concatBytes } from '@dcache/base';
-import { SnapshotFileReader, writeSnapshotFile } from '../admin/snapshot-file.js';
+import { writeSnapshotFile } from '@dcache/state';
+import { SnapshotFileReader } from '../admin/snapshot-file.js';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import type { SoloCache } from './solo-cache.js';
 

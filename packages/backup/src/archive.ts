@@ -1,0 +1,226 @@
+import { randomBytes } from 'node:crypto';
+import { setImmediate as turn } from 'node:timers/promises';
+import { equalBytes, utf8 } from '@dcache/base';
+import { BackupError, isDamage } from './errors.js';
+import { type Decoded, decodeObject, encodeObject, hashOf, type RecordHeader, type Snapshot } from './record.js';
+import { type ObjectStorage, sizeOf } from './storage.js';
+
+/*
+ * The objects of a backup (ADR 156). Numbers have a fixed length, so that a list is in their order.
+ *
+ *   log/SEQUENCE               a record. It is created once, on the condition that it does not exist
+ *   snapshots/SEQUENCE-TIME-ID tells that the snapshot ID has the state after this record, so a reader can begin here
+ *   parts/ID-NUMBER            a part of a snapshot
+ *   handover                   the cluster that has last asked to become the writer
+ */
+export const padded = (value: number): string => String(value).padStart(16, '0');
+export const recordName = (sequence: number): string => `log/${padded(sequence)}`;
+export const partName = (id: string, part: number): string => `parts/${id}-${String(part).padStart(6, '0')}`;
+const requestName = 'handover';
+
+/** Approximate size of a part. Parts are separate objects, so the limits and leftovers of multipart uploads do not apply. */
+const partBytes = 8 * 1_048_576;
+/** While a snapshot is read, other tasks get a turn after this much. */
+const sliceBytes = 131_072;
+/** A request takes about as long as this many bytes. */
+const requestWeight = 262_144;
+const maxPredecessors = 16;
+
+/** The last record. */
+export interface Head extends RecordHeader {
+  readonly hash: string;
+}
+
+/** What a writer decides about its next record. */
+export interface Addition extends Pick<RecordHeader, 'cluster' | 'term' | 'timeMs' | 'position' | 'snapshot'> {
+  readonly entries?: readonly Uint8Array[];
+  readonly isReleased?: boolean;
+  /** A snapshot of the state after this record will follow. */
+  readonly isCheckpoint?: boolean;
+}
+
+/** An object in `snapshots`, as far as its name tells. */
+export interface Checkpoint {
+  readonly name: string;
+  readonly sequence: number;
+  readonly timeMs: number;
+  /** The time in the names of its parts. */
+  readonly uploadMs: number;
+}
+
+/** Reads and writes the objects of one backup. All methods reject with a `BackupError`. */
+export class Archive {
+  readonly storage: ObjectStorage;
+  #isProbed = false;
+
+  constructor(storage: ObjectStorage) {
+    this.storage = storage;
+  }
+
+  get url(): string {
+    return this.storage.url;
+  }
+
+  /** Oldest first. */
+  async checkpoints(): Promise<Checkpoint[]> {
+    const found: Checkpoint[] = [];
+    for await (const file of this.storage.list('snapshots')) {
+      const match = /^(\d{16})-(\d{16})-(\d{16})-\w+$/.exec(file);
+      if (!match) continue;
+      const [sequence, timeMs, uploadMs] = match.slice(1).map(Number) as [number, number, number];
+      found.push({ name: `snapshots/${file}`, sequence, timeMs, uploadMs });
+    }
+    return found;
+  }
+
+  /** The sequence of the last record that exists or has existed. 0 for an empty place. */
+  async lastSequence(): Promise<number> {
+    let last = (await this.checkpoints()).at(-1)?.sequence ?? 0;
+    for await (const file of this.storage.list('log', last > 0 ? padded(last) : ''))
+      if (/^\d{16}$/.test(file)) last = Number(file);
+    return last;
+  }
+
+  /** Undefined for an empty place. */
+  async head(): Promise<Head | undefined> {
+    const sequence = await this.lastSequence();
+    return sequence === 0 ? undefined : headOf(await this.record(sequence));
+  }
+
+  async record(sequence: number): Promise<Decoded<RecordHeader>> {
+    const name = recordName(sequence);
+    const record = await this.read<RecordHeader>(name);
+    if (record.header.sequence === sequence) return record;
+    throw new BackupError('damaged', `${this.url}/${name} has the content of another object`);
+  }
+
+  async has(sequence: number): Promise<boolean> {
+    return (await this.storage.get(recordName(sequence))) !== undefined;
+  }
+
+  async read<Header>(name: string): Promise<Decoded<Header>> {
+    return decodeObject(await this.#bytesOf(name), `${this.url}/${name}`);
+  }
+
+  async part({ id, parts }: Snapshot, part: number): Promise<Uint8Array> {
+    const name = partName(id, part);
+    const bytes = await this.#bytesOf(name);
+    if ((await hashOf([bytes])).digest('hex') === parts[part]) return bytes;
+    throw new BackupError('damaged', `${this.url}/${name} is cut or changed: its checksum is wrong`);
+  }
+
+  /** Adds the record that follows `head`. Returns undefined if another writer was first. */
+  async append(head: Head | undefined, addition: Addition): Promise<Head | undefined> {
+    await this.probe();
+    const { cluster, position, snapshot, entries = [], isReleased = false } = addition;
+    const isSame = head?.cluster === cluster;
+    const earlier = head?.predecessors ?? [];
+    const header: RecordHeader = {
+      sequence: (head?.sequence ?? 0) + 1,
+      previous: head?.hash ?? '',
+      cluster,
+      predecessors: isSame || !head ? earlier : [head.cluster, ...earlier].slice(0, maxPredecessors),
+      term: Math.max(addition.term, isSame ? head.term : 0),
+      timeMs: Math.max(addition.timeMs, head?.timeMs ?? 0),
+      position,
+      weight: snapshot || addition.isCheckpoint ? 0 : (head?.weight ?? 0) + sizeOf(entries) + requestWeight,
+      isReleased,
+      snapshot,
+    };
+    const content = await encodeObject(header, entries);
+    const name = recordName(header.sequence);
+    const written = { ...header, hash: content.hash };
+    if (await this.storage.create(name, content)) return written;
+    // The answer to an earlier attempt may have been lost.
+    const found = await this.storage.get(name);
+    const trailer = content.chunks.at(-1)!;
+    return found && equalBytes(found.subarray(-trailer.length), trailer) ? written : undefined;
+  }
+
+  /** Uploads the parts of a snapshot, and keeps two of them in memory. No reader uses them before a record or `announce` names them. */
+  async upload(chunks: Iterable<Uint8Array>, timeMs: number): Promise<Snapshot> {
+    const id = `${padded(timeMs)}-${randomBytes(6).toString('hex')}`;
+    const parts: string[] = [];
+    let bytes = 0;
+    let sending: Promise<void> | undefined;
+    for await (const part of inParts(chunks)) {
+      const sha256 = (await hashOf(part)).digest('hex');
+      await sending;
+      sending = this.storage.put(partName(id, parts.length), { chunks: part, sha256 });
+      // The next `await` reports the error.
+      sending.catch(() => {});
+      parts.push(sha256);
+      bytes += sizeOf(part);
+    }
+    await sending;
+    return { id, bytes, parts };
+  }
+
+  /** Tells readers that the snapshot has the state after this record. That stays true whoever writes next, so it needs no condition. */
+  async announce(head: Head, snapshot: Snapshot): Promise<void> {
+    const name = `snapshots/${padded(head.sequence)}-${padded(head.timeMs)}-${snapshot.id}`;
+    await this.storage.put(name, await encodeObject({ ...head, snapshot }));
+  }
+
+  /** The cluster that has last asked to become the writer. */
+  async requester(): Promise<string | undefined> {
+    try {
+      return (await this.read<{ readonly cluster: string }>(requestName)).header.cluster;
+    } catch (error) {
+      // A cluster that still waits asks again.
+      if (isDamage(error)) return undefined;
+      throw error;
+    }
+  }
+
+  async request(cluster: string): Promise<void> {
+    await this.storage.put(requestName, await encodeObject({ cluster }));
+  }
+
+  withdrawRequest(): Promise<void> {
+    return this.storage.delete(requestName);
+  }
+
+  /** Refuses a storage that ignores the condition of a write. Asks it once. */
+  async probe(): Promise<void> {
+    if (this.#isProbed) return;
+    const name = `probe-${randomBytes(8).toString('hex')}`;
+    await this.storage.create(name, { chunks: [utf8('first')] });
+    const isReplaced = await this.storage.create(name, { chunks: [utf8('second')] });
+    await this.storage.delete(name);
+    if (isReplaced)
+      throw new BackupError(
+        'unsupported',
+        `${this.url}: the storage ignores the condition If-None-Match, so two clusters could mix their data there; use a storage with conditional writes, or a newer version of this one`,
+      );
+    this.#isProbed = true;
+  }
+
+  async #bytesOf(name: string): Promise<Uint8Array> {
+    const bytes = await this.storage.get(name);
+    if (!bytes) throw new BackupError('damaged', `${this.url}/${name} is missing`);
+    return bytes;
+  }
+}
+
+export function headOf({ header, hash }: Decoded<RecordHeader>): Head {
+  return { ...header, hash };
+}
+
+async function* inParts(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
+  let part: Uint8Array[] = [];
+  let slice: Uint8Array[] = [];
+  let bytes = 0;
+  for (const chunk of chunks) {
+    slice.push(chunk);
+    bytes += chunk.length;
+    if (bytes < sliceBytes) continue;
+    part.push(Buffer.concat(slice));
+    [slice, bytes] = [[], 0];
+    await turn();
+    if (sizeOf(part) < partBytes) continue;
+    yield part;
+    part = [];
+  }
+  if (part.length + slice.length > 0) yield [...part, ...slice];
+}

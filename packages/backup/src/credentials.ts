@@ -1,0 +1,52 @@
+import { type Clock, inTime, systemClock } from '@dcache/base';
+import type { Credentials, CredentialsProvider } from './storage.js';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Credentials are renewed this long before they expire, or after this time if they do not. In milliseconds. */
+const renewMs = 300_000;
+/** Time limit for the function of the application, and the least time between two renewals. In milliseconds. */
+const askMs = 10_000;
+
+/** Files with secrets often end with a line break, which gets into the variable. */
+export function credentialsIn(env: Environment): Credentials | undefined {
+  const [accessKeyId, secretAccessKey, sessionToken] = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY', 'SESSION_TOKEN'].map(
+    (name) => env[`AWS_${name}`]?.trim() || undefined,
+  );
+  return accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey, sessionToken } : undefined;
+}
+
+/** Renews credentials in the background while the old ones are valid, because an application that ends cannot answer. */
+export function cachedCredentials(
+  provide: CredentialsProvider,
+  clock: Clock = systemClock,
+): () => Promise<Credentials> {
+  let known: Credentials | undefined;
+  let renewAtMs = 0;
+  let asking: Promise<Credentials> | undefined;
+  const ask = async (): Promise<Credentials> => {
+    renewAtMs = clock.wallMs() + askMs;
+    const late = (): Error => new Error(`the function for credentials has not answered in ${askMs} ms`);
+    const given = await inTime(clock, askMs, (async () => provide())(), late);
+    if (typeof given?.accessKeyId !== 'string' || typeof given.secretAccessKey !== 'string')
+      throw new Error('the function for credentials must return accessKeyId and secretAccessKey');
+    known = given;
+    renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(given) - renewMs));
+    return given;
+  };
+  return () => {
+    const valid = known && expiryOf(known) > clock.wallMs() ? known : undefined;
+    if (!asking && (!valid || clock.wallMs() >= renewAtMs)) {
+      asking = ask();
+      const done = (): void => {
+        asking = undefined;
+      };
+      asking.then(done, done);
+    }
+    return valid ? Promise.resolve(valid) : asking!;
+  };
+}
+
+function expiryOf({ expiration }: Credentials): number {
+  return expiration ? new Date(expiration).getTime() : Number.POSITIVE_INFINITY;
+}

@@ -1,0 +1,120 @@
+import { randomBytes } from 'node:crypto';
+import { link, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { BackupError } from './errors.js';
+import type { Content, ObjectStorage } from './storage.js';
+
+/** A temporary file of this age belongs to a process that has crashed. In milliseconds. */
+const abandonedMs = 3_600_000;
+
+const codeOf = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code;
+
+/**
+ * Objects as files. A file is written and synced under a temporary name. A hard link then gives it its name, which fails if the name
+ * exists, also on NFS.
+ *
+ * The folder is created, but not its parent: a volume that is not mounted must not look like an empty backup.
+ */
+export class FolderStorage implements ObjectStorage {
+  readonly url: string;
+  readonly #root: string;
+  readonly #signal: AbortSignal | undefined;
+  #isTidy = false;
+
+  constructor(root: string, signal?: AbortSignal) {
+    this.#root = resolve(root);
+    this.#signal = signal;
+    this.url = pathToFileURL(this.#root).href;
+  }
+
+  get(name: string): Promise<Uint8Array | undefined> {
+    return this.#run(`read ${name}`, () => this.#unlessMissing(readFile(join(this.#root, name))));
+  }
+
+  async put(name: string, content: Content): Promise<void> {
+    await this.#write(name, content, rename);
+  }
+
+  create(name: string, content: Content): Promise<boolean> {
+    return this.#write(name, content, link);
+  }
+
+  delete(name: string): Promise<void> {
+    return this.#run(`delete ${name}`, () => rm(join(this.#root, name), { force: true }));
+  }
+
+  async *list(folder: string, after = ''): AsyncGenerator<string> {
+    const names = await this.#run(`list ${folder}`, () => this.#unlessMissing(readdir(join(this.#root, folder))));
+    yield* (names ?? []).filter((name) => name > after).sort();
+  }
+
+  #write(name: string, { chunks }: Content, publish: typeof link): Promise<boolean> {
+    const path = join(this.#root, name);
+    const temporary = join(this.#root, 'tmp', randomBytes(8).toString('hex'));
+    return this.#run(`write ${name}`, async () => {
+      for (const folder of new Set([this.#root, dirname(temporary), dirname(path)])) await makeFolder(folder);
+      await this.#tidy(dirname(temporary));
+      try {
+        await writeFile(temporary, chunks, { flag: 'wx', mode: 0o600 });
+        await sync(temporary, 'r+');
+        await publish(temporary, path);
+      } catch (error) {
+        if (codeOf(error) === 'EEXIST') return false;
+        throw error;
+      } finally {
+        await rm(temporary, { force: true });
+      }
+      await syncFolder(dirname(path));
+      return true;
+    });
+  }
+
+  async #tidy(folder: string): Promise<void> {
+    if (this.#isTidy) return;
+    this.#isTidy = true;
+    for (const name of await readdir(folder)) {
+      const found = await this.#unlessMissing(stat(join(folder, name)));
+      if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(folder, name), { force: true });
+    }
+  }
+
+  async #unlessMissing<Value>(reading: Promise<Value>): Promise<Value | undefined> {
+    try {
+      return await reading;
+    } catch (error) {
+      if (codeOf(error) !== 'ENOENT') throw error;
+      await stat(dirname(this.#root));
+      return undefined;
+    }
+  }
+
+  async #run<Value>(what: string, run: () => Promise<Value>): Promise<Value> {
+    try {
+      this.#signal?.throwIfAborted();
+      return await run();
+    } catch (cause) {
+      const advice = codeOf(cause) === 'ENOENT' ? `; the folder ${dirname(this.#root)} must exist` : '';
+      throw new BackupError('storage', `${this.url}: cannot ${what}: ${(cause as Error).message}${advice}`, { cause });
+    }
+  }
+}
+
+async function makeFolder(path: string): Promise<void> {
+  try {
+    await mkdir(path, { mode: 0o700 });
+    await syncFolder(dirname(path));
+  } catch (error) {
+    if (codeOf(error) !== 'EEXIST') throw error;
+  }
+}
+
+/** Windows cannot open a folder. */
+async function syncFolder(path: string): Promise<void> {
+  if (process.platform !== 'win32') await sync(path, 'r');
+}
+
+async function sync(path: string, flag: string): Promise<void> {
+  const file = await open(path, flag);
+  await file.sync().finally(() => file.close());
+}

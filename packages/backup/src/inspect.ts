@@ -1,0 +1,93 @@
+import { CacheStateMachine, writeSnapshotFile } from '@dcache/state';
+import type { Archive, Head } from './archive.js';
+import { BackupError, isDamage } from './errors.js';
+import { Replay, type ReplayOptions } from './replay.js';
+
+/** A state in a backup. */
+export interface SavedState {
+  readonly kind: 'snapshot' | 'latest';
+  readonly timeMs: number;
+  readonly cluster: string;
+  /** Of a snapshot. */
+  readonly bytes?: number | undefined;
+  /** Of the latest state: whether its writer has stopped in order or given way. */
+  readonly isReleased?: boolean;
+}
+
+/** A state of a backup, in the memory of this process. */
+export interface Rebuilt {
+  readonly machine: CacheStateMachine;
+  /** The state has all writes until this time, and no later one. */
+  readonly timeMs: number;
+  readonly entries: number;
+  /** The state as a saved snapshot. */
+  file(): AsyncIterable<Uint8Array>;
+}
+
+/** Replays a backup outside of a node. The snapshot sets the limits of the state machine. */
+export async function rebuild(archive: Archive, options: ReplayOptions = {}): Promise<Rebuilt> {
+  const machine = new CacheStateMachine({});
+  const replay = new Replay(archive, machine, options);
+  await replay.run();
+  if (!replay.head) throw new BackupError('not-found', `${archive.url} has no backup`);
+  async function* file(): AsyncGenerator<Uint8Array> {
+    const view = machine.store.snapshot();
+    try {
+      yield* writeSnapshotFile(view.chunks());
+    } finally {
+      view.close();
+    }
+  }
+  return { machine, timeMs: Math.max(replay.head.timeMs, machine.stampMs), entries: machine.keyCount, file };
+}
+
+/** The snapshots, oldest first, and the latest state. Leaves out damaged objects, and calls `onDamage` for each. */
+export async function listBackup(archive: Archive, onDamage: (error: BackupError) => void): Promise<SavedState[]> {
+  const states: SavedState[] = [];
+  for (const { name } of await archive.checkpoints())
+    await reporting(onDamage, async () => {
+      const { timeMs, cluster, snapshot } = (await archive.read<Head>(name)).header;
+      states.push({ kind: 'snapshot', timeMs, cluster, bytes: snapshot?.bytes });
+    });
+  await reporting(onDamage, async () => {
+    const head = await archive.head();
+    if (head) states.push({ kind: 'latest', timeMs: head.timeMs, cluster: head.cluster, isReleased: head.isReleased });
+  });
+  return states;
+}
+
+/** Reads every object that some state needs, and calls `onDamage` for each that is cut, changed or missing. Returns their number. */
+export async function verifyObjects(
+  archive: Archive,
+  onDamage: (error: BackupError) => void,
+  onProgress: (text: string, share: number) => void,
+): Promise<number> {
+  const checkpoints = await archive.checkpoints();
+  const reads: (() => Promise<unknown>)[] = [];
+  for (const { name } of checkpoints)
+    await reporting(onDamage, async () => {
+      const { snapshot } = (await archive.read<Head>(name)).header;
+      for (const part of snapshot?.parts.keys() ?? []) reads.push(() => archive.part(snapshot!, part));
+    });
+  const last = await archive.lastSequence();
+  for (let sequence = checkpoints[0]?.sequence ?? 1; sequence <= last; sequence++)
+    reads.push(() => archive.record(sequence));
+  let next = 0;
+  const work = async (): Promise<void> => {
+    while (next < reads.length) {
+      await reporting(onDamage, reads[next++]!);
+      onProgress(`read ${next} of ${reads.length} objects`, next / reads.length);
+    }
+  };
+  await Promise.all(Array.from({ length: 8 }, work));
+  return checkpoints.length + reads.length;
+}
+
+async function reporting(onDamage: (error: BackupError) => void, read: () => Promise<unknown>): Promise<void> {
+  try {
+    await read();
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    onDamage(error);
+  }
+}

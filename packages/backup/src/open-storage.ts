@@ -1,0 +1,64 @@
+import { fileURLToPath } from 'node:url';
+import { cachedCredentials, credentialsIn, type Environment } from './credentials.js';
+import { FolderStorage } from './folder-storage.js';
+import { S3Client } from './s3-client.js';
+import { S3Storage } from './s3-storage.js';
+import type { CredentialsProvider, ObjectStorage } from './storage.js';
+
+export interface StorageOptions {
+  /** What the user calls the URL, for errors. Default `the backup`. */
+  readonly name?: string;
+  /** Default: those of the process. */
+  readonly env?: Environment;
+  /** Default: from the variables `AWS_*`. */
+  readonly credentials?: CredentialsProvider | undefined;
+  /** Ends all requests and their retries. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const forms = 's3://bucket/prefix or file:///absolute/folder';
+
+/** Contacts nothing. Throws a `TypeError` that tells what is wrong, without the URL: it may contain a secret by mistake. */
+export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
+  const { name = 'the backup', env = process.env, credentials, signal } = options;
+  const wrong = (what: string, takes: string): TypeError => new TypeError(`${name} ${what}; it takes ${takes}`);
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (!url || !/^(s3|file):\/\//i.test(text)) throw wrong('is no known kind of URL', forms);
+  if (url.username || url.password)
+    throw wrong('contains credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+  const known = url.protocol === 's3:' ? ['endpoint', 'region'] : [];
+  if (url.hash || [...url.searchParams.keys()].some((key) => !known.includes(key)))
+    throw wrong('has an unknown part after ? or #', 'only endpoint and region, and only with s3://');
+  if (url.protocol === 'file:') {
+    if (url.host) throw wrong('has a host or a relative path', 'three slashes: file:///absolute/folder');
+    return new FolderStorage(fileURLToPath(url), signal);
+  }
+
+  const bucket = url.host;
+  if (!/^[\w][\w.-]*$/.test(bucket)) throw wrong('has no valid name of a bucket', forms);
+  const folders = url.pathname.split('/').filter((part) => part !== '');
+  if (!folders.every((part) => /^[\w.=@-]+$/.test(part)))
+    throw wrong('has a special character in its prefix', 'letters, digits and / _ - . = @');
+  const region = url.searchParams.get('region') || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || undefined;
+  if (region !== undefined && !/^[\w-]+$/.test(region)) throw wrong('has an invalid region', 'one such as eu-west-1');
+  const endpoint = url.searchParams.get('endpoint') || env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'];
+  const base = bucketUrl(bucket, region ?? 'us-east-1', endpoint);
+  if (!base) throw wrong('has an invalid endpoint', 'https://host or http://host:port, without credentials');
+  const fixed = credentialsIn(env);
+  if (!credentials && !fixed)
+    throw wrong('has no credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+  const place = `s3://${[bucket, ...folders].join('/')}`;
+  const provide = credentials ? cachedCredentials(credentials) : async () => fixed!;
+  const client = new S3Client({ place, base, region: region ?? 'us-east-1', credentials: provide, signal });
+  return new S3Storage(client, place, folders.map((part) => `${part}/`).join(''));
+}
+
+/** With a slash at its end. Amazon wants the bucket in the host name, but its certificate covers no name with dots. */
+function bucketUrl(bucket: string, region: string, endpoint: string | undefined): URL | undefined {
+  if (!endpoint) {
+    const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+    return new URL(/^[a-z\d-]+$/.test(bucket) ? `https://${bucket}.${host}/` : `https://${host}/${bucket}/`);
+  }
+  if (!/^https?:\/\/[^@?#]+$/i.test(endpoint) || !URL.canParse(endpoint)) return undefined;
+  return new URL(`${endpoint.replace(/\/+$/, '')}/${bucket}/`);
+}

@@ -1,0 +1,136 @@
+import { createHash, type Hash } from 'node:crypto';
+import { setImmediate as turn } from 'node:timers/promises';
+import { ByteReader, ByteWriter, equalBytes, fromUtf8, utf8 } from '@dcache/base';
+import { stampOfEntry } from '@dcache/protocol/commands';
+import { BackupError } from './errors.js';
+import type { Content } from './storage.js';
+
+/*
+ * Every object of a backup, except for the parts of snapshots:
+ *
+ *    0  8 bytes   "DCBACKUP"
+ *    8  u32       version: 1
+ *   12  u32       length of the header
+ *   16  header    JSON in UTF-8
+ *       entries   { index:u64 | length:u32 | an entry of the replicated log }*
+ *       32 bytes  SHA-256 of all bytes before
+ *
+ * Later versions must read this. A new field of a header that a reader must understand needs a new version, which keeps the first
+ * twelve bytes and the last 32.
+ */
+const magic = utf8('DCBACKUP');
+const version = 1;
+const hashBytes = 32;
+/** After hashing this much, other tasks get a turn. */
+const sliceBytes = 1_048_576;
+
+/** A place in the log of a cluster, and the state there. */
+export interface Position {
+  readonly index: number;
+  /** Log time of the last entry. */
+  readonly stampMs: number;
+  readonly revision: number;
+  /** `Store.stateHash`. */
+  readonly hash: string;
+}
+
+/** A snapshot of the state machine, which is stored in parts. */
+export interface Snapshot {
+  /** `TIME-RANDOM`, with which the names of the parts begin. */
+  readonly id: string;
+  readonly bytes: number;
+  /** The SHA-256 of each part. */
+  readonly parts: readonly string[];
+}
+
+/** A record changes the state of the record before it: by its entries, or by a snapshot that replaces it. */
+export interface RecordHeader {
+  /** 1 for the first record. */
+  readonly sequence: number;
+  /** The hash of the record before. Empty for the first one. */
+  readonly previous: string;
+  /** The writer. */
+  readonly cluster: string;
+  /** The latest earlier writers, so that they can tell that they were replaced. */
+  readonly predecessors: readonly string[];
+  /** The highest Raft term of the writer. */
+  readonly term: number;
+  /** The record has all writes that the writer knew at this time. Never lower than that of the record before. */
+  readonly timeMs: number;
+  /** The state after this record. Without entries, a higher revision than before means that revisions are skipped. */
+  readonly position: Position;
+  /** The effort to read the records since the last snapshot, in bytes. */
+  readonly weight: number;
+  /** The writer takes no more writes, so another may follow at once. */
+  readonly isReleased: boolean;
+  readonly snapshot?: Snapshot | undefined;
+}
+
+/** An object whose checksum is right. */
+export interface Decoded<Header> {
+  readonly header: Header;
+  readonly entries: Uint8Array;
+  readonly hash: string;
+}
+
+export async function encodeObject(
+  header: object,
+  entries: readonly Uint8Array[] = [],
+): Promise<Content & { readonly hash: string }> {
+  const json = utf8(JSON.stringify(header));
+  const chunks = [new ByteWriter().raw(magic).u32(version).u32(json.length).raw(json).copy(), ...entries];
+  const hashed = await hashOf(chunks);
+  const hash = hashed.copy().digest();
+  return { chunks: [...chunks, hash], hash: hash.toString('hex'), sha256: hashed.update(hash).digest('hex') };
+}
+
+/** `where` names the object in a `BackupError`. */
+export async function decodeObject<Header>(bytes: Uint8Array, where: string): Promise<Decoded<Header>> {
+  const content = bytes.subarray(0, Math.max(0, bytes.length - hashBytes));
+  const hash = (await hashOf([content])).digest();
+  if (!equalBytes(hash, bytes.subarray(content.length)) || !equalBytes(bytes.subarray(0, magic.length), magic))
+    throw new BackupError('damaged', `${where} is cut or changed: its checksum is wrong`);
+  const reader = new ByteReader(content, magic.length);
+  const found = reader.u32();
+  if (found !== version)
+    throw new BackupError(
+      'unsupported',
+      `${where} has format ${found}; this version reads format ${version}, so a newer version wrote it: start that version`,
+    );
+  const header = JSON.parse(fromUtf8(reader.raw(reader.u32()))) as Header;
+  return { header, entries: reader.raw(reader.remaining), hash: hash.toString('hex') };
+}
+
+export async function hashOf(chunks: readonly Uint8Array[]): Promise<Hash> {
+  const hash = createHash('sha256');
+  let bytes = 0;
+  for (const chunk of chunks)
+    for (let at = 0; at < chunk.length; at += sliceBytes) {
+      const slice = chunk.subarray(at, at + sliceBytes);
+      hash.update(slice);
+      bytes += slice.length;
+      if (bytes < sliceBytes) continue;
+      bytes = 0;
+      await turn();
+    }
+  return hash;
+}
+
+export interface FramedEntry {
+  readonly index: number;
+  readonly stampMs: number;
+  readonly data: Uint8Array;
+  /** The offset of the next entry. */
+  readonly end: number;
+}
+
+/** The bytes before the data of an entry. */
+export const frameBytes = 12;
+
+export function* entriesIn(bytes: Uint8Array): Generator<FramedEntry> {
+  for (const reader = new ByteReader(bytes); reader.remaining > 0; ) {
+    const index = reader.u64();
+    const data = reader.raw(reader.u32());
+    yield { index, stampMs: stampOfEntry(data), data, end: bytes.length - reader.remaining };
+  }
+}

@@ -1,0 +1,237 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { fromUtf8, utf8 } from '@dcache/base';
+import { type Command, CommandType, encodeLogEntry } from '@dcache/protocol/commands';
+import { CacheStateMachine } from '@dcache/state';
+import { type Addition, Archive, type Head } from './archive.js';
+import { EntryBuffer } from './entry-buffer.js';
+import { listBackup, rebuild, verifyObjects } from './inspect.js';
+import { encodeObject, hashOf, type Position } from './record.js';
+import { prune } from './retention.js';
+import { rewind } from './rewind.js';
+import type { Content, ObjectStorage } from './storage.js';
+import { takeOver } from './takeover.js';
+
+class MemoryStorage implements ObjectStorage {
+  readonly url = 'memory://';
+  readonly objects: Map<string, Uint8Array>;
+
+  constructor(objects: Iterable<readonly [string, Uint8Array]> = []) {
+    this.objects = new Map(objects);
+  }
+
+  async get(name: string) {
+    return this.objects.get(name);
+  }
+
+  async put(name: string, { chunks }: Content) {
+    this.objects.set(name, Buffer.concat(chunks));
+  }
+
+  async create(name: string, content: Content) {
+    return !this.objects.has(name) && this.put(name, content).then(() => true);
+  }
+
+  async delete(name: string) {
+    this.objects.delete(name);
+  }
+
+  async *list(folder: string, after = '') {
+    const names = [...this.objects.keys()].filter(
+      (name) => name.startsWith(`${folder}/`) && name > `${folder}/${after}`,
+    );
+    yield* names.sort().map((name) => name.slice(folder.length + 1));
+  }
+}
+
+const set = (key: string, value: string): Command => ({
+  ...{ type: CommandType.set, key: utf8(key), value: utf8(value), ttlMs: 0, flags: 0 },
+});
+
+/** A cluster whose entry number N has the log time N seconds, and sets the keys `last` and `kN`. */
+class Writer {
+  readonly storage = new MemoryStorage();
+  readonly archive = new Archive(this.storage);
+  readonly machine = new CacheStateMachine({});
+  readonly buffer = new EntryBuffer(1_000_000);
+  head: Head | undefined;
+  readonly #cluster: string;
+
+  constructor(cluster: string) {
+    this.#cluster = cluster;
+  }
+
+  get position(): Position {
+    const { index, stampMs } = this.buffer.last;
+    return { index, stampMs, revision: this.machine.revision, hash: this.machine.store.stateHash() };
+  }
+
+  write(count: number): this {
+    for (let left = count; left > 0; left--) {
+      const index = this.buffer.last.index + 1;
+      const commands = [set('last', `${index}`), set(`k${index}`, this.#cluster)];
+      const data = encodeLogEntry({ stampMs: 1_000 * index, commands });
+      this.machine.apply({ data });
+      this.buffer.add(index, data);
+    }
+    return this;
+  }
+
+  async upload(kind: 'entries' | 'checkpoint' | 'replacement', more: Partial<Addition> = {}): Promise<void> {
+    const { archive, position, head } = this;
+    const timeMs = position.stampMs;
+    const snapshot = kind === 'entries' ? undefined : await archive.upload(this.machine.snapshot().chunks(), timeMs);
+    const content = kind === 'replacement' ? { snapshot } : { entries: this.buffer.after(head!.position)! };
+    this.head = await archive.append(head, { cluster: this.#cluster, term: 1, timeMs, position, ...content, ...more });
+    if (snapshot) await archive.announce(this.head!, snapshot);
+  }
+}
+
+/** Records end at the entries 2, 4, 6, 8, 10, 12 and 14. That of 10 replaces the state, so 9 is missing. */
+async function history(cluster = 'a'): Promise<Writer> {
+  const writer = new Writer(cluster);
+  for (const kind of ['replacement', 'entries', 'checkpoint', 'entries', 'replacement', 'entries', 'entries'] as const)
+    await writer.write(2).upload(kind);
+  return writer;
+}
+
+/** The number of the last entry in the state of a time. Checks that the state has exactly the entries until that one. */
+async function lastAt(storage: ObjectStorage, untilMs?: number): Promise<number> {
+  const { machine, timeMs, entries } = await rebuild(new Archive(storage), { untilMs });
+  const last = Number(fromUtf8(machine.read(utf8('last'))!.value));
+  for (let at = 1; at <= last; at++) assert.equal(fromUtf8(machine.read(utf8(`k${at}`))!.value), 'a');
+  assert.deepEqual([entries, timeMs], [last + 1, 1_000 * last]);
+  return last;
+}
+
+test('a backup gives the state of each time, to the entry', async () => {
+  const { storage } = await history();
+  assert.equal(await lastAt(storage), 14);
+  for (let second = 2; second <= 15; second++)
+    assert.equal(await lastAt(storage, 1_000 * second), second === 9 ? 8 : Math.min(14, second));
+  await assert.rejects(lastAt(storage, 1_999), { code: 'not-found', message: /begins at 1970-01-01T00:00:02.000Z/ });
+  await assert.rejects(lastAt(new MemoryStorage()), { code: 'not-found' });
+});
+
+test('a cut, changed, missing or exchanged object gives a named earlier state or an error, never a mixed state', async () => {
+  const [{ storage: whole }, { storage: foreign }] = [await history(), await history('b')];
+  const [names, foreignObjects] = [[...whole.objects.keys()], [...foreign.objects.values()]];
+  const outcomes = new Set<string>();
+  for (const [at, name] of names.entries()) {
+    const bytes = whole.objects.get(name)!;
+    const flipped = (offset: number): Uint8Array => bytes.map((byte, i) => (i === offset ? byte ^ 1 : byte));
+    const cut = [0, 10, bytes.length - 1].map((length) => bytes.subarray(0, length));
+    const exchanged = [foreignObjects[at], whole.objects.get(names[(at + 1) % names.length]!)];
+    for (const damaged of [undefined, ...cut, ...[0, 11, 20, bytes.length - 40].map(flipped), ...exchanged]) {
+      const storage = new MemoryStorage(whole.objects);
+      if (damaged) storage.objects.set(name, damaged);
+      else storage.objects.delete(name);
+      const outcome = await lastAt(storage).catch(async (error) => {
+        assert.equal(error.code, 'damaged', error.stack);
+        const time = /--at (\S+) restores it/.exec(error.message)![1]!;
+        assert.equal(1_000 * (await lastAt(storage, Date.parse(time))), Date.parse(time));
+        return 'error';
+      });
+      // Nothing shows that the last record has existed.
+      if (outcome !== 'error') assert.equal(outcome, !damaged && at === names.length - 1 ? 12 : 14, name);
+      outcomes.add(`${outcome}`);
+    }
+  }
+  assert.deepEqual([...outcomes].sort(), ['12', '14', 'error']);
+});
+
+test('a backup without its log or without its snapshots is damaged, not empty', async () => {
+  const { storage, archive, head } = await history();
+  await prune(archive, head!, 10_000);
+  for (const folder of ['log', 'snapshots', 'parts']) {
+    const rest = new MemoryStorage([...storage.objects].filter(([name]) => !name.startsWith(folder)));
+    if (folder === 'log') assert.equal(await lastAt(rest), 10);
+    else await assert.rejects(lastAt(rest), { code: 'damaged', message: /is missing/ });
+  }
+});
+
+test('entries that do not lead to the state of their writer are refused', async () => {
+  const writer = await history();
+  await writer.write(1).upload('entries', { entries: [] });
+  await assert.rejects(lastAt(writer.storage), /does not lead to the state that its writer had/);
+});
+
+test('the check finds damage that the latest state does not need', async () => {
+  const { storage, archive } = await history();
+  storage.objects.delete('log/0000000000000002');
+  const damage: string[] = [];
+  const onDamage = ({ message }: Error): void => void damage.push(message);
+  assert.equal(await verifyObjects(archive, onDamage, () => {}), 13);
+  const times = (await listBackup(archive, onDamage)).map(({ kind, timeMs }) => `${kind} ${timeMs}`);
+  assert.deepEqual(times, ['snapshot 2000', 'snapshot 6000', 'snapshot 10000', 'latest 14000']);
+  assert.deepEqual(damage, ['memory:///log/0000000000000002 is missing']);
+});
+
+test('old objects are deleted, and every state since the given time stays', async () => {
+  const { storage, archive, head } = await history();
+  await storage.put('log/.DS_Store', { chunks: [] });
+  assert.equal(await prune(archive, head!, 5_999), 0);
+  assert.equal(await prune(archive, head!, 7_000), 4);
+  assert.equal(await lastAt(storage, 7_000), 7);
+  await assert.rejects(lastAt(storage, 5_000), { code: 'not-found' });
+  await prune(archive, head!, Number.MAX_SAFE_INTEGER);
+  assert.deepEqual([await lastAt(storage), storage.objects.size], [14, 6]);
+});
+
+test('of two new writers each gets its turn, and the old one is shut out', async () => {
+  const writer = await history();
+  const { archive, position } = writer;
+  const take = (cluster: string): Promise<Head> => {
+    const begin = async () => ({ cluster, term: 0, timeMs: 0, position });
+    return takeOver(archive, { cluster, takeoverMs: 150, follow: () => archive.head(), begin });
+  };
+  const [first, second] = (await Promise.all([take('b'), take('c')])).sort((a, b) => a.sequence - b.sequence);
+  assert.deepEqual(second!.predecessors, [first!.cluster, 'a']);
+  assert.equal(await archive.requester(), second!.cluster);
+  await writer.write(1).upload('entries');
+  assert.equal(writer.head, undefined);
+});
+
+test('an earlier state becomes the latest one of a backup whose end is damaged, with new revisions', async () => {
+  const { storage, archive } = await history();
+  storage.objects.set('log/0000000000000007', utf8('cut'));
+  await rewind(archive, (await rebuild(archive, { untilMs: 3_000 })).machine, { takeoverMs: 0 });
+  const { machine } = await rebuild(archive);
+  assert.deepEqual([machine.keyCount, machine.revision > 28, (await archive.head())!.isReleased], [4, true, true]);
+  assert.equal(await lastAt(storage, 12_000), 12);
+});
+
+test('the buffer gives exactly the entries after a position of its history, and stays within its limit', () => {
+  const writer = new Writer('a').write(3);
+  const { buffer, position } = writer;
+  assert.deepEqual(buffer.after(position), []);
+  writer.write(5_000);
+  assert.equal(Buffer.concat(buffer.after(position)!).readUInt32BE(4), 4);
+  assert.equal(buffer.after({ ...position, stampMs: 3_001 }), undefined);
+  const later = writer.position;
+  buffer.dropThrough(later.index);
+  writer.write(1);
+  assert.deepEqual([buffer.after(position), buffer.after(later)?.length], [undefined, 1]);
+  writer.write(30_000);
+  assert.deepEqual([buffer.after(later), buffer.bytes <= 1_000_000], [undefined, true]);
+  // Entries of Raft itself lie between the last write and a snapshot.
+  buffer.restart({ ...later, index: later.index + 2 });
+  assert.deepEqual([buffer.after(later), buffer.after({ ...later, hash: 'other' })], [[], undefined]);
+});
+
+test('a backup of format 1 opens', async () => {
+  // Never write this file again: add one for each new format.
+  const path = new URL('../fixtures/format-1.json', import.meta.url);
+  const files = Object.entries<string>(JSON.parse(readFileSync(path, 'utf8')));
+  const storage = new MemoryStorage(files.map(([name, text]) => [name, Buffer.from(text, 'base64')]));
+  assert.deepEqual([await lastAt(storage), await lastAt(storage, 7_000)], [14, 7]);
+});
+
+test('a backup of a later format is refused as such, not as damaged', async () => {
+  const { storage } = await history();
+  const content = Buffer.concat((await encodeObject({})).chunks.slice(0, -1));
+  content.writeUInt32BE(2, 8);
+  await storage.put('log/0000000000000008', { chunks: [content, (await hashOf([content])).digest()] });
+  await assert.rejects(lastAt(storage), { code: 'unsupported', message: /has format 2.*newer version wrote it/ });
+});

@@ -1,0 +1,180 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import type { CacheStateMachine } from '@dcache/state';
+import { type Archive, type Checkpoint, type Head, headOf, recordName } from './archive.js';
+import { BackupError, isDamage } from './errors.js';
+import { type Decoded, entriesIn, type RecordHeader, type Snapshot } from './record.js';
+
+export interface ReplayOptions {
+  /** Leaves out all writes after this time. Default none. */
+  readonly untilMs?: number | undefined;
+  /** Called often, with a text such as `read 80 of 1024 MiB of the snapshot`, and the finished share of that step. */
+  readonly onProgress?: (text: string, share: number) => void;
+  /** Called for a damaged snapshot, before an earlier one is tried. */
+  readonly onDamage?: (error: BackupError) => void;
+}
+
+/** Records are read ahead up to this size and number. */
+const aheadBytes = 16 * 1_048_576;
+const aheadRecords = 16;
+/** Other tasks get a turn after this much. */
+const sliceBytes = 262_144;
+
+export const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();
+
+/**
+ * Brings a state machine to a state of a backup: it restores a snapshot and applies the later entries, as a Raft node does. Each record
+ * must name the hash of the one before and lead to the state that it names. So the result is a state that the cluster has had.
+ */
+export class Replay {
+  /** The last record that was applied completely. */
+  head: Head | undefined;
+  readonly #archive: Archive;
+  readonly #machine: CacheStateMachine;
+  readonly #options: ReplayOptions;
+  readonly #untilMs: number;
+  #hasEnded = false;
+
+  constructor(archive: Archive, machine: CacheStateMachine, options: ReplayOptions = {}) {
+    this.#archive = archive;
+    this.#machine = machine;
+    this.#options = options;
+    this.#untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Applies what the backup has, or has got since the last call. `head` stays undefined for an empty place. Rejects with a `BackupError`;
+   * for damage, its message names the last time that can be restored.
+   */
+  async run(): Promise<void> {
+    const last = await this.#archive.lastSequence();
+    if (last === 0) return;
+    try {
+      if (!this.head) await this.#begin();
+      await this.#applyThrough(last);
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      const time = this.head && formatTime(this.head.timeMs);
+      const rest = time
+        ? `The state of ${time} is intact: dcache-client backup-restore --at ${time} restores it`
+        : 'No earlier state is intact';
+      throw new BackupError('damaged', `the backup is damaged: ${error.message}. ${rest}`, { cause: error });
+    }
+  }
+
+  /** Restores the latest snapshot that is intact. */
+  async #begin(): Promise<void> {
+    const all = await this.#archive.checkpoints();
+    let damage: BackupError | undefined;
+    for (const checkpoint of all.filter(({ timeMs }) => timeMs <= this.#untilMs).reverse())
+      try {
+        return await this.#beginAt(checkpoint);
+      } catch (error) {
+        if (!isDamage(error)) throw error;
+        damage ??= error;
+        this.#options.onDamage?.(error);
+      }
+    // The first record has a snapshot, too. Its writer may have ended before it could announce it.
+    if (all.length === 0 || (await this.#archive.has(1))) {
+      const first = await this.#archive.record(1);
+      if (first.header.timeMs <= this.#untilMs) return this.#apply(first);
+    }
+    if (damage) throw damage;
+    const since = all[0] ? `; it begins at ${formatTime(all[0].timeMs)}` : '';
+    throw new BackupError('not-found', `${this.#archive.url} has no state of ${formatTime(this.#untilMs)}${since}`);
+  }
+
+  async #beginAt({ name, sequence }: Checkpoint): Promise<void> {
+    const { header } = await this.#archive.read<Head>(name);
+    if (header.sequence !== sequence || !header.snapshot) throw this.#foreign(name);
+    // An object from another backup must not pass, also if no record follows it.
+    const record = await this.#archive.record(sequence).catch(undefinedIfDamaged);
+    if (record && record.hash !== header.hash) throw this.#foreign(name);
+    await this.#restore(header.snapshot);
+    this.#reach(header);
+  }
+
+  async #applyThrough(last: number): Promise<void> {
+    const first = this.head!.sequence + 1;
+    const ahead: Promise<Decoded<RecordHeader>>[] = [];
+    let count = 2;
+    for (let sequence = first; sequence <= last && !this.#hasEnded; sequence++) {
+      // The state of exactly this time must not need the next record: it is the way around a damaged one.
+      const mayEnd = this.head!.timeMs >= this.#untilMs;
+      while (ahead.length < count && sequence + ahead.length <= last)
+        ahead.push(handledLater(this.#archive.record(sequence + ahead.length)));
+      const record = await (mayEnd ? ahead.shift()!.catch(undefinedIfDamaged) : ahead.shift()!);
+      if (!record || (mayEnd && record.header.previous !== this.head!.hash)) return;
+      count = Math.max(2, Math.min(count + 1, aheadRecords, aheadBytes / (record.entries.length + 1)));
+      await this.#apply(record);
+      const [done, all] = [sequence - first + 1, last - first + 1];
+      this.#options.onProgress?.(`applied ${done} of ${all} objects of the log`, done / all);
+    }
+  }
+
+  async #apply(record: Decoded<RecordHeader>): Promise<void> {
+    const { sequence, previous, snapshot, timeMs } = record.header;
+    if (previous !== (this.head?.hash ?? '')) throw this.#foreign(recordName(sequence));
+    this.#hasEnded = snapshot !== undefined && timeMs > this.#untilMs;
+    if (this.#hasEnded) return;
+    if (snapshot) await this.#restore(snapshot);
+    let turnAt = sliceBytes;
+    for (const { stampMs, data, end } of entriesIn(record.entries)) {
+      this.#hasEnded = stampMs > this.#untilMs;
+      if (this.#hasEnded) return;
+      this.#machine.apply({ data });
+      if (end < turnAt) continue;
+      turnAt = end + sliceBytes;
+      this.#machine.tidy();
+      await turn();
+    }
+    this.#reach(headOf(record));
+  }
+
+  #reach(head: Head): void {
+    const { revision, hash } = head.position;
+    if (this.#machine.store.stateHash() !== hash || this.#machine.revision > revision)
+      throw new BackupError(
+        'damaged',
+        `${this.#archive.url}/${recordName(head.sequence)} does not lead to the state that its writer had`,
+      );
+    this.#machine.continueAfter(revision);
+    this.head = head;
+  }
+
+  #restore(snapshot: Snapshot): Promise<void> {
+    return this.#machine.restore(this.#chunksOf(snapshot));
+  }
+
+  /** Reads the next part while the state machine takes one. */
+  async *#chunksOf(snapshot: Snapshot): AsyncGenerator<Uint8Array> {
+    const inMiB = (bytes: number): number => Math.ceil(bytes / 1_048_576);
+    let next = this.#archive.part(snapshot, 0);
+    let read = 0;
+    for (let part = 1; part <= snapshot.parts.length; part++) {
+      const bytes = await next;
+      if (part < snapshot.parts.length) next = handledLater(this.#archive.part(snapshot, part));
+      for (let at = 0; at < bytes.length; at += sliceBytes) {
+        yield bytes.subarray(at, at + sliceBytes);
+        await turn();
+      }
+      read += bytes.length;
+      const text = `read ${inMiB(read)} of ${inMiB(snapshot.bytes)} MiB of the snapshot`;
+      this.#options.onProgress?.(text, read / snapshot.bytes);
+    }
+  }
+
+  #foreign(name: string): BackupError {
+    return new BackupError('damaged', `${this.#archive.url}/${name} does not belong to the objects before it`);
+  }
+}
+
+function undefinedIfDamaged(error: unknown): undefined {
+  if (!isDamage(error)) throw error;
+  return undefined;
+}
+
+/** For a promise that is awaited later, or never. */
+function handledLater<Value>(promise: Promise<Value>): Promise<Value> {
+  promise.catch(() => {});
+  return promise;
+}

@@ -1,0 +1,54 @@
+import { randomBytes } from 'node:crypto';
+import type { CacheStateMachine } from '@dcache/state';
+import { type Archive, type Head, headOf } from './archive.js';
+import { isDamage } from './errors.js';
+import type { Position } from './record.js';
+import { defaultTakeoverMs, type Takeover, takeOver } from './takeover.js';
+
+/**
+ * If a state lacks writes that clients have seen, its next writes get revisions from this much later. So no revision and no session gets
+ * a second meaning.
+ */
+export const skippedRevisions: number = 2 ** 30;
+
+/** The position of a new cluster that begins with this state. Its log begins with a snapshot of index 1. */
+export function firstPosition(machine: CacheStateMachine): Position {
+  return { index: 1, stampMs: machine.stampMs, revision: machine.revision, hash: machine.store.stateHash() };
+}
+
+/**
+ * Makes a state the latest one of a backup, so that the next cluster starts with it. The present writer gives way. Earlier objects stay,
+ * and may be damaged.
+ */
+export async function rewind(
+  archive: Archive,
+  machine: CacheStateMachine,
+  options: Partial<Pick<Takeover, 'takeoverMs' | 'onWait'>> = {},
+): Promise<void> {
+  const cluster = `restore-${randomBytes(4).toString('hex')}`;
+  const follow = (): Promise<Head | undefined> => lastReadable(archive);
+  const latest = await follow();
+  machine.continueAfter(Math.max(machine.revision, latest?.position.revision ?? 0) + skippedRevisions);
+  const view = machine.snapshot();
+  const timeMs = Math.max(Date.now(), machine.stampMs, latest?.timeMs ?? 0);
+  const snapshot = await archive.upload(view.chunks(), timeMs).finally(() => view.close());
+  const position = firstPosition(machine);
+  const begin = async () => ({ cluster, term: 0, timeMs: Date.now(), position, snapshot, isReleased: true });
+  await takeOver(archive, { takeoverMs: defaultTakeoverMs, ...options, cluster, follow, begin });
+}
+
+/** If the last record is damaged, this returns what an earlier one tells about its writer, with the sequence of the last. */
+async function lastReadable(archive: Archive): Promise<Head | undefined> {
+  const last = await archive.lastSequence();
+  if (last === 0) return undefined;
+  for (let sequence = last; sequence > Math.max(0, last - 16); sequence--)
+    try {
+      const head = headOf(await archive.record(sequence));
+      return sequence === last ? head : { ...head, sequence: last, hash: '', isReleased: false };
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+    }
+  const position = { index: 0, stampMs: 0, revision: 0, hash: '' };
+  const writer = { cluster: 'unknown', predecessors: [], term: 0, isReleased: false };
+  return { ...writer, sequence: last, previous: '', hash: '', timeMs: 0, position, weight: 0 };
+}

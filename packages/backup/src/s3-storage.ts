@@ -1,0 +1,71 @@
+import { BackupError } from './errors.js';
+import { elementsOf, type S3Client } from './s3-client.js';
+import type { Content, ObjectStorage } from './storage.js';
+
+/** A missing bucket has the same status, and must not look like an empty backup. */
+const isMissing = (status: number, code: string | undefined): boolean => status === 404 && code === 'NoSuchKey';
+
+/** Objects under a prefix of a bucket. It uses only GetObject, PutObject, DeleteObject and ListObjectsV2. */
+export class S3Storage implements ObjectStorage {
+  readonly url: string;
+  readonly #client: S3Client;
+  readonly #prefix: string;
+
+  /** `prefix` is empty or ends with a slash. */
+  constructor(client: S3Client, url: string, prefix: string) {
+    this.#client = client;
+    this.url = url;
+    this.#prefix = prefix;
+  }
+
+  async get(name: string): Promise<Uint8Array | undefined> {
+    const request = { method: 'GET', path: this.#prefix + name, accepts: isMissing } as const;
+    const { status, body } = await this.#client.send(`read ${name}`, request);
+    return status === 404 ? undefined : body;
+  }
+
+  async put(name: string, content: Content): Promise<void> {
+    await this.#client.send(`write ${name}`, { method: 'PUT', path: this.#prefix + name, content });
+  }
+
+  async create(name: string, content: Content): Promise<boolean> {
+    const { status } = await this.#client.send(`write ${name}`, {
+      method: 'PUT',
+      path: this.#prefix + name,
+      headers: { 'if-none-match': '*' },
+      content,
+      accepts: (status) => status === 412,
+    });
+    return status !== 412;
+  }
+
+  async delete(name: string): Promise<void> {
+    await this.#client.send(`delete ${name}`, { method: 'DELETE', path: this.#prefix + name, accepts: isMissing });
+  }
+
+  /** A page can have any number of keys, also none. Only `IsTruncated` tells whether it is the last. */
+  async *list(folder: string, after = ''): AsyncGenerator<string> {
+    const prefix = `${this.#prefix}${folder}/`;
+    const wrong = (what: string): BackupError =>
+      new BackupError('storage', `${this.url}: cannot list ${folder}: the answer ${what}; check the endpoint`);
+    let last = prefix + after;
+    for (let token: string | undefined; ; ) {
+      const from = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};
+      const query = Object.entries({ 'list-type': '2', prefix, ...from });
+      const path = `?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`;
+      const xml = (await this.#client.send(`list ${folder}`, { method: 'GET', path })).body.toString();
+      if (!xml.includes('</ListBucketResult>')) throw wrong('is no list of S3');
+      for (const key of elementsOf(xml, 'Key')) {
+        // Consoles create an empty object for a folder.
+        if (key === prefix) continue;
+        if (key <= last || !key.startsWith(prefix)) throw wrong('is not sorted');
+        last = key;
+        yield key.slice(prefix.length);
+      }
+      if (elementsOf(xml, 'IsTruncated')[0] !== 'true') return;
+      const [next] = elementsOf(xml, 'NextContinuationToken');
+      if (!next || next === token) throw wrong('names no next page');
+      token = next;
+    }
+  }
+}

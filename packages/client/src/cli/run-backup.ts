@@ -1,0 +1,128 @@
+import {
+  Archive,
+  BackupError,
+  type BackupErrorCode,
+  formatTime,
+  listBackup,
+  openStorage,
+  type Rebuilt,
+  rebuild,
+  rewind,
+  verifyObjects,
+} from '@dcache/backup';
+import type { RestoreResult } from '@dcache/protocol';
+import type { BackupAction } from '../command-backup.js';
+import { ExitCode } from '../command-line.js';
+import { counted, formatBytes } from '../format.js';
+import { reportError } from './error-report.js';
+import { json, line } from './output.js';
+import { Progress } from './progress.js';
+
+export interface BackupSurroundings {
+  readonly isJson: boolean;
+  readonly signal: AbortSignal;
+  readonly progress: NodeJS.WriteStream;
+  /** Sends a snapshot to the cluster, as `snapshot-restore` does. */
+  readonly restore: (chunks: AsyncIterable<Uint8Array>, replace: boolean) => Promise<RestoreResult>;
+  readonly describe: (result: RestoreResult) => string;
+}
+
+const exitCodes: Partial<Record<BackupErrorCode, ExitCode>> = {
+  'not-found': ExitCode.notFound,
+  foreign: ExitCode.preconditionFailed,
+  storage: ExitCode.unavailable,
+};
+
+/** Runs a command for backups, and reports the errors of the backup. Rejects with those of the cluster. */
+export async function runBackup(action: BackupAction, surroundings: BackupSurroundings): Promise<ExitCode> {
+  const run = new BackupRun(action.url, surroundings);
+  try {
+    if (action.kind === 'backup-list') await run.list();
+    else if (action.kind === 'backup-check') await run.check(action.atMs);
+    else if (action.to === undefined) await run.restore(action.atMs, action.replace);
+    else await run.restoreTo(action.to, action.atMs, action.replace);
+    return run.damage.size > 0 && action.kind !== 'backup-restore' ? ExitCode.error : ExitCode.ok;
+  } catch (error) {
+    if (!(error instanceof BackupError)) throw error;
+    run.report(error);
+    return exitCodes[error.code] ?? ExitCode.error;
+  } finally {
+    run.progress.clear();
+  }
+}
+
+class BackupRun {
+  readonly damage = new Set<string>();
+  readonly progress: Progress;
+  readonly #archive: Archive;
+  readonly #surroundings: BackupSurroundings;
+
+  constructor(url: string, surroundings: BackupSurroundings) {
+    this.#archive = new Archive(openStorage(url, { signal: surroundings.signal }));
+    this.#surroundings = surroundings;
+    this.progress = new Progress(surroundings.progress);
+  }
+
+  async list(): Promise<void> {
+    const states = await listBackup(this.#archive, this.#onDamage);
+    if (states.length === 0 && this.damage.size === 0)
+      throw new BackupError('not-found', `${this.#archive.url} has no backup`);
+    if (this.#surroundings.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
+    for (const { kind, timeMs, cluster, bytes = 0, isReleased } of states) {
+      const writer = isReleased ? 'which has stopped in order' : 'which runs or has crashed';
+      line(
+        `${formatTime(timeMs)}  ${kind.padEnd(8)}  cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
+      );
+    }
+  }
+
+  async check(atMs: number | undefined): Promise<void> {
+    const objects =
+      atMs === undefined ? await verifyObjects(this.#archive, this.#onDamage, this.#onProgress) : undefined;
+    const { timeMs, entries } = await this.#rebuild(atMs);
+    const all = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
+    const text = `the state of ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}`;
+    this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size }, text);
+  }
+
+  async restore(atMs: number | undefined, replace: boolean): Promise<void> {
+    const { restore, describe } = this.#surroundings;
+    const state = await this.#rebuild(atMs);
+    const time = formatTime(state.timeMs);
+    const result = await restore(state.file(), replace);
+    this.#print({ time, ...result }, `the state of ${time}: ${describe(result)}`);
+  }
+
+  async restoreTo(url: string, atMs: number | undefined, replace: boolean): Promise<void> {
+    const target = new Archive(openStorage(url, { name: '--to', signal: this.#surroundings.signal }));
+    if (!replace && (await target.lastSequence()) > 0)
+      throw new BackupError('foreign', `${target.url} has a backup; --replace continues it with the restored state`);
+    const { machine, timeMs, entries } = await this.#rebuild(atMs);
+    await rewind(target, machine, { onWait: (writer) => this.progress.show(`asks cluster ${writer} to give way`) });
+    const time = formatTime(timeMs);
+    const text = `the next cluster that starts from ${target.url} has the state of ${time}, with ${counted(entries)}`;
+    this.#print({ time, entries, to: target.url }, text);
+  }
+
+  report({ code, message }: BackupError): void {
+    this.progress.clear();
+    reportError(this.#surroundings.isJson, `${message} [${code}]`, { code, message });
+  }
+
+  #rebuild(untilMs: number | undefined): Promise<Rebuilt> {
+    return rebuild(this.#archive, { untilMs, onDamage: this.#onDamage, onProgress: this.#onProgress });
+  }
+
+  #print(fields: object, text: string): void {
+    this.progress.clear();
+    if (this.#surroundings.isJson) json(fields);
+    else line(text);
+  }
+
+  readonly #onProgress = (text: string, share: number): void => this.progress.show(text, share);
+
+  readonly #onDamage = (error: BackupError): void => {
+    if (!this.damage.has(error.message)) this.report(error);
+    this.damage.add(error.message);
+  };
+}

@@ -1,0 +1,51 @@
+import { durationMs } from '@dcache/base';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+
+/** Operations on the continuous backup at `url`. Only a restore without `to` needs a server. */
+export type BackupAction =
+  | { readonly kind: 'backup-list'; readonly url: string }
+  | { readonly kind: 'backup-check'; readonly url: string; readonly atMs: number | undefined }
+  | {
+      readonly kind: 'backup-restore';
+      readonly url: string;
+      readonly atMs: number | undefined;
+      readonly to: string | undefined;
+      readonly replace: boolean;
+    };
+
+/** `command` adds a command to the program. `act` receives the requested action. */
+export function addBackupCommands(
+  command: (name: string, description: string) => Command,
+  act: (action: BackupAction) => void,
+): void {
+  const at = (): Option =>
+    new Option('--at <time>', 'such as 2030-01-31T14:05:00Z, or 10m for ten minutes ago; default the latest').argParser(
+      (text) => pointInTime(text, Date.now()),
+    );
+  command(
+    'backup-list <url>',
+    'print the snapshots and the latest state of the backup at s3://bucket/prefix or file:///folder',
+  ).action((url: string) => act({ kind: 'backup-list', url }));
+  command('backup-check <url>', 'read all objects of a backup and rebuild its state; with --at, only that state')
+    .addOption(at())
+    .action((url: string, options: { at?: number }) => act({ kind: 'backup-check', url, atMs: options.at }));
+  command('backup-restore <url>', 'write a state of a backup to the cluster')
+    .addOption(at())
+    .option('--to <url>', 'instead, make it the latest state of this backup, which may be the same; needs no server')
+    .option('--replace', 'replace existing data; otherwise the cluster or the place of --to must be empty')
+    .action((url: string, options: { at?: number; to?: string; replace?: true }) =>
+      act({ kind: 'backup-restore', url, atMs: options.at, to: options.to, replace: options.replace ?? false }),
+    );
+}
+
+/** A time needs its zone, because a server's log and an operator's shell often have different ones. */
+export function pointInTime(text: string, nowMs: number): number {
+  const day = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
+  // `Date.parse` takes February 30 for a day in March.
+  if (day && !Number.isNaN(Date.parse(text)) && new Date(day).toISOString().startsWith(day)) return Date.parse(text);
+  const agoMs = /^\d[\d.]*[a-z]+$/.test(text) ? durationMs(text) : undefined;
+  if (agoMs !== undefined) return Math.max(0, nowMs - agoMs);
+  throw new InvalidArgumentError(
+    'it takes a time with its zone, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05+01:00, or an age such as 10m.',
+  );
+}

@@ -1,0 +1,43 @@
+import { RespError, type RespReply, RespSimple } from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
+import { define } from '../command/define.js';
+import { syntaxError, word } from '../syntax/arguments.js';
+
+type Asker = Pick<RespClient, 'server'>;
+
+/** In seconds since 1970. As in a Redis that has never saved, it is the start of a node that knows no backup. */
+export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number | undefined): number {
+  return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedMs) / 1_000);
+}
+
+function backgroundSave(args: Arguments, { server: { backup } }: Asker): RespReply {
+  if (args.length > 2 || (args[1] && word(args[1]) !== 'SCHEDULE')) throw syntaxError();
+  if (!backup) throw new RespError('ERR there is no place to save to; start the node with --backup');
+  if (backup.isSaving) throw new RespError('ERR Background save already in progress');
+  backup.save();
+  return new RespSimple('Background saving started');
+}
+
+function lastSave(_: Arguments, { server }: Asker): RespReply | Promise<RespReply> {
+  return server.backup?.savedAtMs().then((atMs) => lastSaveOf(server, atMs)) ?? lastSaveOf(server, undefined);
+}
+
+export const backupCommands: readonly RespCommand[] = define('server', [
+  {
+    syntax: 'bgsave [SCHEDULE]',
+    flags: 'admin noscript',
+    categories: ['@admin', '@dangerous'],
+    summary: 'Uploads all writes and a snapshot to the backup, in the background.',
+    right: 'write',
+    session: backgroundSave,
+  },
+  {
+    syntax: 'lastsave',
+    flags: 'loading stale fast',
+    categories: ['@admin', '@dangerous'],
+    summary: 'Returns the time of the latest state in the backup.',
+    right: 'read',
+    session: lastSave,
+    runInScript: (_, { server }) => lastSaveOf(server, server.backup?.stats().savedAtMs),
+  },
+]);

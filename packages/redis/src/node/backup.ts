@@ -1,0 +1,11 @@
+/** The continuous backup of a node. */
+export interface RespBackup {
+  /** Whether this node uploads a snapshot. */
+  readonly isSaving: boolean;
+  /** Begins to upload all acknowledged writes and a snapshot. Throws a `DcacheError` if the node cannot. */
+  save(): void;
+  /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */
+  savedAtMs(): Promise<number | undefined>;
+  /** What this node knows without asking the storage. */
+  stats(): { readonly savedAtMs: number | undefined; readonly error: string | undefined };
+}

@@ -1,0 +1,36 @@
+import { EntryBuffer, type Position } from '@dcache/backup';
+import type { Reply } from '@dcache/protocol/commands';
+import { CacheStateMachine } from '@dcache/state';
+
+/** Limit for the entries that wait for their upload, in bytes. Beyond it, a snapshot replaces them. */
+export const maxBufferBytes: number = 64 * 1_048_576;
+
+/** The state machine of a node with a backup. It keeps copies of the entries that it applies. */
+export class BufferingMachine extends CacheStateMachine {
+  readonly buffer: EntryBuffer = new EntryBuffer(maxBufferBytes);
+  /** Called after each entry. */
+  onEntry: () => void = () => {};
+  /** False after an entry has failed. The state may have a part of it then, and must not get into the backup. */
+  isIntact = true;
+
+  /** An entry without an index comes from the backup. */
+  override apply(entry: Parameters<CacheStateMachine['apply']>[0]): readonly Reply[] {
+    this.isIntact = false;
+    const replies = super.apply(entry);
+    this.isIntact = true;
+    if (entry.index === undefined) return replies;
+    this.buffer.add(entry.index, entry.data);
+    this.onEntry();
+    return replies;
+  }
+
+  override async restore(...[chunks, metadata]: Parameters<CacheStateMachine['restore']>): Promise<void> {
+    await super.restore(chunks, metadata);
+    this.buffer.restart({ ...this.position, index: metadata?.index ?? 0, stampMs: this.stampMs });
+  }
+
+  get position(): Position {
+    const { index, stampMs } = this.buffer.last;
+    return { index, stampMs, revision: this.revision, hash: this.store.stateHash() };
+  }
+}

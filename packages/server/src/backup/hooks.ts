@@ -1,0 +1,21 @@
+import type { CredentialsProvider } from '@dcache/backup';
+
+/** The state of the backup, as the leader sees it. */
+export interface BackupStatus {
+  /** The time for which writes have waited for their upload, in milliseconds. A crash loses these. 0 if the backup has all. */
+  readonly ageMs: number;
+  /** The time of the latest state in the backup, in milliseconds since 1970. Undefined before this node has read it. */
+  readonly savedAtMs: number | undefined;
+  /** Why the last attempt has failed. Undefined after a success. */
+  readonly error: string | undefined;
+}
+
+/** What the program around a server gives to its backup, and learns of it. */
+export interface BackupHooks {
+  /** Default: from the variables `AWS_*`. */
+  readonly credentials?: CredentialsProvider | undefined;
+  /** Called on the leader after each upload, and at each interval while uploads fail or are late. */
+  readonly onStatus?: (status: BackupStatus) => void;
+  /** Called once when another cluster has taken over the backup. This node refuses all requests from then on. */
+  readonly onHandedOver?: () => void;
+}
