@@ -19,6 +19,7 @@ const benchmarks = {
   idle: 'How much processor time do idle nodes use, beside those of the last release?',
   growth: 'How do the costs grow with keys, values and nodes?',
   import: 'How long does an import from Redis take, and with how much memory?',
+  backup: 'How much dearer is a write with a backup, and what does a start from 1 GB take?',
   engine: 'How much time does a node with --engine add to a request?',
   embedded: 'What does dcache/embedded cost an application at its start, and in memory?',
   testing: 'How soon does the server for tests start and stop, beside redis-server?',

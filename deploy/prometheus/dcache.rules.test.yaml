@@ -30,6 +30,19 @@ tests:
             exp_annotations:
               summary: dcache began again, empty, because a majority of its nodes restarted at once.
               runbook: docs/operations.md#lost-quorum
+  # The storage of one cluster fails. Another cluster uploads at each interval.
+  - interval: 1m
+    input_series:
+      - { series: 'dcache_backup_age_seconds{job="late", instance="a"}', values: '0+60x10' }
+      - { series: 'dcache_backup_age_seconds{job="healthy", instance="b"}', values: '4x10' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: DcacheBackupLate
+        exp_alerts:
+          - exp_labels: { job: late, instance: a, severity: critical }
+            exp_annotations:
+              summary: The backup of late lacks the writes of the last 5m 0s.
+              runbook: docs/backup.md#monitoring
   # One of three voters has failed: the next failure costs the majority. Of five, two may fail.
   - interval: 1m
     input_series:

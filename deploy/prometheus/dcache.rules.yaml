@@ -49,6 +49,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} has no space for the log. If this is true for a majority, writes are refused.'
           runbook: docs/runbooks/full-disk.md
+      - alert: DcacheBackupLate
+        expr: dcache_backup_age_seconds > 120
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The backup of {{ $labels.job }} lacks the writes of the last {{ $value | humanizeDuration }}.'
+          runbook: docs/backup.md#monitoring
       - alert: DcacheSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(raft_append_latency_seconds_bucket[5m]))) > 0.05
         for: 5m

@@ -10,10 +10,11 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { Server } from 'socket.io';
 
-const { PORT = '3000', DATA_DIR, LISTEN, PEERS, SECRET } = process.env;
+const { PORT = '3000', DATA_DIR, BACKUP, LISTEN, PEERS, SECRET } = process.env;
 
 const redis = await embedRedis({
   dataDir: DATA_DIR,
+  backup: BACKUP,
   listen: LISTEN,
   peers: PEERS,
   expect: PEERS ? 3 : undefined,

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually, FakeS3, s3Env } from '@dcache/testing';
 import { parse } from 'yaml';
 import { http, Node } from './harness.js';
 
@@ -22,7 +22,7 @@ interface Dashboard {
 
 const rules = (parse(read('deploy/prometheus/dcache.rules.yaml')) as Rules).groups.flatMap((group) => group.rules);
 
-test('the alert rules and the dashboard use existing metrics and labels', async () => {
+test('the alert rules and the dashboard use existing metrics and labels', async (t) => {
   const { panels } = JSON.parse(read('deploy/grafana/dcache.json')) as Dashboard;
   const expressions = [
     ...rules.map(({ expr }) => expr),
@@ -30,7 +30,10 @@ test('the alert rules and the dashboard use existing metrics and labels', async 
   ];
   const names = new Set(expressions.flatMap((text) => text.match(/\b(dcache|raft|serf|store|mux|process)_\w+/g) ?? []));
   assert.ok(names.size > 20);
-  const node = (await Node.create('metrics')).start('--bootstrap');
+  const s3 = await FakeS3.start();
+  t.after(() => s3.stop());
+  Object.assign(process.env, s3Env);
+  const node = (await Node.create('metrics')).start('--bootstrap', '--backup', s3.url('metrics'));
   try {
     await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
     await http(node.rpcPort, 'PUT', '/k', { body: 'v' });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
@@ -51,6 +51,7 @@ class Deployment {
       NODE_OPTIONS: '--require ./late-dns.cjs',
       HOSTS_FILE: join(this.folder, 'hosts'),
       ...(this.isOnDisk && { DATA_DIR: join(this.folder, `data${at}`) }),
+      ...(this.hasBackup && { BACKUP: `file://${this.folder}/backup` }),
       ...(!isAlone && { LISTEN: `${hosts[at]}:${this.gossipPort}`, PEERS: 'web.test' }),
     };
     const child = spawn(process.execPath, ['server.mjs'], { env, stdio: ['ignore', 'ignore', 'pipe'] });
@@ -177,5 +178,51 @@ test('no job, session or lock is lost from 1 to 3 instances, in restarts, and ba
   await web.until('all jobs have run', async () => {
     const sent = new Set((await web.ask(1, 'GET', '/sent'))?.body);
     return accepted.every((to) => sent.has(to));
+  });
+});
+
+test('without a disk, overlapping deployments lose no job or session, and kill -9 only the last', {
+  skip,
+}, async (t) => {
+  const web = Object.assign(await Deployment.create(t, false), { hasBackup: true });
+  web.publishName();
+  await web.start(0, true);
+  const [jobs, sessions] = [[], new Map()];
+  let isBusy = true;
+  t.after(() => {
+    isBusy = false;
+  });
+  // As a load balancer, it also sends requests to an instance that has given way.
+  const load = (async () => {
+    for (let n = 0; isBusy; n++, await sleep(20)) {
+      const at = web.up[n % web.up.length];
+      if (await web.ask(at, 'POST', `/mail/${n}`)) jobs.push(String(n));
+      const login = await web.ask(at, 'POST', `/login/user${n}`);
+      // The answer begins before the session is saved, so only a second request shows that it is.
+      const cookie = login?.cookie?.split(';')[0];
+      if (cookie && (await web.ask(at, 'GET', '/me', cookie))?.body) sessions.set(cookie, `user${n}`);
+    }
+  })();
+  const accepts = (before = jobs.length) => web.until('jobs are accepted', () => jobs.length > before + 5);
+  for (const at of [1, 2]) {
+    await accepts();
+    await web.start(at, true);
+    await accepts();
+    await web.end(at - 1);
+  }
+  isBusy = false;
+  await load;
+
+  // The second upload from now on has begun after the last write.
+  const records = () => readdirSync(join(web.folder, 'backup/log')).length;
+  const before = records();
+  await web.until('two uploads follow', async () => (await web.holders(Date.now())) && records() >= before + 2);
+  await web.end(2, 'SIGKILL');
+  await web.start(0, true);
+  assert.match(web.log, /restored the state of \S+ from file:.*has not stopped in order/);
+  for (const [cookie, name] of sessions) assert.equal((await web.ask(0, 'GET', '/me', cookie))?.body, name);
+  await web.until('all jobs have run', async () => {
+    const sent = new Set((await web.ask(0, 'GET', '/sent'))?.body);
+    return jobs.every((to) => sent.has(to));
   });
 });

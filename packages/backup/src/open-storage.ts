@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { cachedCredentials, credentialsIn, type Environment } from './credentials.js';
 import { FolderStorage } from './folder-storage.js';
@@ -47,6 +48,8 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   const fixed = credentialsIn(env);
   if (!credentials && !fixed)
     throw wrong('has no credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+  // Each request in progress listens to it.
+  if (signal) setMaxListeners(0, signal);
   const place = `s3://${[bucket, ...folders].join('/')}`;
   const provide = credentials ? cachedCredentials(credentials) : async () => fixed!;
   const client = new S3Client({ place, base, region: region ?? 'us-east-1', credentials: provide, signal });

@@ -68,6 +68,7 @@ function render(overview, atMs) {
   showCharts(atMs);
   showMembers(overview);
   showMemory(overview);
+  showBackup(overview);
   showSlowest(overview.slowest);
   showErrors(by('errors'), overview.errorKinds);
   openTools(overview);
@@ -83,17 +84,19 @@ function showCharts(atMs) {
   ratioChart.show(ratios, atMs, spansMs);
 }
 
-function showState({ status, members }) {
+function showState({ status, members, backup }) {
   const failed = members.filter(({ gossip }) => gossip !== 'alive').length;
   const full = members.filter(({ isDiskFull }) => isDiskFull).length;
   const voters = members.filter(isVoter);
   // The leader accepts writes only if a majority of the voters is alive and has free disk space.
   const roomy = voters.filter(({ gossip, isDiskFull }) => gossip === 'alive' && !isDiskFull);
-  if (!status.leader) tell('bad', 'No leader');
+  if (backup?.isHandedOver) tell('bad', 'Handed over');
+  else if (!status.leader) tell('bad', 'No leader');
   else if (full > 0 && roomy.length * 2 <= voters.length) tell('bad', 'No room for writes');
   else if (!status.isReady) tell('warn', 'Catching up');
   else if (full > 0) tell('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
   else if (failed > 0) tell('warn', `${failed} of ${members.length} not alive`);
+  else if (backup?.error) tell('warn', 'The backup fails');
   else tell('good', 'Healthy');
 }
 
@@ -189,6 +192,21 @@ function showMemory({ store, memory, uptimeSeconds, connections, version }) {
       return row;
     }),
   );
+}
+
+function showBackup({ backup }) {
+  by('backup').hidden = !backup;
+  if (!backup) return;
+  const { ageMs, error, isHandedOver } = backup;
+  if (isHandedOver) say('backup-age', 'another cluster has taken over');
+  else if (ageMs === undefined) say('backup-age', 'the page of the leader shows its age');
+  else
+    say(
+      'backup-age',
+      ageMs === 0 ? 'has all writes' : `lacks the writes of the last ${span(Math.ceil(ageMs / 1_000))}`,
+    );
+  by('backup-error').hidden = !error;
+  say('backup-error', error ?? '');
 }
 
 function showSlowest(slowest) {

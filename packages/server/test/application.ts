@@ -17,12 +17,13 @@ export class Application {
   output = '';
   readonly #child: ChildProcess;
 
-  constructor(t: TestContext, options: EmbeddedOptions, code = '') {
+  /** `moreOptions` is the source of options that are no JSON. */
+  constructor(t: TestContext, options: EmbeddedOptions, code = '', moreOptions = '') {
     const source = `
       const say = (_, message) => console.log(message);
       const logger = { debug() {}, info: say, warn: say, error: say };
       const fail = (error) => { console.log('error', error.code, error.message); process.exit(3); };
-      const redis = await (await import(${entry})).embedRedis({ ...${JSON.stringify(options)}, logger }).catch(fail);
+      const redis = await (await import(${entry})).embedRedis({ ...${JSON.stringify(options)}, logger, ${moreOptions} }).catch(fail);
       redis.on('error', fail);
       process.on('message', () => redis.stop().then(() => process.exit()));
       ${code}

@@ -45,7 +45,7 @@ export class Handover {
   /** Throws a `DcacheError` for a command that may not enter the log now. */
   check({ type }: Command): void {
     if (this.isSealed && type !== CommandType.seal)
-      throw new DcacheError('stopping', 'this cluster hands its data over to a new one, and takes no more writes');
+      throw new DcacheError('not-ready', 'this cluster hands its data over to a new one, and takes no more writes');
   }
 
   /** Call it periodically. Rejects with a `ForeignBackupError` when the successor has come. */

@@ -176,7 +176,7 @@ export class NodeBackup implements RespBackup {
   /** Uploads all acknowledged writes and a snapshot, in the background. */
   save(): void {
     this.#group.requests.check();
-    if (this.#handover.isSealed) throw new DcacheError('stopping', 'this cluster hands its data over to a new one');
+    if (this.#handover.isSealed) throw new DcacheError('not-ready', 'this cluster hands its data over to a new one');
     this.#saving ??= this.#attempt('upload', async () => {
       await this.#catchUp();
       if (await this.#uploader.upload({ isForced: true, isCheckpoint: true })) this.#report();

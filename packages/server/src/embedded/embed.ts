@@ -4,6 +4,7 @@ import type { Worker } from 'node:worker_threads';
 import type { Logger } from '@dcache/base';
 import { callSiteOf } from './call-site.js';
 import { consoleLogger } from './console-logger.js';
+import { answerCredentials } from './credentials-link.js';
 import { beforeEnd } from './last-wish.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
 import { type Order, type Plan, planOf, type Question, type Report } from './plan.js';
@@ -33,6 +34,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly #asked = new Map<number, (text: string | undefined) => void>();
   #lastId = 0;
   #logger: Logger = consoleLogger;
+  #credentials: EmbeddedOptions['backupCredentials'];
   #isStopping = false;
 
   constructor(plan: Plan) {
@@ -44,8 +46,8 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     // The thread does not need the flags of the process, and some would break it.
     const thread = startThread({ name: 'dcache', workerData: plan, execArgv: [], resourceLimits });
     this.#thread = thread;
-    // A node without `listen` has no other members.
-    if (plan.listen !== undefined)
+    // A node without `listen` has no other members, and one without a backup nothing to upload.
+    if (plan.listen !== undefined || plan.backup !== undefined)
       thread.once(
         'exit',
         beforeEnd(() => this.#leaveNow(plan.hasEnded)),
@@ -59,7 +61,10 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
       // Others send messages in the name of the thread, too: `node --watch` reports each module that it loads.
       thread.on('message', (report: Report | null) => {
         if (report?.kind === 'log') this.#logger[report.level](report.fields, report.message);
-        else if (report?.kind === 'data-lost') this.emit('data-lost');
+        else if (report?.kind === 'data-lost' || report?.kind === 'handed-over') this.emit(report.kind);
+        else if (report?.kind === 'backup') this.emit('backup', report.status);
+        else if (report?.kind === 'needs-credentials')
+          void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
         else if (report?.kind === 'answer') this.#asked.get(report.id)?.(report.text);
         else if (report?.kind === 'ended')
           failure ??= report.error && Object.assign(report.error, report.code ? { code: report.code } : {});
@@ -87,9 +92,10 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   /** Gives the node to a caller of `embedRedis`, in place of the one before a reload. Rejects if the thread ends before it serves. */
-  adopt(logger: Logger): Promise<void> {
+  adopt(logger: Logger, credentials: EmbeddedOptions['backupCredentials']): Promise<void> {
     this.removeAllListeners();
     this.#logger = logger;
+    this.#credentials = credentials;
     return this.#started;
   }
 
@@ -182,7 +188,7 @@ export async function embedRedis(options: EmbeddedOptions = {}): Promise<Embedde
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {
-    const started = redis.adopt(logger);
+    const started = redis.adopt(logger, options.backupCredentials);
     if (signal?.aborted) void stop();
     await started;
     signal?.throwIfAborted();

@@ -14,6 +14,7 @@
  * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`,
  * `last-wish.ts`, `reload.ts`, `routes.ts`.
  */
+export type { BackupStatus } from '../backup/hooks.js';
 export { embedRedis } from './embed.js';
 export type {
   EmbeddedEvents,

@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
+import type { CredentialsProvider } from '@dcache/backup';
 import { type Logger, pause, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
 import { SupersededError } from '../members/seniority.js';
@@ -24,6 +25,7 @@ export class Instance {
   readonly #plan: Plan;
   readonly #logger: Logger;
   readonly #report: (report: Report) => void;
+  readonly #credentials: CredentialsProvider | undefined;
   readonly #door = new ClientDoor();
   readonly #ending = new AbortController();
   readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
@@ -32,7 +34,8 @@ export class Instance {
   /** Undefined while no node serves this process. */
   #answer: Answerer | undefined;
 
-  constructor(plan: Plan, logger: Logger, report: (report: Report) => void) {
+  constructor(plan: Plan, logger: Logger, report: (report: Report) => void, credentials?: CredentialsProvider) {
+    this.#credentials = credentials;
     this.#plan = plan;
     this.#logger = logger;
     this.#report = report;
@@ -112,6 +115,14 @@ export class Instance {
         ? {}
         : { token: secret, otherTokens: otherSecrets, otherKeys: otherSecrets.map(gossipKey) }),
       onDataLost: () => this.#hasServed && this.#report({ kind: 'data-lost' }),
+      backup: {
+        credentials: this.#credentials,
+        onStatus: (status) => this.#report({ kind: 'backup', status }),
+        onHandedOver: () =>
+          this.#hasServed
+            ? this.#report({ kind: 'handed-over' })
+            : fail(new Error('another instance has taken over the backup while this one started')),
+      },
       onFatal: fail,
       onLeft: () => fail(new Error('the node has left its cluster at the request of a client')),
     });
@@ -172,10 +183,16 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
     // Only clients of HTTP and gRPC can watch.
     watchBytes: '256kb',
     ...(folder && { inMemory: false, dataDir: folder.path }),
+    ...backupOptions(plan),
     ...(advertise === undefined ? {} : { advertise }),
     ...(maxBytes === undefined ? {} : { maxBytes }),
     ...(secret === undefined ? {} : { encrypt: gossipKey(secret) }),
   };
+}
+
+function backupOptions({ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs }: Plan): WrittenOptions {
+  const options = Object.entries({ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs });
+  return Object.fromEntries(options.filter(([, value]) => value !== undefined));
 }
 
 function gossipKey(secret: string): string {

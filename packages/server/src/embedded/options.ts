@@ -1,10 +1,22 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { CredentialsProvider } from '@dcache/backup';
 import type { Logger } from '@dcache/base';
+import type { BackupStatus } from '../backup/hooks.js';
 import type { ServerStatus } from '../observe/status.js';
 
 export interface EmbeddedOptions {
   /** Folder for the data. Processes with the same folder share one node. Default: the data is in memory. */
   readonly dataDir?: string | undefined;
+  /** Place of a continuous backup, from which an instance without data starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
+  readonly backup?: string | undefined;
+  /** Time between two uploads, in milliseconds. A crash loses about that much. Default 5,000. */
+  readonly backupIntervalMs?: number | undefined;
+  /** Time for which earlier states can be restored, in milliseconds. Default three days. */
+  readonly backupRetentionMs?: number | undefined;
+  /** How long a new instance waits for an old one that does not answer through the backup, in milliseconds. Default 10,000. */
+  readonly backupTakeoverMs?: number | undefined;
+  /** Returns the credentials for S3. Called again every five minutes. Default: they come from the variables `AWS_*`. */
+  readonly backupCredentials?: CredentialsProvider | undefined;
   /** Port for clients on `127.0.0.1`. A fixed one also serves `dcache-client`. Default 0: a free port. */
   readonly port?: number | undefined;
   /** Address at which the instances meet, `host:port`, for TCP and UDP. Default none: this instance is alone. */
@@ -40,6 +52,10 @@ export interface EmbeddedOptions {
 export interface EmbeddedEvents {
   /** Most instances have lost their memory at the same time, so the cluster has begun again without any key. */
   readonly 'data-lost': () => void;
+  /** On the leader: after each upload of the backup, and at each interval while uploads fail or are late. */
+  readonly backup: (status: BackupStatus) => void;
+  /** A newer instance has taken over the backup. This node refuses all commands from now on, and can be stopped. */
+  readonly 'handed-over': () => void;
   /**
    * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
    * cluster has met an older one.

@@ -1,8 +1,12 @@
+import type { Credentials } from '@dcache/backup';
 import { ArgumentError, isLoopback, type Known, parseAddress, show, warnOfUnknownOptions } from '@dcache/base';
+import type { BackupStatus } from '../backup/hooks.js';
 import type { EmbeddedOptions } from './options.js';
 
 /** The checked options, as the worker thread gets them. The server checks the others. */
-export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers' | 'secret'> {
+export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers' | 'secret' | 'backupCredentials'> {
+  /** Whether the application has a function for the credentials of the backup. */
+  readonly hasCredentials: boolean;
   readonly secret: string | undefined;
   /** Secrets that are accepted, but not used. */
   readonly otherSecrets: readonly string[];
@@ -19,6 +23,7 @@ export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers
 /** What the application tells the worker thread. With `leave-now`, it does not wait for clients. */
 export type Order =
   | { readonly kind: 'stop' | 'leave-now' }
+  | { readonly kind: 'credentials'; readonly credentials?: Credentials; readonly failure?: string }
   | { readonly kind: 'ask'; readonly id: number; readonly question: Question };
 
 export type Question = 'status' | 'metrics';
@@ -27,7 +32,8 @@ export type Question = 'status' | 'metrics';
 export type Report =
   | { readonly kind: 'ready'; readonly port: number }
   | { readonly kind: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
-  | { readonly kind: 'data-lost' }
+  | { readonly kind: 'data-lost' | 'handed-over' | 'needs-credentials' }
+  | { readonly kind: 'backup'; readonly status: BackupStatus }
   | { readonly kind: 'answer'; readonly id: number; readonly text: string | undefined }
   | { readonly kind: 'ended'; readonly error?: Error | undefined; readonly code?: unknown };
 
@@ -35,6 +41,11 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 const known: Known<EmbeddedOptions> = {
   dataDir: true,
+  backup: true,
+  backupIntervalMs: true,
+  backupRetentionMs: true,
+  backupTakeoverMs: true,
+  backupCredentials: true,
   port: true,
   listen: true,
   advertise: true,
@@ -54,7 +65,7 @@ const known: Known<EmbeddedOptions> = {
 export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   warnOfUnknownOptions('embedRedis', options, known);
   const { expect, streamPort, maxBytes, eviction, port = 0, http = false, drainMs = 5_000 } = options;
-  const [dataDir, listen, advertise] = (['dataDir', 'listen', 'advertise'] as const).map((name) => {
+  const [dataDir, listen, advertise, backup] = (['dataDir', 'listen', 'advertise', 'backup'] as const).map((name) => {
     const value = options[name] ?? '';
     if (typeof value !== 'string') throw new ArgumentError(`${name} takes a string, got a ${typeof value}`);
     return value || undefined;
@@ -77,6 +88,9 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   if (!Number.isSafeInteger(drainMs) || drainMs < 0)
     throw new ArgumentError(`drainMs is ${show(drainMs)}; it takes milliseconds, 0 or more`);
   if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
+  const { backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupCredentials } = options;
+  if (backupCredentials !== undefined && typeof backupCredentials !== 'function')
+    throw new ArgumentError('backupCredentials takes a function that returns accessKeyId and secretAccessKey');
   const logsDetails = options.logger !== undefined;
   const own = {
     dataDir,
@@ -89,6 +103,7 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     drainMs,
     hasSiblings,
     logsDetails,
+    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, hasCredentials: !!backupCredentials },
   };
   return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
 }

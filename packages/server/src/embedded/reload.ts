@@ -59,7 +59,7 @@ function isEarlierRun(before: CallSite, now: CallSite): boolean {
   return before.version !== now.version || (now.isHot && before.position === now.position);
 }
 
-function needsOf({ dataDir, listen, port, streamPort }: Plan): string[] {
-  const needs = [dataDir && resolve(dataDir), listen?.endsWith(':0') ? undefined : listen, port, streamPort];
+function needsOf({ dataDir, listen, port, streamPort, backup }: Plan): string[] {
+  const needs = [dataDir && resolve(dataDir), listen?.endsWith(':0') ? undefined : listen, port, streamPort, backup];
   return needs.filter(Boolean).map(String);
 }

@@ -3,6 +3,7 @@ import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Logger } from '@dcache/base';
 import { inOptionNames } from '../settings/program-options.js';
+import { CredentialsLink } from './credentials-link.js';
 import { Instance } from './instance.js';
 import type { LogLevel, Order, Plan, Report } from './plan.js';
 
@@ -33,10 +34,12 @@ const logger: Logger = {
   error: log('error'),
 };
 
-const instance = new Instance(plan, logger, report);
+const credentials = new CredentialsLink(report);
+const instance = new Instance(plan, logger, report, plan.hasCredentials ? credentials.ask : undefined);
 parentPort!.on('message', (order: Order | null) => {
   if (order?.kind === 'stop') instance.stop(plan.drainMs);
   else if (order?.kind === 'leave-now') instance.stop(0);
+  else if (order?.kind === 'credentials') credentials.receive(order);
   else if (order?.kind === 'ask')
     void instance.answer(order.question).then((text) => report({ kind: 'answer', id: order.id, text }));
 });
