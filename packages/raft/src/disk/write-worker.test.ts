@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,6 +26,22 @@ test('data that is larger than the shared memory is written completely, in sever
   const written = await readFile(path);
   assert.equal(written.length, 1_000 + bytes.length);
   assert.ok(written.subarray(1_000).equals(bytes));
+});
+
+test('a late wake-up for the write before does not end a write', async (t) => {
+  const path = join(folder, 'woken');
+  const file = await open(path, 'w+');
+  const { notify } = Atomics;
+  const done = 1;
+  // The worker can be interrupted between its result and its wake-up, which then meets the wait for the next result.
+  t.mock.method(Atomics, 'notify', (fields: Int32Array, field: number) => {
+    queueMicrotask(() => notify(fields, done));
+    return notify(fields, field);
+  });
+  const bytes = Buffer.concat(Array.from({ length: 16 }, (_, part) => Buffer.alloc(1024 * 1024, 1 + part)));
+  await writeDurably(file.fd, bytes, 0);
+  assert.ok(readFileSync(path).equals(bytes));
+  await file.close();
 });
 
 test('concurrent writes are done in order, and a failed one does not affect the others', async () => {

@@ -149,12 +149,15 @@ async function ask(
   const before = Atomics.load(fields, Field.done);
   Atomics.add(fields, Field.asked, 1);
   Atomics.notify(fields, Field.asked);
-  const waiting = waitAsync(fields, Field.done, before);
-  if (waiting.async)
-    await new Promise<void>((resolve, reject) => {
-      to.fail = reject;
-      waiting.value.then(() => resolve(), reject);
-    });
+  // A wake-up proves nothing: the worker may send that of the write before only now.
+  while (Atomics.load(fields, Field.done) === before) {
+    const waiting = waitAsync(fields, Field.done, before);
+    if (waiting.async)
+      await new Promise<void>((resolve, reject) => {
+        to.fail = reject;
+        waiting.value.then(() => resolve(), reject);
+      });
+  }
   to.fail = undefined;
   const outcome = Atomics.load(fields, Field.outcome);
   if (outcome === Outcome.ok) return undefined;
@@ -233,7 +236,8 @@ function work({ fields, bytes, lock }: Mailbox): number {
   }
 }
 
-function checkOwned(fd: number, lock: LockMark | undefined): void {
+/** Throws if the lock is lost, or the file is deleted. */
+export function checkOwned(fd: number, lock: LockMark | undefined): void {
   if (!lock) return;
   const loss = lossNow(lock);
   if (loss) throw new Error(loss);
