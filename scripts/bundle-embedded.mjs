@@ -5,10 +5,13 @@ import { join } from 'node:path';
 
 const codeFile = 'embedded-thread.cjs';
 
+/** Lets a pattern for the path of a file match the separator of Windows, too. */
+export const onAnySystem = (pattern) => new RegExp(pattern.source.replaceAll('\\/', '[\\\\/]'));
+
 /** A plugin that replaces a text in one file. */
 function replacing(filter, from, to) {
   const setup = ({ onLoad }) =>
-    onLoad({ filter }, ({ path }) => {
+    onLoad({ filter: onAnySystem(filter) }, ({ path }) => {
       const text = readFileSync(path, 'utf8');
       const contents = text.replace(from, () => to);
       if (contents === text) throw new Error(`${path} no longer has ${from}: update scripts/bundle-embedded.mjs`);
@@ -22,7 +25,7 @@ const unused = {
   name: 'unused parts',
   setup({ onLoad, onResolve }) {
     // The libraries for health and reflection of gRPC read files beside them. `dcache-client` needs neither.
-    onLoad({ filter: /server\/dist\/api\/grpc\/health\.js$/ }, () => ({
+    onLoad({ filter: onAnySystem(/server\/dist\/api\/grpc\/health\.js$/) }, () => ({
       contents: 'export class GrpcHealth { addTo() {} leave() {} stop() {} } export function addReflection() {}',
     }));
     onResolve({ filter: /^@opentelemetry\/api$|\/io\/thread-port\.js$/ }, ({ path, kind }) =>
@@ -74,7 +77,7 @@ export const threadFromText = {
   name: 'the thread from its text',
   setup({ onLoad, onResolve }) {
     onResolve({ filter: /\/embedded-thread\.cjs$/ }, ({ path }) => ({ path, external: true }));
-    onLoad({ filter: /server\/dist\/embedded\/start-thread\.js$/ }, () => ({
+    onLoad({ filter: onAnySystem(/server\/dist\/embedded\/start-thread\.js$/) }, () => ({
       contents: `import code from './${codeFile}';
         export const startThread = (options) =>
           Reflect.construct(process.getBuiltinModule('node:worker_threads').Worker, [code, { ...options, eval: true }]);`,

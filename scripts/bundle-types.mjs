@@ -1,7 +1,7 @@
 // Writes the type declarations of the root package. They contain only the declarations that the entry points need, so
 // that users do not need type packages for the rest.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 
 const allClause = /^export\s+\*\s+from\s+['"]([^'"]+)['"];?$/;
 const fromClause = /^(import|export)(\s+type)?\s+\{([^}]*)\}\s+from\s+['"]([^'"]+)['"];?$/s;
@@ -137,7 +137,7 @@ export function bundleTypes({ root, packages, entries, target }) {
     for (const word of bare(load(file).always.join('\n')).match(/\w+/g) ?? [])
       if (load(file).known.has(word)) want(file, word);
 
-  const placeOf = (file) => join(target, relative(join(root, 'packages'), file).replace('/dist/', '/'));
+  const placeOf = (file) => join(target, relative(join(root, 'packages'), file).replace(`${sep}dist${sep}`, sep));
   const isEntry = new Set(Object.values(entries));
   for (const module of [...modules.values()]) {
     if (module.wanted.size === 0 && !isEntry.has(module.file)) continue;
@@ -161,7 +161,9 @@ export function bundleTypes({ root, packages, entries, target }) {
 }
 
 function specifierTo(from, to) {
-  const path = relative(dirname(from), to).replace(/\.d\.ts$/, '.js');
+  const path = relative(dirname(from), to)
+    .replaceAll(sep, '/')
+    .replace(/\.d\.ts$/, '.js');
   return path.startsWith('.') ? path : `./${path}`;
 }
 

@@ -6,7 +6,7 @@ import { isBuiltin } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build as esbuild } from 'esbuild';
-import { bundleThread, threadFromText } from './bundle-embedded.mjs';
+import { bundleThread, onAnySystem, threadFromText } from './bundle-embedded.mjs';
 import { licensesOf } from './bundle-licenses.mjs';
 import { bundleTypes } from './bundle-types.mjs';
 
@@ -72,7 +72,7 @@ const external = ['@cdktn/hcl2json', 'fastify', 'keyv', 'next'];
 const versions = {
   name: 'the version as text',
   setup({ onLoad }) {
-    onLoad({ filter: /packages\/(client|server)\/dist\/version\.js$/ }, ({ path }) => {
+    onLoad({ filter: onAnySystem(/packages\/(client|server)\/dist\/version\.js$/) }, ({ path }) => {
       const { version } = JSON.parse(readFileSync(join(dirname(path), '../package.json'), 'utf8'));
       return { contents: `export const version = ${JSON.stringify(version)};` };
     });
@@ -100,7 +100,7 @@ const moved = {
   name: 'files beside the code',
   setup({ onLoad }) {
     const change = (filter, from, to) =>
-      onLoad({ filter }, ({ path }) => {
+      onLoad({ filter: onAnySystem(filter) }, ({ path }) => {
         const text = readFileSync(path, 'utf8');
         if (!text.includes(from)) throw new Error(`${path} no longer reads ${from}: update scripts/bundle.mjs`);
         return { contents: text.replaceAll(from, to) };

@@ -10,7 +10,8 @@ const host = runInThisContext('globalThis');
 const real = (owner, name) => owner[name].clock?.[`_${name}`] ?? owner[name];
 
 const RealDate = runInNewContext('Date');
-const monotonicMs = Object.getPrototypeOf(performance).now.bind(performance);
+/** Fake timers replace the method of the object, not that of its class. In Bun, only the object has it. */
+const monotonicMs = (Object.getPrototypeOf(performance).now ?? performance.now).bind(performance);
 const { timeOrigin } = performance;
 const nextTick = real(host.process, 'nextTick');
 const [after, cancelAfter, every, cancelEvery, soon, cancelSoon, microtask] = [

@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const bin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
+const isWindows = process.platform === 'win32';
 const host = '127.0.0.1';
 const [rpcPort, serfPort] = firstPorts();
 const nodes = [0, 1, 2].map((i) => ({
@@ -78,8 +79,9 @@ function firstPorts() {
 
 /**
  * npm forwards SIGINT and SIGTERM to this process, because package.json starts it with `exec`; otherwise only the shell
- * would get them. A killed npm forwards nothing, but then this process gets another parent. This is checked only if npm
- * has started the script, because in the background a script may outlive its shell.
+ * would get them. On Windows, `exec` is the file exec.cmd. A killed npm forwards nothing, but then this process gets another
+ * parent, except on Windows. This is checked only if npm has started the script, because in the background a script may
+ * outlive its shell.
  */
 function stopWithParent() {
   if (process.env.npm_lifecycle_event !== 'start') return;
@@ -104,8 +106,8 @@ function startNode(node) {
   args.push(...(node === nodes[0] ? ['--bootstrap'] : ['--join', `${host}:${nodes[0].serfPort}`]));
   const log = createWriteStream(join(logs, `${node.name}.log`));
   // The node runs in its own process group. The terminal sends Ctrl-C only to this process, which then stops the nodes
-  // one after the other.
-  node.child = spawn(process.execPath, [bin, ...args], { stdio: ['ignore', 'pipe', 'pipe'], detached: true });
+  // one after the other. On Windows, the nodes end with this process unless they are detached.
+  node.child = spawn(process.execPath, [bin, ...args], { stdio: ['ignore', 'pipe', 'pipe'], detached: !isWindows });
   node.child.stdout.pipe(log, { end: false });
   node.child.stderr.pipe(log, { end: false });
   node.exited = new Promise((resolve) => node.child.once('exit', resolve));
@@ -175,16 +177,18 @@ function announce(servers) {
   }
   const leader = nodes.find((node) => servers.find((server) => server.isLeader)?.id === node.name);
   const [first, second] = nodes;
+  // In PowerShell, `curl` is another program. The command prompt knows no single quotes.
+  const [curl, kill, quote] = isWindows ? ['curl.exe', 'taskkill /f /pid', '"'] : ['curl', 'kill -9', "'"];
   console.log(`
 Write on one node, read on another:
 
-  curl -X POST -d 'this is the value' http://localhost:${first.rpcPort}/hello
-  curl http://localhost:${second.rpcPort}/hello
+  ${curl} -X POST -d ${quote}this is the value${quote} http://localhost:${first.rpcPort}/hello
+  ${curl} http://localhost:${second.rpcPort}/hello
 
 Kill the leader and read again; nothing is lost:
 
-  kill -9 ${leader.child.pid}
-  curl http://localhost:${nodes.find((node) => node !== leader).rpcPort}/hello
+  ${kill} ${leader.child.pid}
+  ${curl} http://localhost:${nodes.find((node) => node !== leader).rpcPort}/hello
 
 Any Redis client works, too: redis-cli -p ${first.rpcPort}
 

@@ -99,7 +99,8 @@ export class Link {
     const socket = tls === undefined ? connectTcp({ host, port }) : connectTls({ ...tls, host, port, servername: '' });
     this.#socket = socket;
     socket.setNoDelay(true);
-    socket.setKeepAlive(true, 10_000);
+    // Before the connection exists, a system without this option would refuse to connect.
+    socket.once('connect', () => socket.setKeepAlive(true, 10_000));
     const nonce = randomBytes(16);
     const reader = messageReader(maxHandshakeBytes, (answer) => {
       // After the handshake, the peer sends nothing on this stream.

@@ -1,11 +1,12 @@
 import { readSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
 import { type LockMark, lossOf } from './lock-mark.js';
-import { writeDurably } from './write-worker.js';
+import { checkOwned, writeDurably } from './write-worker.js';
 
 /**
  * The file system operations of the log. Tests can replace them to simulate torn writes, failed syncs, a full disk or
@@ -59,33 +60,58 @@ export interface DiskFile {
 
 const reserve = new FileReserve();
 
+const isWindows = process.platform === 'win32';
+/** What is read may have to be synced, and Windows only syncs what is open for writing. */
+const readFlags = isWindows ? 'r+' : 'r';
+/** In Deno, a file descriptor is only valid in the thread that has opened it. */
+const sharesDescriptors = process.versions['deno'] === undefined;
+
+/** The errors of file systems that cannot sync a directory, such as the shared folders of virtual machines. (ADR 154) */
+const noDirectorySync = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 'EACCES', 'EISDIR'] : [])]);
+
+/** The errors of Windows while another program, such as a virus scanner, has a file open. */
+const inUse = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
+const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
+
 /** The file system of the machine. */
 export const nodeFileSystem: FileSystem = {
   makeDirectory,
   list: (path) => reserve.open(() => readdir(path)),
   async open(path, mode) {
-    const flags = { create: 'wx+', read: 'r', write: 'r+' }[mode];
+    const flags = { create: 'wx+', read: readFlags, write: 'r+' }[mode];
     if (mode !== 'read') await checkLock(path);
     return new NodeFile(await reserve.open(() => open(path, flags, 0o600)), markOf(dirname(path)));
   },
   async rename(from, to) {
     await checkLock(to);
-    await rename(from, to);
+    await whenUnused(() => rename(from, to));
   },
   async remove(path) {
     await checkLock(path);
-    await unlink(path);
+    await whenUnused(() => unlink(path));
   },
   async syncDirectory(path) {
-    const directory = await reserve.open(() => open(path, 'r'));
     try {
-      await directory.sync();
-    } finally {
-      await directory.close();
+      const directory = await reserve.open(() => open(path, readFlags));
+      await directory.sync().finally(() => directory.close());
+    } catch (error) {
+      if (!noDirectorySync.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
   },
   lock: lockDirectory,
 };
+
+async function whenUnused(change: () => Promise<void>): Promise<void> {
+  for (const pauseMs of inUsePausesMs) {
+    try {
+      return await change();
+    } catch (error) {
+      if (!inUse.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    }
+    await pause(pauseMs);
+  }
+  return change();
+}
 
 /** Rejects if this thread has lost the lock of the file's directory, because its files may belong to another process now. */
 async function checkLock(path: string): Promise<void> {
@@ -136,7 +162,18 @@ class NodeFile implements DiskFile {
   }
 
   writeDurably(bytes: Uint8Array, position: number): Promise<void> {
+    if (!sharesDescriptors) return this.#writeAndSync(bytes, position);
     return writeDurably(this.#handle.fd, bytes, position, this.#lock);
+  }
+
+  /** As `writeDurably` of `write-worker.ts`, without its thread. */
+  async #writeAndSync(bytes: Uint8Array, position: number): Promise<void> {
+    checkOwned(this.#handle.fd, this.#lock);
+    await this.write(bytes, position);
+    await this.sync().catch((error: Error) => {
+      throw Object.assign(new Error(`sync: ${error.message}`), { code: 'EIO' });
+    });
+    checkOwned(this.#handle.fd, this.#lock);
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { lstat, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { lstat, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -75,7 +75,7 @@ export class SharedFolder {
   async announce(owner: Owner): Promise<void> {
     const file = join(this.path, ownerFiles[this.#hasOldSibling ? 1 : 0]);
     await writeFile(`${file}.part`, JSON.stringify({ ...owner, hasSocketLock: true }), { mode: 0o600 });
-    await rename(`${file}.part`, file);
+    await nodeFileSystem.rename(`${file}.part`, file);
   }
 
   async withdraw(): Promise<void> {

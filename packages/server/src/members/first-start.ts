@@ -1,5 +1,6 @@
-import { open, unlink } from 'node:fs/promises';
+import { unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { nodeFileSystem } from '@dcache/raft';
 import type { ResolvedOptions } from '../settings/options.js';
 import { mayHaveNeighbours } from './neighbours.js';
 
@@ -11,10 +12,7 @@ export async function takeFirstStart(path: string | undefined): Promise<boolean>
   if (path === undefined) return false;
   try {
     await unlink(path);
-    // Windows cannot open a folder.
-    if (process.platform === 'win32') return true;
-    const folder = await open(dirname(path), 'r');
-    await folder.sync().finally(() => folder.close());
+    await nodeFileSystem.syncDirectory(dirname(path));
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;

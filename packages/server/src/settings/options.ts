@@ -364,6 +364,10 @@ function events(text: string): string {
 
 /** Several threads can only bind the same port with `reusePort`, which Node.js has since 22.12 and 23.1. */
 function checkIoThreads(count: number): void {
+  if (count > 0 && ['darwin', 'win32'].includes(process.platform))
+    throw new TypeError(
+      '--io-threads does not work on macOS and Windows, where threads cannot share a port; start without this flag',
+    );
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   const hasReusePort = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
   if (count > 0 && !hasReusePort)
