@@ -1,3 +1,5 @@
+import { fileURLToPath } from 'node:url';
+
 /** The place in an application that calls a function. */
 export interface CallSite {
   readonly file: string;
@@ -20,7 +22,7 @@ export function callSiteOf(callee: (...args: never[]) => unknown): CallSite | un
   if (!name) return undefined;
   const own = frames.filter((frame) => nameOf(frame) === name);
   return {
-    file: name.replace(/\?.*/, ''),
+    file: pathOf(name),
     version: `${name} ${first.getScriptHash?.()}`,
     position: own.map((frame) => `${frame.getLineNumber()}:${frame.getColumnNumber()}`).join(),
     // Vite and webpack evaluate the text of modules, and Turbopack writes files. Test runners set NODE_ENV to `test`.
@@ -30,6 +32,15 @@ export function callSiteOf(callee: (...args: never[]) => unknown): CallSite | un
 
 function nameOf(frame: Frame): string | null | undefined {
   return frame.getScriptNameOrSourceURL?.() ?? frame.getFileName();
+}
+
+/** Turbopack names a file by its path at first, and by a URL with a query after an edit. */
+function pathOf(name: string): string {
+  try {
+    return fileURLToPath(name);
+  } catch {
+    return name.replace(/\?.*/, '');
+  }
 }
 
 function framesAbove(callee: (...args: never[]) => unknown): readonly Frame[] {

@@ -1,9 +1,9 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import type { Worker } from 'node:worker_threads';
-import type { Logger } from '@dcache/base';
+import { type Logger, silentLogger } from '@dcache/base';
 import { callSiteOf } from './call-site.js';
-import { consoleLogger } from './console-logger.js';
+import { ConsoleLogger } from './console-logger.js';
 import { answerCredentials } from './credentials-link.js';
 import { beforeEnd } from './last-wish.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
@@ -33,7 +33,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   /** The functions that wait for answers of the thread, by the ids of their questions. */
   readonly #asked = new Map<number, (text: string | undefined) => void>();
   #lastId = 0;
-  #logger: Logger = consoleLogger;
+  #logger: Logger = silentLogger;
   #credentials: EmbeddedOptions['backupCredentials'];
   #isStopping = false;
 
@@ -181,20 +181,23 @@ function isWorkerProcess(): boolean {
  * When a development server runs the calling module again, the result is the node of its earlier run.
  */
 export async function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
-  const { signal, logger = consoleLogger } = options;
+  const { signal } = options;
   signal?.throwIfAborted();
   const plan = planOf(options, isWorkerProcess());
   const redis = await keepOrStart(callSiteOf(embedRedis), plan, () => new Embedded(plan));
+  const onConsole = new ConsoleLogger();
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {
-    const started = redis.adopt(logger, options.backupCredentials);
+    const started = redis.adopt(options.logger ?? onConsole, options.backupCredentials);
     if (signal?.aborted) void stop();
     await started;
     signal?.throwIfAborted();
+    onConsole.forget();
     return redis;
   } catch (error) {
     await stop();
+    onConsole.release();
     throw signal?.aborted ? signal.reason : error;
   } finally {
     signal?.removeEventListener('abort', stop);

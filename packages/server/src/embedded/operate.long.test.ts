@@ -12,6 +12,7 @@ import { eventually, freePort } from '@dcache/testing';
 import express from 'express';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
+import { ConsoleLogger } from './console-logger.js';
 import { type EmbeddedOptions, embedRedis } from './index.js';
 
 const secret = 'the-secret-of-the-application';
@@ -151,6 +152,30 @@ test('a warning on the console has its facts', async (t) => {
   for (let rounds = 1e6; !lines().some((text) => text.includes('verb=eval')); rounds *= 2)
     await client.eval('for _ = 1, tonumber(ARGV[1]) do end', 1, 'cart:\n7', rounds);
   assert.match(lines().find((text) => text.includes('verb=eval'))!, line);
+});
+
+test('the wait for another instance prints nothing, unless it is long or in vain', { timeout: 180_000 }, async (t) => {
+  const realTimeout = setTimeout;
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const printed = t.mock.method(console, 'warn', () => {}).mock;
+  const logged = t.mock.method(ConsoleLogger.prototype, 'warn').mock;
+  const isPrinted = (): boolean => printed.calls.some(({ arguments: [text] }) => /nobody answers at/.test(text));
+  for (const end of ['met', 'long', 'aborted']) {
+    for (const mock of [printed, logged]) mock.resetCalls();
+    const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+    const abort = new AbortController();
+    const startAt = (at: number) => embedRedis({ peers, expect: 2, listen: peers[at], signal: abort.signal });
+    const starts = [startAt(0)];
+    while (logged.callCount() === 0) await new Promise((resolve) => realTimeout(resolve, 20));
+    assert.ok(!isPrinted());
+    if (end === 'long') t.mock.timers.tick(10_000);
+    assert.equal(isPrinted(), end === 'long');
+    if (end === 'met') starts.push(startAt(1));
+    else abort.abort();
+    const results = await Promise.allSettled(starts);
+    await Promise.all(results.map((result) => result.status === 'fulfilled' && result.value.stop()));
+    assert.equal(isPrinted(), end !== 'met');
+  }
 });
 
 test('a data folder hides from git, unless it has files of the user, and a restart writes no JSON', async (t) => {
