@@ -44,9 +44,9 @@ function saved({ rpc }) {
 
 async function writes() {
   const rows = {
-    'SET of 100 bytes': { count: 100_000, bytes: 100, pipeline: 1, keys: 10_000 },
-    'the same in pipelines of 16': { count: 1_000_000, bytes: 100, pipeline: 16, keys: 10_000 },
-    'SET of 10,000 bytes': { count: 20_000, bytes: 10_000, pipeline: 1, keys: 1_000 },
+    'SET of 100 bytes': { count: 50_000, bytes: 100, pipeline: 1, keys: 10_000 },
+    'the same in pipelines of 16': { count: 500_000, bytes: 100, pipeline: 16, keys: 10_000 },
+    'SET of 10,000 bytes': { count: 10_000, bytes: 10_000, pipeline: 1, keys: 1_000 },
   };
   const nodes = [await started([]), await started(backup('writes'))];
   console.log('| write | µs without | µs with a backup | median ratio |\n|---|---|---|---|');

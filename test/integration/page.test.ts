@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { eventually } from '@dcache/testing';
+import { eventually, FakeS3, s3Env } from '@dcache/testing';
 import type { Page } from 'playwright-core';
 import { holds, open, screens, shots, skip } from './browser.js';
 import { Cluster, http, Node } from './harness.js';
@@ -343,4 +343,28 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   await page.reload();
   await state('Healthy');
   assert.ok(!page.url().includes('may-only-read'), 'nor does it get into the address');
+});
+
+test('the page shows the age of the backup, and why it fails', { skip, timeout: 120_000 }, async (context) => {
+  const s3 = await FakeS3.start();
+  Object.assign(process.env, s3Env);
+  const node = (await Node.create('backed')).start(
+    '--standalone',
+    '--backup',
+    s3.url('p'),
+    '--backup-interval',
+    '100ms',
+  );
+  context.after(() => node.kill().then(() => s3.stop()));
+  await eventually('it is ready', async () => (await node.status()).isReady);
+  const { page, faults } = await open(context, screens[0]![1]);
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  await eventually('the backup is complete', async () => (await text(page, 'backup-age')) === 'has all writes');
+  s3.fault = () => 403;
+  await node.set('k', 'v');
+  await eventually('the age shows', async () => /^lacks the writes of the last/.test(await text(page, 'backup-age')));
+  await eventually('the cause shows', async () => /answers 403/.test(await text(page, 'backup-error')));
+  assert.equal(await text(page, 'state'), 'The backup fails');
+  if (shots) await page.screenshot({ path: `${shots}/backup.png`, fullPage: true });
+  assert.deepEqual(faults, []);
 });

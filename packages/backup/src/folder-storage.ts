@@ -20,6 +20,8 @@ export class FolderStorage implements ObjectStorage {
   readonly url: string;
   readonly #root: string;
   readonly #signal: AbortSignal | undefined;
+  /** Operations wait in two lanes. So a volume that hangs holds only two of the four threads that Node.js has for files and DNS. */
+  readonly #lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
   #isTidy = false;
 
   constructor(root: string, signal?: AbortSignal) {
@@ -91,14 +93,21 @@ export class FolderStorage implements ObjectStorage {
 
   async #run<Value>(what: string, run: () => Promise<Value>): Promise<Value> {
     try {
-      this.#signal?.throwIfAborted();
-      return await run();
+      const running = this.#lanes.shift()!.then(() => {
+        this.#signal?.throwIfAborted();
+        return run();
+      });
+      // The lane must not keep the result.
+      this.#lanes.push(running.then(nothing, nothing));
+      return await running;
     } catch (cause) {
       const advice = codeOf(cause) === 'ENOENT' ? `; the folder ${dirname(this.#root)} must exist` : '';
       throw new BackupError('storage', `${this.url}: cannot ${what}: ${(cause as Error).message}${advice}`, { cause });
     }
   }
 }
+
+function nothing(): void {}
 
 async function makeFolder(path: string): Promise<void> {
   try {

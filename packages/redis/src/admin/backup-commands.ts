@@ -25,7 +25,7 @@ function lastSave(_: Arguments, { server }: Asker): RespReply | Promise<RespRepl
 export const backupCommands: readonly RespCommand[] = define('server', [
   {
     syntax: 'bgsave [SCHEDULE]',
-    flags: 'admin noscript',
+    flags: 'admin noscript no_async_loading',
     categories: ['@admin', '@dangerous'],
     summary: 'Uploads all writes and a snapshot to the backup, in the background.',
     right: 'write',
