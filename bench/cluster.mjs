@@ -1,9 +1,10 @@
 // Shared code of the benchmarks: processes that end with the benchmark, a cluster of three nodes, medians.
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { get } from 'node:https';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
 
@@ -91,4 +92,28 @@ export async function output(command, args) {
 export function processorMs({ pid }) {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ');
   return (Number(fields[11]) + Number(fields[12])) * 10;
+}
+
+/** CPU time of a process with all its threads, in microseconds. `schedstat` has the sum of `stat`, in finer steps. */
+export function processorUs(child) {
+  try {
+    const tasks = `/proc/${child.pid}/task`;
+    const timeOf = (task) => Number(readFileSync(`${tasks}/${task}/schedstat`, 'utf8').split(' ')[0]) / 1_000;
+    return readdirSync(tasks).reduce((sum, task) => sum + timeOf(task), 0) || processorMs(child) * 1_000;
+  } catch {
+    return processorMs(child) * 1_000;
+  }
+}
+
+/** The nodes with their leader first. On a busy machine, another one can take over. */
+export async function byRole(nodes) {
+  for (let tries = 0; tries < 100; tries++) {
+    const roles = await Promise.all(
+      nodes.map(async ({ rpc }) => (await (await fetch(`http://127.0.0.1:${rpc}/-/status`)).json()).role),
+    );
+    const leaders = nodes.filter((_, at) => roles[at] === 'leader');
+    if (leaders.length === 1) return [...leaders, ...nodes.filter((node) => node !== leaders[0])];
+    await sleep(100);
+  }
+  throw new Error('there is no leader');
 }

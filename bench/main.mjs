@@ -8,6 +8,7 @@ const benchmarks = {
   server: 'How fast are HTTP and gRPC, beside bare servers and etcd? With `versions`: on which Node.js?',
   resp: 'How many Redis commands does a cluster serve, beside redis-server with replicas?',
   'resp-writes': 'How much processor time does a Redis write cost each node?',
+  'resp-sizes': 'How much processor time do Redis commands cost with values of up to 1 MB?',
   'resp-time': 'How much processor time do the commands of queues, locks and rate limits cost?',
   'resp-queues': 'How much processor time does a job of Bull or BullMQ cost?',
   'resp-shared': 'How much longer do callers wait if they share a connection?',

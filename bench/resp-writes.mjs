@@ -4,12 +4,11 @@
 // Options: --rows SET,ZADD   --pipelines 16,1   --rounds 3   --seconds 1   --connections 50   --nodes 3
 //          --via follower (the clients use a follower)   --other BIN (another version in the same run)   --profile FOLDER
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Bench, processorMs } from './cluster.mjs';
+import { Bench, byRole, processorUs } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 
 const text = (fallback) => ({ type: 'string', ...(fallback && { default: fallback }) });
@@ -84,17 +83,6 @@ async function prepare(name, port) {
   for (let size = 0; size < maxCommands + 6_000; size += 3_000) await ask(port, fill);
 }
 
-/** CPU time of a process with all its threads, in microseconds. `schedstat` has the sum of `stat`, in finer steps. */
-function processorUs(child) {
-  try {
-    const tasks = `/proc/${child.pid}/task`;
-    const timeOf = (task) => Number(readFileSync(`${tasks}/${task}/schedstat`, 'utf8').split(' ')[0]) / 1_000;
-    return readdirSync(tasks).reduce((sum, task) => sum + timeOf(task), 0) || processorMs(child) * 1_000;
-  } catch {
-    return processorMs(child) * 1_000;
-  }
-}
-
 /** Returns a function that counts the complete replies in the chunks of one connection. It throws for an error or a null. */
 function replyCounter() {
   let rest;
@@ -158,19 +146,6 @@ async function window({ port, children }, name, pipelines, depth, forSeconds, ma
   const times = children.map((child, at) => processorUs(child) - before[at]);
   for (const socket of sockets) socket.destroy();
   return { times, count: sent * depth };
-}
-
-/** The nodes with their leader first. On a busy machine, another one can take over. */
-async function byRole(nodes) {
-  for (let tries = 0; tries < 100; tries++) {
-    const roles = await Promise.all(
-      nodes.map(async ({ rpc }) => (await (await fetch(`http://127.0.0.1:${rpc}/-/status`)).json()).role),
-    );
-    const leaders = nodes.filter((_, at) => roles[at] === 'leader');
-    if (leaders.length === 1) return [...leaders, ...nodes.filter((node) => node !== leaders[0])];
-    await sleep(100);
-  }
-  throw new Error('there is no leader');
 }
 
 /** As `window`, for Redis or a cluster. Repeats the window if the leader has changed meanwhile. */

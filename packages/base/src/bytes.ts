@@ -60,11 +60,17 @@ export function putBytes(target: Uint8Array, at: number, bytes: Uint8Array): voi
   else for (let i = 0; i < length; i++) target[at + i] = bytes[i]!;
 }
 
+/** An array with any content and a buffer of its own. The caller must fill it. Zeros would cost a pass over a large one. */
+export function unfilledBytes(length: number): Uint8Array {
+  if (length <= 4_096) return new Uint8Array(length);
+  return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer, 0, length);
+}
+
 /** Concatenates all parts. Always copies. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const part of parts) length += part.length;
-  const whole = new Uint8Array(length);
+  const whole = unfilledBytes(length);
   let at = 0;
   for (const part of parts) {
     whole.set(part, at);
@@ -98,7 +104,7 @@ export class ByteWriter {
   #largeBytes = 0;
 
   constructor(capacityBytes = 256) {
-    this.#buffer = new Uint8Array(capacityBytes);
+    this.#buffer = unfilledBytes(capacityBytes);
   }
 
   /** Number of written bytes. */
@@ -253,7 +259,7 @@ export class ByteWriter {
     if (needed <= this.#buffer.length) return;
     let capacity = Math.max(64, this.#buffer.length);
     while (capacity < needed) capacity *= 2;
-    const grown = new Uint8Array(capacity);
+    const grown = unfilledBytes(capacity);
     grown.set(this.#buffer.subarray(0, this.#at));
     this.#buffer = grown;
   }

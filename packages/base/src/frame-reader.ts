@@ -1,3 +1,5 @@
+import { returnBuffer } from './buffer-pool.js';
+
 /**
  * Splits a stream into frames. Each has a length in four bytes (big-endian), followed by as many bytes. Buffers only
  * the received part of one frame, so a false length cannot cause a large allocation.
@@ -33,7 +35,7 @@ export class FrameReader {
     return this.#heldBytes;
   }
 
-  /** Processes the next chunk. Must not be called after it has thrown. */
+  /** Processes the next chunk, and may return it if it is lent. Must not be called after it has thrown. */
   push(chunk: Uint8Array): void {
     if (this.#heldBytes > 0) {
       const rest = this.#complete(chunk);
@@ -75,6 +77,7 @@ export class FrameReader {
     }
     this.#parts.push(chunk.subarray(0, missing));
     const whole = Buffer.concat(this.#parts, this.#wanted);
+    for (const part of this.#parts) returnBuffer(part);
     this.#parts = [];
     this.#heldBytes = 0;
     this.#wanted = 0;

@@ -16,6 +16,7 @@ export { type Address, formatAddress, isLoopback, isUnspecified, parseAddress } 
 export { alignedClock } from './aligned-clock.js';
 export { ArgumentError, type Known, show, unknownOption, warnOfUnknownOptions } from './argument.js';
 export { AssertionError, assert, unreachable } from './assert.js';
+export { emptyBufferPool, inParts, isLent, lendBuffer, returnBuffer, tailOf } from './buffer-pool.js';
 export {
   ByteReader,
   BytesError,
@@ -53,6 +54,16 @@ export { durationMs } from './duration.js';
 export { FairLimit } from './fair-limit.js';
 export { FrameReader } from './frame-reader.js';
 export { readItem, readScore, writeItem, writeScore } from './items.js';
+export {
+  eagerBytes,
+  LargeValue,
+  maxEagerBytes,
+  valueLength,
+  valuePart,
+  valueToSend,
+  type WithValue,
+  withLarge,
+} from './large-value.js';
 export { fromLatin1, fromShortAscii } from './latin1.js';
 export { endWith, lingerMs, maxDroppedBytes } from './linger.js';
 export { flatten, times } from './lists.js';
@@ -64,6 +75,6 @@ export { type Random, SeededRandom, systemRandom } from './random.js';
 export { secretText, tokenMistake, withoutSecrets } from './secret-text.js';
 export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.js';
 export { parseSize } from './size.js';
-export { SocketWriter } from './socket-writer.js';
+export { copiesWrites, SocketWriter, writeAndReturn } from './socket-writer.js';
 export { atOnce, finish, type Steps } from './steps.js';
 export { untilAborted } from './until-aborted.js';

@@ -1,9 +1,11 @@
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { inParts, isLent, returnBuffer } from './buffer-pool.js';
 
 /** Maximum number of bytes in the socket at once. Small enough to see whether a slow client reads. */
 const maxGivenBytes = 262_144;
 
-/** The output of a connection. It passes the socket only as much as the client reads. */
+/** The output of a connection. It passes the socket only as much as the client reads, and returns lent buffers. */
 export class SocketWriter {
   readonly #socket: Socket;
   #parts: Uint8Array[] = [];
@@ -29,8 +31,8 @@ export class SocketWriter {
     if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxGivenBytes)
       return this.#give(parts[0]!);
     for (const part of parts) {
-      for (let at = 0; at < part.length; at += maxGivenBytes)
-        this.#parts.push(part.length <= maxGivenBytes ? part : part.subarray(at, at + maxGivenBytes));
+      if (part.length > maxGivenBytes) this.#parts.push(...inParts(part, maxGivenBytes));
+      else if (part.length > 0) this.#parts.push(part);
       this.#partsBytes += part.length;
     }
     return this.flush();
@@ -57,6 +59,16 @@ export class SocketWriter {
 
   #give(part: Uint8Array): boolean {
     this.#givenBytes += part.length;
-    return this.#socket.write(part);
+    return writeAndReturn(this.#socket, part);
   }
+}
+
+/** Like `stream.write`. Returns a lent buffer when the system has its bytes. */
+export function writeAndReturn(stream: Duplex, bytes: Uint8Array): boolean {
+  return isLent(bytes) && copiesWrites(stream) ? stream.write(bytes, () => returnBuffer(bytes)) : stream.write(bytes);
+}
+
+/** Whether a stream has no use for the bytes of a write after its callback. A stream within the process may pass them on. */
+export function copiesWrites(stream: Duplex): boolean {
+  return '_handle' in stream;
 }

@@ -1,4 +1,4 @@
-import type { Share, SharedBudget } from '@dcache/base';
+import { lendBuffer, returnBuffer, type Share, type SharedBudget } from '@dcache/base';
 
 /** A message of a body, after its prefix of five bytes (gRPC over HTTP/2, "Length-Prefixed-Message"). */
 export interface Message {
@@ -141,8 +141,9 @@ export class MessageReader {
 }
 
 function grown(bytes: Buffer, length: number, capacity: number): Buffer {
-  const larger = Buffer.allocUnsafeSlow(capacity);
+  const larger = lendBuffer(capacity);
   bytes.copy(larger, 0, 0, length);
+  returnBuffer(bytes);
   return larger;
 }
 

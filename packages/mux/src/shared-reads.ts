@@ -1,5 +1,6 @@
 import { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { lendBuffer } from '@dcache/base';
 
 /*
  * Node.js allocates a buffer for each read of a socket. Its option `onread` avoids that, but an accepted socket has no options.
@@ -23,7 +24,7 @@ function deliverer(): (this: Socket, length: number) => boolean {
   let slab: ArrayBufferLike | undefined;
   let usedBytes = slabBytes;
   const allocate = (length: number): Buffer => {
-    if (length > slabBytes / 2) return Buffer.allocUnsafeSlow(length);
+    if (length > slabBytes / 2) return lendBuffer(length);
     if (usedBytes + length > slabBytes) {
       slab = Buffer.allocUnsafeSlow(slabBytes).buffer;
       usedBytes = 0;
@@ -42,7 +43,7 @@ function deliverer(): (this: Socket, length: number) => boolean {
 
 /**
  * Lets a TCP socket read into the one buffer of this thread, which saves a fifth of the time of a small request. The socket remains a
- * stream of bytes: its chunks are copies. Does nothing for other streams, such as those of TLS. Do not call `setEncoding` afterwards.
+ * stream of bytes: its chunks are copies, and large ones are lent (`lendBuffer`). Does nothing for other streams, such as those of TLS. Do not call `setEncoding` afterwards.
  */
 export function shareReadBuffer(stream: Duplex): void {
   const socket = stream as Socket & Record<symbol, unknown> & { _handle?: { useUserBuffer?(buffer: Buffer): void } };

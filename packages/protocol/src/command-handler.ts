@@ -1,6 +1,6 @@
 /** How the protocols pass requests to a node, and what they get back. */
 
-import type { Collection } from '@dcache/base';
+import type { Collection, LargeValue } from '@dcache/base';
 import type { Command, Reply, SessionStamp } from './command.js';
 
 export const ReadLevel = {
@@ -17,6 +17,8 @@ export type ReadLevel = (typeof ReadLevel)[keyof typeof ReadLevel];
 export interface Found {
   /** A copy. Throws a `DcacheError` with the code `wrong-type` if the key has a collection. */
   readonly value: Uint8Array;
+  /** Set if `value` is copied only at its first use. That must come before the store changes. */
+  readonly large?: LargeValue | undefined;
   /** The hash, set, sorted set or list of the key. Valid until the store changes. */
   readonly collection?: Collection | undefined;
   readonly revision: number;

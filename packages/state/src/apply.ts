@@ -110,7 +110,7 @@ function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
 
 function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, newTtlMs: number | undefined): Reply {
   const { entries, stampMs } = keyspace;
-  const entry = isOverwrite(update) ? undefined : entries.get(key);
+  const entry = isOverwrite(update) ? undefined : entries.borrow(key);
   const outcome = applyUpdate(entry, update, stampMs, newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs));
   if ('refusal' in outcome) return outcome.refusal;
   if ('write' in outcome) {

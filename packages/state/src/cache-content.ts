@@ -131,7 +131,7 @@ export class CacheContent implements Keyspace {
 
   /** The entry of a key in the current state. */
   readonly find: Find = (key) => {
-    const entry = this.store.get(key);
+    const entry = this.store.borrow(key);
     return entry && foundOf(entry);
   };
 

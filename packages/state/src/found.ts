@@ -1,4 +1,4 @@
-import { type Collection, noBytes } from '@dcache/base';
+import { type Collection, noBytes, withLarge } from '@dcache/base';
 import { type Found, hasTypePrefix, splitTyped, typedValue, wrongType } from '@dcache/protocol/commands';
 import type { Entry, StoredValue } from '@dcache/store';
 
@@ -16,8 +16,10 @@ export type Stored = Omit<Entry, 'valueBytes'>;
 
 /** An entry as clients see it. */
 export function foundOf(entry: Stored): Found {
-  const { value, revision, expiresAtMs, flags, collection } = entry;
+  const { large, revision, expiresAtMs, flags, collection } = entry;
   if (collection) return new FoundCollection(collection, entry);
+  if (large && !hasTypePrefix(flags)) return withLarge(large, { revision, expiresAtMs, flags });
+  const { value } = entry;
   return hasTypePrefix(flags)
     ? { ...splitTyped(value), revision, expiresAtMs, flags }
     : { value, revision, expiresAtMs, flags };
@@ -25,7 +27,8 @@ export function foundOf(entry: Stored): Found {
 
 /** The opposite of `foundOf`. */
 export function storedOf(found: Found): Stored {
-  const { collection, flags, expiresAtMs, revision } = found;
+  const { collection, large, flags, expiresAtMs, revision } = found;
+  if (large) return withLarge(large, { flags, expiresAtMs, revision });
   const value = collection
     ? noBytes
     : hasTypePrefix(flags)

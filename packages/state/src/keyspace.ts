@@ -1,4 +1,4 @@
-import type { Collection } from '@dcache/base';
+import type { Collection, WithValue } from '@dcache/base';
 import type { EntryWrite, ItemsUpdate, Reply } from '@dcache/protocol/commands';
 import type { Entry, EntryMeta, SetResult, Store } from '@dcache/store';
 import type { Change, ChangeKind } from './changes.js';
@@ -32,7 +32,7 @@ export interface EntryTable
   extends Drafts,
     Pick<Store, 'delete' | 'expire' | 'edit' | 'assign' | 'discard' | 'move' | 'copy'> {
   peekMeta(key: Uint8Array): Omit<EntryMeta, 'valueBytes'> | undefined;
-  get(key: Uint8Array): Omit<Entry, 'valueBytes'> | undefined;
+  borrow(key: Uint8Array): Omit<Entry, 'valueBytes'> | undefined;
 }
 
 /** Evicts entries before a write. Each method returns the reply if the write does not fit. It can evict the entries of the write. */
@@ -48,8 +48,7 @@ export interface Room {
 }
 
 /** The new content of an entry. */
-export interface Written {
-  readonly value: Uint8Array;
+export interface Written extends WithValue {
   readonly flags: number;
   /** In log time. 0 means never. */
   readonly expiresAtMs: number;

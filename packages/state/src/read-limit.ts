@@ -1,3 +1,4 @@
+import { eagerBytes } from '@dcache/base';
 import { DcacheError, type Found } from '@dcache/protocol/commands';
 import type { Find } from './found.js';
 
@@ -9,8 +10,8 @@ export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
   let bytes = 0;
   return (key): Found | undefined => {
     const found = find(key);
-    // Commands copy only parts of a collection.
-    bytes += found && !found.collection ? found.value.length : 0;
+    // Commands copy only parts of a collection. A large value counts its copies itself.
+    bytes += found?.collection ? 0 : eagerBytes(found);
     if (bytes <= maxBytes) return found;
     throw tooManyBytes(maxBytes);
   };

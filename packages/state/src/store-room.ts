@@ -16,6 +16,7 @@ import type { FieldsOperation } from './collections/items.js';
 import { isFilledByLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
 import type { Room, Written } from './keyspace.js';
+import { PatchedValue } from './patched-value.js';
 import { refused } from './refused.js';
 
 /**
@@ -47,12 +48,19 @@ export class StoreRoom implements Room {
     this.#host = host;
   }
 
-  put(key: Uint8Array, { value, expiresAtMs, flags }: Written, revision: number): SetResult {
+  put(key: Uint8Array, written: Written, revision: number): SetResult {
     for (;;) {
       const isFull = this.#isFilled() && !isLibrariesKey(key);
-      const result = isFull ? 'full' : this.#host.store.set(key, value, { revision, expiresAtMs, flags });
+      const result = isFull ? 'full' : this.#write(key, written, revision);
       if (result !== 'full' || !this.#expireMore()) return result;
     }
+  }
+
+  #write(key: Uint8Array, written: Written, revision: number): SetResult {
+    const { store } = this.#host;
+    const { large, expiresAtMs, flags } = written;
+    if (large instanceof PatchedValue) return store.patch(key, large.at, large.bytes, revision);
+    return store.set(key, written.value, { revision, expiresAtMs, flags });
   }
 
   forItems(key: Uint8Array, { collection, operation }: ItemsUpdate): Reply | undefined {

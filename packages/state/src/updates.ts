@@ -1,4 +1,4 @@
-import { concatBytes, utf8 } from '@dcache/base';
+import { concatBytes, maxEagerBytes, utf8, valueLength, withLarge } from '@dcache/base';
 import {
   ExpireOnly,
   type Expiry,
@@ -17,6 +17,7 @@ import {
 import type { Entry as StoredEntry } from '@dcache/store';
 import { expiresAfter, type Written } from './keyspace.js';
 import type { Said } from './ok-with.js';
+import { PatchedValue } from './patched-value.js';
 
 type Entry = Omit<StoredEntry, 'valueBytes' | 'collection'> & { readonly collection?: unknown };
 
@@ -57,12 +58,12 @@ export function applyUpdate(
     case UpdateType.add:
       return add(entry, update.amount, expiresAt(update.expiry, keptMs, stampMs));
     case UpdateType.append:
-      return writeAt(entry, update, bareValue(entry).length, newExpiresAtMs);
+      return writeAt(entry, update, bareLength(entry), newExpiresAtMs);
     case UpdateType.setRange:
       return writeAt(entry, update, update.offset, newExpiresAtMs);
     case UpdateType.replace: {
       const { value, flags, expiry, event } = update;
-      const said = entry && !event && { value: new Uint8Array(bareValue(entry)) };
+      const said = entry && !event && { value: entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry)) };
       return { write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) }, said: said || {} };
     }
     case UpdateType.expire:
@@ -85,14 +86,21 @@ function writeAt(
   offset: number,
   newExpiresAtMs: number,
 ): Outcome {
-  const old = bareValue(entry);
+  const oldLength = bareLength(entry);
   // Writing nothing does not change an entry. Only an append creates one.
   if (bytes.length === 0 && (entry || type === UpdateType.setRange))
-    return { refusal: { type: ReplyType.ok, revision: entry?.revision ?? 0, count: old.length } };
-  const length = Math.max(old.length, offset + bytes.length);
+    return { refusal: { type: ReplyType.ok, revision: entry?.revision ?? 0, count: oldLength } };
+  const length = Math.max(oldLength, offset + bytes.length);
   if (length > maxBytes) return tooLarge;
+  if (entry && oldLength > maxEagerBytes && !hasTypePrefix(entry.flags)) {
+    const { flags, expiresAtMs } = entry;
+    return {
+      write: withLarge(new PatchedValue(entry, offset, bytes), { flags, expiresAtMs }),
+      said: { count: length },
+    };
+  }
   const value = new Uint8Array(length);
-  value.set(old);
+  value.set(bareValue(entry));
   value.set(bytes, offset);
   return { write: rewritten(entry, value, newExpiresAtMs), said: { count: length } };
 }
@@ -123,6 +131,10 @@ function rewritten(entry: Entry | undefined, value: Uint8Array, newExpiresAtMs: 
   if (!hasTypePrefix(flags)) return { value, flags, expiresAtMs };
   const prefix = entry.value.subarray(0, entry.value.length - bareValue(entry).length);
   return { value: concatBytes([prefix, value]), flags, expiresAtMs };
+}
+
+function bareLength(entry: Entry | undefined): number {
+  return entry && hasTypePrefix(entry.flags) ? bareValue(entry).length : valueLength(entry);
 }
 
 /** The value without the media type that may precede it. */

@@ -1,6 +1,6 @@
 import { maxSegments } from './entry-row.js';
 import type { Epochs } from './epochs.js';
-import { mappedBytes, unmap } from './mapped-bytes.js';
+import { OwnBuffers } from './mapped-bytes.js';
 import { markDead } from './record.js';
 import type { SegmentOwner, SegmentPool } from './segment-pool.js';
 import type { SharedIndex } from './shared-index.js';
@@ -16,13 +16,14 @@ export type Stream = (typeof Stream)[keyof typeof Stream];
 const noBytes = new Uint8Array(0);
 const noView = new DataView(noBytes.buffer);
 const NONE = -1;
-/** Above this, freed buffers are left to the garbage collector. */
-const MAX_UNUSED_BYTES = 32 * 2 ** 20;
+/** Free bytes before a record with its own buffer, so that its value can stay in place if its key becomes longer. */
+const HEAD_ROOM_BYTES = 256;
 
 /**
  * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
  * overwritten in place by `Engine`, with a record of the same size that no view sees. Freeing a record only changes
- * counters. A segment without live records is reused. A record larger than a quarter of a segment gets its own buffer.
+ * counters. A segment without live records is reused. A record larger than a quarter of a segment gets its own buffer,
+ * in which it can also grow.
  *
  * Invariant: the sum of `live` is `liveBytes`; `live[s] <= used[s] <= bytes[s].length`.
  */
@@ -32,7 +33,6 @@ export class Arena implements SegmentOwner {
   readonly bytes: Uint8Array[] = [];
   /** The same memory as `DataView`s. */
   readonly views: DataView[] = [];
-  /** Whether the buffer contains a single record. */
   readonly #isOwn: boolean[] = [];
   readonly #used: number[] = [];
   readonly #live: number[] = [];
@@ -56,9 +56,9 @@ export class Arena implements SegmentOwner {
   #sharedLiveBytes = 0;
   #ownBytes = 0;
   #ownCount = 0;
-  /** Buffers of freed single records. The operation that has freed one may still read it. */
-  readonly #unused: Uint8Array[] = [];
-  #unusedBytes = 0;
+  /** The sum of `used` for the buffers of single records. */
+  #ownUsedBytes = 0;
+  readonly #ownBuffers = new OwnBuffers();
   /** The position of the record that `reserve` has placed. */
   segment: number = 0;
   offset: number = 0;
@@ -76,13 +76,18 @@ export class Arena implements SegmentOwner {
   }
 
   get allocatedBytes(): number {
-    return (this.#shared + this.#spare.length) * this.segmentBytes + this.#ownBytes;
+    return (this.#shared + this.#spare.length) * this.segmentBytes + this.#ownUsedBytes;
   }
 
   /** The size of the common segments divided by their live bytes. 1 if there are too few segments to matter. */
   get spread(): number {
     const bytes = (this.#shared - 3) * this.segmentBytes;
     return bytes <= this.#sharedLiveBytes ? 1 : bytes / this.#sharedLiveBytes;
+  }
+
+  /** Whether the buffer contains a single record. */
+  isOwn(segment: number): boolean {
+    return this.#isOwn[segment]!;
   }
 
   /** The size of the used part of a segment, in bytes. */
@@ -101,11 +106,10 @@ export class Arena implements SegmentOwner {
    */
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
-      this.segment = this.#open(mappedBytes(ArrayBuffer, length, this.#ownCount), true);
-      this.offset = 0;
-      this.#used[this.segment] = length;
-      this.#live[this.segment] = length;
-      this.#ownBytes += length;
+      const { bytes, touchedBytes } = this.#ownBuffers.take(HEAD_ROOM_BYTES + length, this.#ownCount);
+      this.segment = this.#open(bytes, true);
+      this.offset = HEAD_ROOM_BYTES;
+      this.#fill(this.segment, length, Math.max(touchedBytes, HEAD_ROOM_BYTES + length));
       this.#ownCount++;
       return;
     }
@@ -124,21 +128,35 @@ export class Arena implements SegmentOwner {
     this.#sharedLiveBytes += length;
   }
 
+  /** Gives the record of an own buffer another position and length in it. Returns false if that is not possible. */
+  resize(segment: number, offset: number, length: number): boolean {
+    const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
+    if (!fits || !this.#isOwn[segment] || this.isSeen(segment)) return false;
+    this.#fill(segment, length, Math.max(this.#used[segment]!, offset + length));
+    return true;
+  }
+
+  /** Counts the record of an own buffer. */
+  #fill(segment: number, liveBytes: number, usedBytes: number): void {
+    this.#ownBytes += liveBytes - this.#live[segment]!;
+    this.#ownUsedBytes += usedBytes - this.#used[segment]!;
+    this.#live[segment] = liveBytes;
+    this.#used[segment] = usedBytes;
+  }
+
   /** Frees a record and marks it as dead. */
   free(segment: number, offset: number, length: number): void {
     markDead(this.bytes[segment]!, offset);
-    const live = this.#live[segment]! - length;
-    this.#live[segment] = live;
     if (this.#isOwn[segment]) {
-      this.#ownBytes -= length;
+      if (!this.isSeen(segment))
+        this.#ownBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#used[segment]! });
+      this.#fill(segment, 0, 0);
       this.#ownCount--;
-      if (!this.isSeen(segment) && this.#unusedBytes < MAX_UNUSED_BYTES) {
-        this.#unused.push(this.bytes[segment]!);
-        this.#unusedBytes += length;
-      }
       this.#drop(segment);
       return;
     }
+    const live = this.#live[segment]! - length;
+    this.#live[segment] = live;
     this.#sharedLiveBytes -= length;
     if (live > 0) return;
     if (segment !== this.#active[0] && segment !== this.#active[1]) this.#release(segment);
@@ -182,8 +200,7 @@ export class Arena implements SegmentOwner {
 
   /** Frees unused buffers, without waiting for the garbage collector. Call it between operations. */
   tidy(): void {
-    for (const bytes of this.#unused.splice(0)) unmap(bytes);
-    this.#unusedBytes = 0;
+    this.#ownBuffers.tidy();
     this.#freeUnseen();
   }
 

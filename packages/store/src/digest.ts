@@ -1,5 +1,10 @@
 import { scramble } from './hash.js';
 
+/** `Digest.begin` reads through this buffer. In a resizable one, its loop would be eight times slower. */
+const scratch = new Uint8Array(16_384);
+const scratchView = new DataView(scratch.buffer);
+const START_B = 0x1b873593;
+
 /**
  * An incremental 64-bit hash of a set of terms: the sums of their hashes, in two independent halves modulo 2^32. The
  * order of operations does not matter. The probability that two different sets have the same digest is 2^-64. It does
@@ -38,10 +43,40 @@ export class Digest {
     return this;
   }
 
-  /** Hashes `length` bytes from `at` and two numbers as a term, at about 5 bytes per nanosecond. */
+  /** Hashes `length` bytes from `at` and two numbers as a term, at about 3 bytes per nanosecond. */
   ofBytes(view: DataView, at: number, length: number, first: number, second: number): this {
-    let a = length;
-    let b = 0x1b873593;
+    this.#absorb(view, at, length, length, START_B);
+    this.#mix(first);
+    this.#mix(second);
+    return this;
+  }
+
+  /** The part of `ofBytes` that depends on the bytes. */
+  static begin(bytes: Uint8Array, at: number, length: number): readonly [number, number] {
+    const digest = new Digest();
+    digest.#termA = length;
+    digest.#termB = START_B;
+    for (const end = at + length; at < end; at += scratch.length) {
+      const part = bytes.subarray(at, Math.min(end, at + scratch.length));
+      scratch.set(part);
+      digest.#absorb(scratchView, 0, part.length, digest.#termA, digest.#termB);
+    }
+    return digest.term;
+  }
+
+  /** The rest of `ofBytes`. `a` and `b` are the result of `begin`. */
+  ofBegun(a: number, b: number, first: number, second: number): this {
+    this.#termA = a | 0;
+    this.#termB = b | 0;
+    this.#mix(first);
+    this.#mix(second);
+    return this;
+  }
+
+  /** Continues a term with the halves `a` and `b`. Only its last part may have a length that is no multiple of 8. */
+  #absorb(view: DataView, at: number, length: number, a: number, b: number): void {
+    a |= 0;
+    b |= 0;
     const end = at + length;
     // Each half processes every other word. For a given word, a step is a permutation of the half; for a given half, it
     // is a permutation of the word. So two inputs that differ in a single word always have different hashes.
@@ -57,9 +92,6 @@ export class Digest {
     }
     this.#termA = a;
     this.#termB = b;
-    this.#mix(first);
-    this.#mix(second);
-    return this;
   }
 
   /** The two halves of the current term, unsigned. */

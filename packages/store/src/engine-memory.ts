@@ -11,6 +11,7 @@ export function allocatedBytesOf(engine: Engine): number {
   const rows =
     entries.allocatedBytes +
     table.allocatedBytes +
+    engine.content.allocatedBytes +
     expiry.allocatedBytes +
     engine.fieldExpiry.allocatedBytes +
     ghosts.allocatedBytes;

@@ -5,7 +5,7 @@ import { firstTimeMs, hasTimes, hasTrees, logicalBytes } from './collection/entr
 import { SEGMENT_BYTES } from './collection/page-memory.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import { Compactor } from './compactor.js';
-import { Digest } from './digest.js';
+import { ContentHash } from './content-hash.js';
 import { Bit, Entries, type Queue } from './entries.js';
 import { Epochs } from './epochs.js';
 import { createEviction, type Eviction } from './eviction.js';
@@ -13,7 +13,8 @@ import { ExpiryTree } from './expiry-tree.js';
 import { Ghosts } from './ghosts.js';
 import { hasExpired } from './has-expired.js';
 import { ENTRY_OVERHEAD_BYTES, type Local, type Settings } from './options.js';
-import { equalAt, RecordView, recordBytes, writeRecord } from './record.js';
+import { overwrite, placeRecord } from './overwrite.js';
+import { equalAt, patchedBytes, RecordView, recordBytes, WHOLE, writeRecord } from './record.js';
 import { SegmentPool } from './segment-pool.js';
 import { SharedIndex } from './shared-index.js';
 import { Table } from './table.js';
@@ -71,8 +72,7 @@ export class Engine {
   /** One for records and pages together, if their segments have the same size. */
   readonly pools: readonly SegmentPool[];
   collectionCount: number = 0;
-  /** The sum of the terms of all entries: see `state-hash.ts`. */
-  readonly content: Digest = new Digest();
+  readonly content: ContentHash = new ContentHash(this);
   readonly compactor: Compactor;
   /** The entry that `lookUp` has found last, or 0, and the hash and the last byte of its key. */
   #lastId = 0;
@@ -184,7 +184,7 @@ export class Engine {
     this.#setExpiry(id, expiresAtMs);
     if (hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
     this.index?.add(hash, this.sharedId(id), this.entries.offset(id), revision, expiresAtMs);
-    this.#contentTerm(id, length).add();
+    this.content.add(id, length);
     if (collectionTypeOf(flags) !== undefined) this.collectionCount++;
     const size = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES;
     this.#grow(size);
@@ -221,7 +221,7 @@ export class Engine {
     this.touch(id);
     const size = this.sizeOf(id);
     const length = this.record.end - this.entries.offset(id);
-    this.#contentTerm(id, length).subtract();
+    this.content.retime(id, length, -1);
     this.entries.setRevision(id, revision);
     // The revision orders equal times.
     if (hasTimes(this.record.flags)) this.fieldExpiry.set(id, this.fieldExpiry.timeMs(id));
@@ -230,7 +230,7 @@ export class Engine {
       const [segment, offset] = [this.sharedId(id), this.entries.offset(id)];
       this.index.change(hash, segment, offset, segment, offset, revision, expiresAtMs);
     }
-    this.#contentTerm(id, length).add();
+    this.content.retime(id, length, 1);
     this.#rewritten(id, didExpire, size, size);
     return true;
   }
@@ -264,7 +264,7 @@ export class Engine {
     return this.local.hash(bytes, this.record.keyAt, this.record.keyBytes);
   }
 
-  /** Gives an entry another record. `hash` is that of the new key. */
+  /** Gives an entry another record. `hash` is that of the new key. With `at`, the old value stays, and `value` is written into it. */
   replace(
     id: number,
     hash: number,
@@ -273,26 +273,25 @@ export class Engine {
     revision: number,
     expiresAtMs: number,
     flags: number,
+    at: number = WHOLE,
   ): void {
-    const { entries, arena, index } = this;
+    const { entries, arena, index, record } = this;
     const segment = entries.segment(id);
     const offset = entries.offset(id);
     const sharedId = index ? this.sharedId(id) : 0;
     const oldSize = this.sizeOf(id);
-    const oldLength = this.record.end - offset;
-    const oldFlags = this.record.flags;
-    const length = recordBytes(key.length, value.length, flags);
-    const isInPlace = length === oldLength && !arena.isSeen(segment);
+    const oldLength = record.end - offset;
+    const oldFlags = record.flags;
+    const valueBytes = patchedBytes(record.valueBytes, value, at);
+    const length = recordBytes(key.length, valueBytes, flags);
     // This throws if the process is out of memory, so it must come before any change.
-    if (!isInPlace) arena.reserve(length, Stream.fresh);
+    const isInPlace = placeRecord(arena, segment, offset, record, length, valueBytes, at !== WHOLE);
     if (id === this.#lastId) this.#lastHash = hash | 0;
-    this.#contentTerm(id, oldLength).subtract();
+    this.content.remove(id, oldLength);
     index?.lock(hash);
-    if (isInPlace) {
-      writeRecord(arena.bytes[segment]!, offset, key, value, flags);
-    } else {
-      writeRecord(arena.bytes[arena.segment]!, arena.offset, key, value, flags);
-      entries.place(id, arena.segment, arena.offset);
+    overwrite(arena, arena.bytes[segment]!, record, key, value, at, flags);
+    if (!isInPlace || arena.offset !== offset) entries.place(id, arena.segment, arena.offset);
+    if (!isInPlace) {
       arena.free(segment, offset, oldLength);
       this.compactor.owe(length + oldLength);
       this.collections.owe(length);
@@ -303,11 +302,11 @@ export class Engine {
       this.groupTimed[this.local.groupOf(key, 0, key.length)]! += hasTimes(flags) ? 1 : -1;
     if (hasTimes(oldFlags) || hasTimes(flags)) this.fieldExpiry.set(id, firstTimeMs(flags, value, value.length));
     index?.change(hash, sharedId, offset, this.sharedId(id), entries.offset(id), revision, expiresAtMs);
-    this.#contentTerm(id, length).add();
+    this.content.add(id, length);
     if (hasTrees(oldFlags) && !hasTrees(flags)) this.collections.free(id);
     this.collectionCount +=
       Number(collectionTypeOf(flags) !== undefined) - Number(collectionTypeOf(oldFlags) !== undefined);
-    const growth = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES - oldSize;
+    const growth = key.length + logicalBytes(flags, value, 0, valueBytes) + ENTRY_OVERHEAD_BYTES - oldSize;
     this.#grow(growth);
     this.eviction.grew(id, growth);
     this.#rewritten(id, didExpire, oldSize, oldSize + growth);
@@ -337,7 +336,7 @@ export class Engine {
     const segment = this.entries.segment(id);
     const offset = this.entries.offset(id);
     const length = this.record.end - offset;
-    this.#contentTerm(id, length).subtract();
+    this.content.remove(id, length);
     if ((this.entries.bits(id) & Bit.expires) !== 0) {
       this.expiry.set(id, Number.POSITIVE_INFINITY);
       this.entries.setExpires(id, false);
@@ -371,13 +370,6 @@ export class Engine {
     this.entries.setExpires(id, !expires);
     this.groupExpiring[this.groupOf(id)]! += expires ? -1 : 1;
     return expires;
-  }
-
-  /** The term of an entry in the state hash: its record (key, value, flags), revision and expiry time. */
-  #contentTerm(id: number, length: number): Digest {
-    const view = this.arena.views[this.entries.segment(id)]!;
-    const { entries } = this;
-    return this.content.ofBytes(view, entries.offset(id), length, entries.revision(id), this.expiresAtMs(id));
   }
 
   /** Orders two entries with the same expiry time. */

@@ -65,7 +65,10 @@ export class Entries {
 
   /** Frees an id that is in no queue. */
   give(id: number): void {
-    this.#pages.write(id)[this.#pages.at(id) + NEWER] = this.#free;
+    const page = this.#pages.write(id);
+    page[this.#pages.at(id) + NEWER] = this.#free;
+    // `StoredLargeValue` notices this.
+    setRevision(page, this.#pages.at(id), 0);
     this.#free = id;
   }
 

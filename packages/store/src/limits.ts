@@ -4,6 +4,7 @@ import { Queue } from './entries.js';
 import { createEviction } from './eviction.js';
 import { hasExpired } from './has-expired.js';
 import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy } from './options.js';
+import { patchedBytes, WHOLE } from './record.js';
 import type { SetResult } from './types.js';
 
 // Operations that keep the store within its limits of memory and time.
@@ -11,7 +12,7 @@ import type { SetResult } from './types.js';
 /** Number of additional entries that a write evicts while the store exceeds a lowered limit. */
 const TRIM_STEP = 16;
 
-/** See `Store.set`. */
+/** See `Store.set`, and `Store.patch` for `at`. */
 export function set(
   engine: Engine,
   key: Uint8Array,
@@ -19,10 +20,12 @@ export function set(
   revision: number,
   expiresAtMs: number,
   flags: number,
+  at: number = WHOLE,
 ): SetResult {
   const { maxBytes, maxKeyBytes, maxValueBytes, eviction } = engine.settings;
-  const size = key.length + value.length + ENTRY_OVERHEAD_BYTES;
-  if (key.length > maxKeyBytes || value.length > maxValueBytes || size > maxBytes) return 'too-large';
+  const valueBytes = at === WHOLE ? value.length : patchedBytes(valueBytesOf(engine, key), value, at);
+  const size = key.length + valueBytes + ENTRY_OVERHEAD_BYTES;
+  if (key.length > maxKeyBytes || valueBytes > maxValueBytes || size > maxBytes) return 'too-large';
   const hash = engine.hashOfKey(key);
   let id = engine.findOrExpire(key, hash);
   if (hasExpired(expiresAtMs, engine.nowMs)) {
@@ -34,14 +37,33 @@ export function set(
       if (id !== 0) engine.touch(id);
       // A store can exceed a lowered limit for a while. A write must not increase the size further.
       const ceiling = Math.max(maxBytes, engine.liveBytes);
-      while (engine.liveBytes - (id === 0 ? 0 : oldSize) + size > ceiling) if (evict(engine) === id) id = 0;
+      while (engine.liveBytes - (id === 0 ? 0 : oldSize) + size > ceiling) {
+        const victim = engine.eviction.victim();
+        if (victim === id && at !== WHOLE) value = patchedCopy(engine, id, value, at);
+        evict(engine, victim);
+        if (victim === id) id = 0;
+      }
     }
-    if (id !== 0) engine.replace(id, hash, key, value, revision, expiresAtMs, flags);
+    if (id !== 0) engine.replace(id, hash, key, value, revision, expiresAtMs, flags, at);
     else engine.insert(hash, key, value, revision, expiresAtMs, flags, queueFor(engine, key, expiresAtMs));
     trim(engine, TRIM_STEP);
   }
   engine.compactor.run();
   return 'stored';
+}
+
+function valueBytesOf(engine: Engine, key: Uint8Array): number {
+  engine.read(engine.find(key));
+  return engine.record.valueBytes;
+}
+
+function patchedCopy(engine: Engine, id: number, bytes: Uint8Array, at: number): Uint8Array {
+  const source = engine.read(id);
+  const { valueAt, valueBytes, end } = engine.record;
+  const value = new Uint8Array(patchedBytes(valueBytes, bytes, at));
+  value.set(source.subarray(valueAt, end));
+  value.set(bytes, at);
+  return value;
 }
 
 /** See `Store.makeRoom`: evicts entries until `growth` more bytes fit. */
@@ -109,21 +131,25 @@ function trim(engine: Engine, budget: number): number {
   return count;
 }
 
-/** Evicts an entry, and returns its former id. */
-function evict(engine: Engine): number {
-  const id = engine.eviction.victim();
+function evict(engine: Engine, id: number = engine.eviction.victim()): void {
   const key = engine.keyView(id);
   const isLost = collectionTypeOf(engine.record.flags) !== undefined && engine.expiresAtMs(id) === 0;
   if (isLost) engine.lostCollections++;
   engine.onGone?.('evicted', key, engine.entries.revision(id), isLost);
   const hash = engine.hashOf(id);
   if (engine.settings.eviction === 's3fifo' && engine.entries.queue(id) === Queue.small) {
-    const view = engine.arena.views[engine.entries.segment(id)]!;
-    engine.ghosts.push(view, engine.record.keyAt, engine.record.keyBytes, Math.floor((engine.entries.count - 1) * 0.9));
+    // One call with a resizable buffer would make the hash slower for all others.
+    const isCopied = engine.arena.isOwn(engine.entries.segment(id));
+    const view = isCopied ? new DataView(key.slice().buffer) : engine.arena.views[engine.entries.segment(id)]!;
+    engine.ghosts.push(
+      view,
+      isCopied ? 0 : engine.record.keyAt,
+      key.length,
+      Math.floor((engine.entries.count - 1) * 0.9),
+    );
   }
   engine.remove(id, hash);
   engine.evictions++;
-  return id;
 }
 
 /** The queue for a new entry. */

@@ -17,7 +17,49 @@ export function mappedBytes(kind: Resizable, length: number, count: number): Uin
 }
 
 /** Returns the memory of a private buffer to the system now. Nothing may use it any more. */
-export function unmap({ buffer }: Uint8Array): void {
+function unmap({ buffer }: Uint8Array): void {
   const mapped = buffer as { readonly resizable?: boolean; resize?(bytes: number): void };
   if (mapped.resizable) mapped.resize?.(0);
+}
+
+/** Above this, freed buffers are left to the garbage collector. */
+const MAX_SPARE_BYTES = 32 * 2 ** 20;
+
+/** A buffer for one large record. */
+export interface OwnBuffer {
+  readonly bytes: Uint8Array;
+  /** The system provides memory only for the part that has been written. */
+  readonly touchedBytes: number;
+}
+
+/** Provides the buffers of large records, and uses freed ones again. Filling a new mapping takes twenty times as long as a copy. */
+export class OwnBuffers {
+  /** The oldest first. The operation that has freed one may still read it. */
+  readonly #spare: OwnBuffer[] = [];
+  #spareBytes = 0;
+
+  /** Returns at least `length` bytes with any content. A new buffer has room to grow. `count` is that of `mappedBytes`. */
+  take(length: number, count: number): OwnBuffer {
+    const at = this.#spare.findLastIndex((one) => one.bytes.length >= length && one.touchedBytes <= 1.25 * length);
+    if (at >= 0) return this.#remove(at);
+    return { bytes: mappedBytes(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
+  }
+
+  /** No view may see the buffer. */
+  give(buffer: OwnBuffer): void {
+    while (this.#spareBytes >= MAX_SPARE_BYTES) this.#remove(0);
+    this.#spare.push(buffer);
+    this.#spareBytes += buffer.touchedBytes;
+  }
+
+  /** Returns the spare buffers to the system. Call it between operations. */
+  tidy(): void {
+    while (this.#spare.length > 0) unmap(this.#remove(0).bytes);
+  }
+
+  #remove(at: number): OwnBuffer {
+    const buffer = this.#spare.splice(at, 1)[0]!;
+    this.#spareBytes -= buffer.touchedBytes;
+    return buffer;
+  }
 }

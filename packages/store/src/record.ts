@@ -4,8 +4,8 @@ const HAS_FLAGS = 1;
 const DEAD = 2;
 
 /**
- * The bytes of an entry in a segment. After it was written, a record is only read, moved as a whole, or replaced by one
- * of the same size and shape.
+ * The bytes of an entry in a segment. After it was written, a record is only read, moved as a whole, or overwritten
+ * in its place (see `Arena`).
  *
  * ```
  * varint key length * 4 + (2 when dead) + (1 if flags follow)
@@ -61,10 +61,10 @@ export function recordBytes(keyBytes: number, valueBytes: number, flags: number)
   return varintBytes(keyBytes * 4) + varintBytes(valueBytes) + (flags === 0 ? 0 : 4) + keyBytes + valueBytes;
 }
 
-/** Writes a record at `at`, with the size that `recordBytes` returns. */
-export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, value: Uint8Array, flags: number): void {
+/** Writes a record at `at` up to its value, and returns the position of the value. */
+export function writeHead(bytes: Uint8Array, at: number, key: Uint8Array, valueBytes: number, flags: number): number {
   at = writeVarint(bytes, at, key.length * 4 + (flags === 0 ? 0 : HAS_FLAGS));
-  at = writeVarint(bytes, at, value.length);
+  at = writeVarint(bytes, at, valueBytes);
   if (flags !== 0) {
     bytes[at++] = flags >>> 24;
     bytes[at++] = flags >>> 16;
@@ -72,7 +72,20 @@ export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, valu
     bytes[at++] = flags;
   }
   putBytes(bytes, at, key);
-  putBytes(bytes, at + key.length, value);
+  return at + key.length;
+}
+
+/** Writes a record at `at`, with the size that `recordBytes` returns. */
+export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, value: Uint8Array, flags: number): void {
+  putBytes(bytes, writeHead(bytes, at, key, value.length, flags), value);
+}
+
+/** Stands for the position of a patch if the whole value is replaced. */
+export const WHOLE = -1;
+
+/** The length of a value after `bytes` were written into it at `at`. */
+export function patchedBytes(valueBytes: number, bytes: Uint8Array, at: number): number {
+  return at === WHOLE ? bytes.length : Math.max(valueBytes, at + bytes.length);
 }
 
 /** Sets the dead bit of the record at `at`. */

@@ -1,8 +1,9 @@
-import { assert, CollectionType, equalBytes } from '@dcache/base';
+import { assert, CollectionType, collectionTypeOf, equalBytes, noBytes } from '@dcache/base';
 import { hasTrees } from './collection/entry-parts.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import type { Engine } from './engine.js';
 import { queueFor } from './limits.js';
+import { WHOLE } from './record.js';
 import type { DamageListener, ExpiredFields } from './types.js';
 
 // Operations that read an entry and write it again. All ignore the limits.
@@ -148,7 +149,7 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   const id = engine.find(key);
   const bytes = engine.read(id);
   const { valueAt, end, flags } = engine.record;
-  const value = bytes.slice(valueAt, end);
+  const value = bytes.subarray(valueAt, end);
   const expiresAtMs = engine.expiresAtMs(id);
   const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, queueFor(engine, to, expiresAtMs));
   if (hasTrees(flags)) engine.collections.copy(id, copy);
@@ -158,13 +159,15 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
 function rename(engine: Engine, id: number, key: Uint8Array, revision: number): void {
   const bytes = engine.read(id);
   const { valueAt, valueBytes, flags } = engine.record;
-  const value = bytes.slice(valueAt, valueAt + valueBytes);
+  // A plain value stays as it is, which is a patch of no bytes.
+  const isPlain = collectionTypeOf(flags) === undefined;
+  const value = isPlain ? noBytes : bytes.slice(valueAt, valueAt + valueBytes);
   const [oldHash, hash] = [engine.hashOf(id), engine.local.hash(key, 0, key.length)];
   const expiresAtMs = engine.expiresAtMs(id);
   engine.table.remove(oldHash, id);
   engine.index?.remove(oldHash, engine.sharedId(id), engine.entries.offset(id));
   engine.count(id, -1);
-  engine.replace(id, hash, key, value, revision, expiresAtMs, flags);
+  engine.replace(id, hash, key, value, revision, expiresAtMs, flags, isPlain ? 0 : WHOLE);
   engine.count(id, 1);
   engine.table.add(hash, id);
   engine.index?.add(hash, engine.sharedId(id), engine.entries.offset(id), revision, expiresAtMs);

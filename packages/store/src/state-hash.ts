@@ -6,7 +6,7 @@ export function stateHashOf(engine: Engine): string {
   const { maxBytes, eviction, maxKeyBytes, maxValueBytes } = engine.settings;
   const hand = engine.eviction.hand === 0 ? -1 : engine.entries.revision(engine.eviction.hand);
   const parts = [
-    engine.content,
+    engine.content.total(),
     engine.entries.digest,
     engine.ghosts.digest,
     ...engine.ghosts.range,

@@ -1,4 +1,4 @@
-import { assert, Copies, collectionTypeOf, copyBytes } from '@dcache/base';
+import { assert, Copies, collectionTypeOf, copyBytes, maxEagerBytes, withLarge } from '@dcache/base';
 import { CollectionStore } from './collection-store.js';
 import { Engine } from './engine.js';
 import { allocatedBytesOf, tidy } from './engine-memory.js';
@@ -13,6 +13,7 @@ import { MIN_INDEX_BYTES } from './shared-layout.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { SnapshotWriter } from './snapshot-writer.js';
 import { stateHashOf } from './state-hash.js';
+import { StoredLargeValue } from './stored-large-value.js';
 import type {
   DamageListener,
   Entry,
@@ -100,7 +101,27 @@ export class Store extends CollectionStore {
     return set(this.engine, key, value, revision, expiresAtMs, flags);
   }
 
+  /**
+   * Writes `bytes` into the value of an entry at the position `at`, with zeros in a gap. The effect is that of `set` with the
+   * whole new value and the old flags and expiry time. The entry must exist, and be no collection.
+   */
+  patch(key: Uint8Array, at: number, bytes: Uint8Array, revision: number): SetResult {
+    const meta = this.peekMeta(key);
+    assert(meta !== undefined && collectionTypeOf(meta.flags) === undefined, 'only an existing value can be patched');
+    assert(Number.isSafeInteger(at) && at >= 0, 'a position is from 0 to 2^53-1');
+    return set(this.engine, key, bytes, revision, meta.expiresAtMs, meta.flags, at);
+  }
+
   get(key: Uint8Array): Entry | undefined {
+    return this.#entryOf(key, Number.POSITIVE_INFINITY);
+  }
+
+  /** Like `get`, but copies a large value only as far as it is read: see `Entry.large`. */
+  borrow(key: Uint8Array): Entry | undefined {
+    return this.#entryOf(key, maxEagerBytes);
+  }
+
+  #entryOf(key: Uint8Array, maxCopiedBytes: number): Entry | undefined {
     const id = this.#read(key);
     if (id === 0) return undefined;
     const engine = this.engine;
@@ -110,6 +131,8 @@ export class Store extends CollectionStore {
     const expiresAtMs = engine.expiresAtMs(id);
     const collection = engine.collections.open(id, engine.record, bytes, engine.nowMs);
     if (collection) return { revision, expiresAtMs, flags, valueBytes, value: noValue, collection };
+    if (valueBytes > maxCopiedBytes)
+      return withLarge(new StoredLargeValue(engine, id, valueBytes), { revision, expiresAtMs, flags, valueBytes });
     return { revision, expiresAtMs, flags, valueBytes, value: this.#copies.take(bytes, valueAt, end) };
   }
 
@@ -370,7 +393,7 @@ export class Store extends CollectionStore {
     return new SnapshotReader(this.#local, (engine) => this.#replaceEngine(engine), onDamage);
   }
 
-  /** Returns a digest of the replicated state as 16 hexadecimal digits. Each operation updates it, so this takes microseconds. */
+  /** Returns a digest of the replicated state as 16 hexadecimal digits. This takes microseconds, and up to 15 ms after writes of large values. */
   stateHash(): string {
     return stateHashOf(this.engine);
   }

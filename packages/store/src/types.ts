@@ -1,4 +1,4 @@
-import type { Collection } from '@dcache/base';
+import type { Collection, LargeValue } from '@dcache/base';
 
 /** The metadata that `set` stores with an entry. */
 export interface SetMeta {
@@ -29,6 +29,8 @@ export interface EntryMeta {
 export interface Entry extends EntryMeta {
   /** A copy that the caller can keep. Empty for a collection. */
   readonly value: Uint8Array;
+  /** Only from `borrow`. Then `value` is copied at its first use, which must come before the entry changes. */
+  readonly large?: LargeValue | undefined;
   /** Valid until the store changes. */
   readonly collection?: Collection | undefined;
 }

@@ -1,3 +1,5 @@
+import { isLent } from '@dcache/base';
+
 const slabBytes = 32_768;
 
 /** Larger payloads are not copied. */
@@ -60,9 +62,9 @@ export class Output {
     this.#at = at;
   }
 
-  /** Adds bytes. Large ones are not copied, so the caller must not modify them afterwards. */
+  /** Adds bytes. Large and lent ones are not copied, so the caller must not modify them afterwards. */
   bytes(bytes: Uint8Array): void {
-    if (bytes.length >= largeBytes) {
+    if (bytes.length >= largeBytes || isLent(bytes)) {
       this.#cut();
       this.#parts.push(bytes);
       this.#partsBytes += bytes.length;

@@ -1,3 +1,4 @@
+import { tailOf } from '@dcache/base';
 import { defaultFrameBytes, defaultWindow, Flag, FrameType, maxWindow } from './frame.js';
 import { type FixedHeader, HeaderEncoder } from './header-encoder.js';
 import { broken, ErrorCode, Http2Error, windowTooLarge } from './http2-error.js';
@@ -174,13 +175,13 @@ export class Sender<Owner> {
       while (at < bytes.length) {
         const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#frameBytes);
         if (length <= 0) break;
-        this.#dataFrame(stream, at === 0 && length === bytes.length ? bytes : bytes.subarray(at, at + length));
+        this.#dataFrame(stream, at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length));
         at += length;
       }
     }
     if (at === bytes.length) return;
     stream.waiting ??= [];
-    stream.waiting.push(at === 0 ? bytes : bytes.subarray(at));
+    stream.waiting.push(tailOf(bytes, at));
     stream.waitingBytes += bytes.length - at;
     this.#waitingBytes += bytes.length - at;
     if (stream.sendWindow > 0) this.#blocked.add(stream);
@@ -249,11 +250,11 @@ export class Sender<Owner> {
         if (stream.sendWindow > 0) this.#blocked.add(stream);
         return;
       }
-      this.#dataFrame(stream, first.subarray(0, length));
+      this.#dataFrame(stream, length === first.length ? first : first.subarray(0, length));
       stream.waitingBytes -= length;
       this.#waitingBytes -= length;
       if (length === first.length) waiting.shift();
-      else waiting[0] = first.subarray(length);
+      else waiting[0] = tailOf(first, length);
     }
     this.#blocked.delete(stream);
     if (stream.trailers) this.trailers(stream, stream.trailers);

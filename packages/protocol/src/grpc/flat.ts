@@ -1,4 +1,4 @@
-import { fromUtf8 } from '@dcache/base';
+import { fromUtf8, lendBuffer, maxEagerBytes, returnBuffer } from '@dcache/base';
 
 /*
  * A fast codec for messages with a key, a value, or both (`string` or `bytes` fields 1 and 2). The protobuf library
@@ -50,12 +50,12 @@ export function readFlat<Name extends string>(
   return new FlatRequest(typeName, key, new Uint8Array(bytes.buffer, bytes.byteOffset + valueStart, valueLength));
 }
 
-/** Encodes a message with only field 1. */
+/** Encodes a message with only field 1. A lent value is returned, and a large result is lent. */
 export function writeFlat(value: Uint8Array): Buffer {
   const { length } = value;
   if (length === 0) return Buffer.alloc(0);
   const start = 1 + lengthBytes(length);
-  const bytes = Buffer.allocUnsafe(start + length);
+  const bytes = length > maxEagerBytes ? lendBuffer(start + length) : Buffer.allocUnsafe(start + length);
   bytes[0] = field1;
   let at = 1;
   for (let rest = length; ; rest >>>= 7) {
@@ -66,6 +66,7 @@ export function writeFlat(value: Uint8Array): Buffer {
     bytes[at++] = (rest & 0x7f) | 0x80;
   }
   bytes.set(value, start);
+  returnBuffer(value);
   return bytes;
 }
 

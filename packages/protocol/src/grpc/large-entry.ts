@@ -1,18 +1,17 @@
 import { create, toBinary } from '@bufbuild/protobuf';
+import { lendBuffer, maxEagerBytes, returnBuffer } from '@dcache/base';
 import { EntrySchema, type GetResponse, GetResponseSchema } from '../gen/dcache/v1/cache_pb.js';
 
-/** Larger values are copied only once here. For smaller ones, the library is as fast. */
-const largeBytes = 16_384;
 /** The tag of field 1 in both messages. */
 const firstField = 0x0a;
 
 /**
  * Encodes a `GetResponse`. The library encodes a nested message separately, so it would copy a large value twice into
- * new memory.
+ * new memory. A lent value is returned, and the result is lent.
  */
 export function encodeGetResponse(response: GetResponse): Buffer {
   const { entry } = response;
-  if (!entry || entry.value.length < largeBytes || entry.$unknown || response.$unknown) {
+  if (!entry || entry.value.length <= maxEagerBytes || entry.$unknown || response.$unknown) {
     const bytes = toBinary(GetResponseSchema, response);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
@@ -21,7 +20,12 @@ export function encodeGetResponse(response: GetResponse): Buffer {
   const valueLength = varint(value.length);
   const entryLength = varint(1 + valueLength.length + value.length + rest.length);
   const head = Uint8Array.from([firstField, ...entryLength, firstField, ...valueLength]);
-  return Buffer.concat([head, value, rest]);
+  const bytes = lendBuffer(head.length + value.length + rest.length);
+  bytes.set(head);
+  bytes.set(value, head.length);
+  bytes.set(rest, head.length + value.length);
+  returnBuffer(value);
+  return bytes;
 }
 
 function varint(value: number): readonly number[] {

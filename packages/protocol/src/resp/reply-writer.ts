@@ -1,4 +1,4 @@
-import { formatDouble, putBytes, utf8 } from '@dcache/base';
+import { formatDouble, isLent, maxEagerBytes, putBytes, utf8 } from '@dcache/base';
 import {
   noReply,
   nullArray,
@@ -19,7 +19,7 @@ import {
 } from './reply.js';
 import { Kind } from './reply-kind.js';
 
-/** Larger values are not copied. */
+/** Larger values are not copied. Neither are lent ones, which the socket returns. */
 const largeBytes = 16_384;
 /** A full buffer of this size is not enlarged. The replies continue in another one. */
 const partBytes = 65_536;
@@ -114,7 +114,7 @@ export class RespReplyWriter {
   #bulk(kind: number, value: Uint8Array): void {
     const { length } = value;
     this.#number(kind, length);
-    if (length < largeBytes) return this.#copyLine(value);
+    if (length <= maxEagerBytes || (length < largeBytes && !isLent(value))) return this.#copyLine(value);
     this.#uncopied(value);
     this.#line(undefined, '');
   }

@@ -1,4 +1,4 @@
-import { concatBytes } from '@dcache/base';
+import { concatBytes, returnBuffer } from '@dcache/base';
 
 /**
  * An invalid request. The connection must be closed after the error reply, because the start of the next request is
@@ -97,6 +97,7 @@ export class RespRequestReader {
     return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#laterBytes);
   }
 
+  /** Returns a lent chunk when it has been copied. */
   push(bytes: Uint8Array): void {
     const skipped = Math.min(this.#skipsBytes, bytes.length);
     this.#skipsBytes -= skipped;
@@ -109,6 +110,7 @@ export class RespRequestReader {
     if (left + this.#laterBytes < this.#wantedBytes) return;
     if (this.#waitsForLine && left + this.#laterBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
     this.#use(concatBytes([this.#bytes.subarray(this.#at), ...this.#later]));
+    for (const one of this.#later) returnBuffer(one);
     this.#later = [];
     this.#laterBytes = 0;
   }

@@ -1,4 +1,4 @@
-import { FrameReader } from '@dcache/base';
+import { FrameReader, lendBuffer, maxEagerBytes } from '@dcache/base';
 import { RaftError } from '../errors.js';
 
 /**
@@ -34,8 +34,10 @@ export const FrameKind = {
 /** Size of the header: length and kind. */
 export const frameHeaderBytes = 5;
 
+/** A large frame is lent (`lendBuffer`). */
 export function encodeFrame(kind: number, payload: Uint8Array): Uint8Array {
-  const frame = new Uint8Array(frameHeaderBytes + payload.length);
+  const length = frameHeaderBytes + payload.length;
+  const frame = length > maxEagerBytes ? lendBuffer(length) : new Uint8Array(length);
   writeFrameHeader(frame, kind, payload.length);
   frame.set(payload, frameHeaderBytes);
   return frame;

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { ByteWriter, type Clock, systemClock } from '@dcache/base';
+import { ByteWriter, type Clock, systemClock, writeAndReturn } from '@dcache/base';
 import { decodeMessages, messageSize, uncopiedSize, writeMessages } from '../codec.js';
 import type { Message } from '../core/message.js';
 import { RaftError } from '../errors.js';
@@ -273,7 +273,7 @@ export class PeerConnection {
     if (parts.length > 1) this.#stream.cork();
     for (const part of parts) {
       this.#sentBytes += part.length;
-      this.#stream.write(part);
+      writeAndReturn(this.#stream, part);
     }
     if (parts.length > 1) this.#stream.uncork();
   }

@@ -1,3 +1,4 @@
+import { valueLength } from '@dcache/base';
 import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
@@ -151,7 +152,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
       for (let at = 3; at < args.length; at += 2)
         if (word(args[at]) !== 'SAMPLES' || !args[at + 1] || integer(args[at + 1]) < 0n) throw syntaxError();
       const found = find(args[2]!);
-      return found && args[2]!.length + (found.collection?.bytes ?? found.value.length) + 40;
+      return found && args[2]!.length + (found.collection?.bytes ?? valueLength(found)) + 40;
     },
   },
   {

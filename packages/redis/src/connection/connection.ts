@@ -168,6 +168,10 @@ export class RespConnection implements QuickConnection {
     return isEmpty && this.#hasRoom();
   }
 
+  get lastReplyBytes(): number {
+    return this.#replies.lastBytes;
+  }
+
   /** Sends replies without the queue. Only allowed while it is empty. */
   send(replies: Uint8Array): void {
     this.#output.write([replies]);

@@ -2,7 +2,7 @@ import type { FindView } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
 import type { RespClient } from '../command/command.js';
 import type { RespCache } from '../node/cache.js';
-import { beginsWithGet } from '../shared/get-fast-path.js';
+import { beginsWithGet, outBytes } from '../shared/get-fast-path.js';
 import { maxAheadBytes } from './unread-replies.js';
 
 /** What `QuickGets` needs of its connection. */
@@ -10,6 +10,8 @@ export interface QuickConnection {
   readonly client: RespClient;
   /** Whether no command, reply or message is pending. */
   readonly isIdle: boolean;
+  /** The size of the last reply of the general path. */
+  readonly lastReplyBytes: number;
   /** Sends replies at once. Only allowed while the connection is idle. */
   send(replies: Uint8Array): void;
   /** Gives received bytes to the general path, which reads them in a later turn. */
@@ -40,8 +42,9 @@ export class QuickGets {
   }
 
   #isAllowed(): boolean {
-    const { client, isIdle } = this.#connection;
-    return isIdle && isPlain(client) && !client.server.metrics.tellsEach;
+    const { client, isIdle, lastReplyBytes } = this.#connection;
+    // A value that does not fit would wait for the read barrier twice.
+    return isIdle && lastReplyBytes <= outBytes && isPlain(client) && !client.server.metrics.tellsEach;
   }
 
   /** Moves what waits here to the general path. Call it before anything else is added to the queue. */

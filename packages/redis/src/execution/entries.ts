@@ -1,4 +1,4 @@
-import { spend } from '@dcache/base';
+import { eagerBytes, spend } from '@dcache/base';
 import { CommandType, commandBytes, UpdateType } from '@dcache/protocol/commands';
 import { type Find, limited, Overlay } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
@@ -14,8 +14,8 @@ export function entriesOf(server: RespServer, find: Find, stampMs?: number): Omi
   return {
     find(key) {
       const found = find(key);
-      // The store counts the items of a collection.
-      if (found && !found.collection) spend(found.value.length);
+      // The store counts the items of a collection, and the copies of a large value.
+      if (found && !found.collection) spend(eagerBytes(found));
       return found;
     },
     scan(place, limit, database) {

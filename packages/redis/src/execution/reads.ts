@@ -137,7 +137,7 @@ export function replyBytesNow(step: Step): number {
   const { store } = server.cache;
   if (isLong(step.command as ReadCommand) || !step.command.keys) return Number.POSITIVE_INFINITY;
   const find: Find = (key) => {
-    const entry = store.get(key);
+    const entry = store.borrow(key);
     return entry && foundOf(entry);
   };
   try {

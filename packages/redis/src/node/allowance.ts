@@ -1,4 +1,4 @@
-import { currentMeter, type Meter, objectBytes, withMeter } from '@dcache/base';
+import { currentMeter, eagerBytes, type Meter, objectBytes, withMeter } from '@dcache/base';
 import { DcacheError, type RespReply } from '@dcache/protocol/commands';
 import type { Find } from '@dcache/state';
 import { maxReadBytes, nameOf } from '@dcache/state';
@@ -122,7 +122,7 @@ export function metered(find: Find): Find {
     if (!found) return undefined;
     const { collection } = found;
     if (collection) Allowance.current?.name(key, collection.bytes + collection.size * objectBytes);
-    else Allowance.current?.copy(found.value.length);
+    else Allowance.current?.copy(eagerBytes(found));
     return found;
   };
 }

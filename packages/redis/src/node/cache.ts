@@ -52,7 +52,16 @@ export interface RespCache extends RespData {
   readonly announceBusy?: () => void;
   readonly store: Pick<
     Store,
-    'scanFrom' | 'scanOrder' | 'attempt' | 'newDraft' | 'combining' | 'parting' | 'get' | 'peekMeta' | 'freeze'
+    | 'scanFrom'
+    | 'scanOrder'
+    | 'attempt'
+    | 'newDraft'
+    | 'combining'
+    | 'parting'
+    | 'get'
+    | 'borrow'
+    | 'peekMeta'
+    | 'freeze'
   >;
   /** Calls `listener` for each change that this node applies. It must not call the cache. Returns a function that stops this. */
   listen(listener: ChangeListener): () => void;

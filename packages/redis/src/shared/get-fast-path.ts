@@ -1,3 +1,4 @@
+import { lendBuffer, maxEagerBytes } from '@dcache/base';
 import type { RespVersion } from '@dcache/protocol';
 import { hasTypePrefix } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
@@ -14,7 +15,7 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 
 /** Size of the buffer for the replies of one turn, in bytes. */
-const outBytes = 65_536;
+export const outBytes = 65_536;
 /** Maximum size of a reply without its value, in bytes. */
 const frameBytes = 16;
 
@@ -65,9 +66,9 @@ export class GetFastPath {
     }
   }
 
-  /** Returns a copy of all replies. */
+  /** Returns a copy of all replies. A large one is lent. */
   take(): Buffer {
-    const answers = Buffer.allocUnsafe(this.#length);
+    const answers = this.#length > maxEagerBytes ? lendBuffer(this.#length) : Buffer.allocUnsafe(this.#length);
     this.#out.copy(answers, 0, 0, this.#length);
     return answers;
   }

@@ -1,4 +1,5 @@
-import { RespError, type RespReply } from '@dcache/protocol/commands';
+import { valueLength, valuePart } from '@dcache/base';
+import { type Found, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries } from '../command/command.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { bitOffset, longestValueBytes, writePart } from './bits.js';
@@ -72,13 +73,36 @@ function partOf({ offset, bits }: Operation): Span & { readonly behind: bigint }
   return { from: Math.floor(offset / 8), to, behind: BigInt(8 * to - offset - bits) };
 }
 
-function numberIn(value: Uint8Array, from: number, to: number): bigint {
-  let number = 0n;
-  for (let at = from; at < to; at++) number = (number << 8n) | BigInt(value[at] ?? 0);
-  return number;
+/** A value with the changes of one command. Only the bytes that it uses are copied. */
+class Fields {
+  readonly #found: Found | undefined;
+  readonly #changed = new Map<number, number>();
+  /** The length before the changes. */
+  readonly length: number;
+
+  constructor(found: Found | undefined) {
+    this.#found = found;
+    this.length = valueLength(found);
+  }
+
+  /** Zeros follow the value. */
+  bytes(from: number, to: number): Uint8Array {
+    const bytes = new Uint8Array(to - from);
+    bytes.set(valuePart(this.#found, from, to));
+    for (let at = from; at < to; at++) bytes[at - from] = this.#changed.get(at) ?? bytes[at - from]!;
+    return bytes;
+  }
+
+  set(at: number, byte: number): void {
+    this.#changed.set(at, byte);
+  }
 }
 
-function read(value: Uint8Array, operation: Operation): bigint {
+function numberIn(value: Fields, from: number, to: number): bigint {
+  return value.bytes(from, to).reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
+}
+
+function read(value: Fields, operation: Operation): bigint {
   const { from, to, behind } = partOf(operation);
   const number = numberIn(value, from, to) >> behind;
   return operation.isSigned ? BigInt.asIntN(operation.bits, number) : BigInt.asUintN(operation.bits, number);
@@ -94,23 +118,20 @@ function fitted(number: bigint, { isSigned, bits, overflow }: Operation): bigint
   return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
 }
 
-function write(value: Uint8Array, operation: Operation, number: bigint): void {
+function write(value: Fields, operation: Operation, number: bigint): void {
   const { from, to, behind } = partOf(operation);
   const mask = ((1n << BigInt(operation.bits)) - 1n) << behind;
   let all = (numberIn(value, from, to) & ~mask) | ((number << behind) & mask);
-  for (let at = to - 1; at >= from; at--, all >>= 8n) value[at] = Number(all & 0xffn);
+  for (let at = to - 1; at >= from; at--, all >>= 8n) value.set(at, Number(all & 0xffn));
 }
 
 export function bitfield(args: Arguments, entries: Entries): RespReply {
   const operations = operationsOf(args, entries.maxValueBytes);
   const key = args[1]!;
-  const old = entries.find(key)?.value ?? new Uint8Array();
+  const value = new Fields(entries.find(key));
   const writes = operations.filter(({ name }) => name !== 'GET');
-  if (writes.length === 0) return operations.map((one) => read(old, one));
-  const length = writes.reduce((max, one) => Math.max(max, partOf(one).to), old.length);
-  const value = new Uint8Array(length);
-  value.set(old);
-  const changed: Span[] = length > old.length ? [{ from: length - 1, to: length }] : [];
+  const length = writes.reduce((max, one) => Math.max(max, partOf(one).to), value.length);
+  const changed: Span[] = length > value.length ? [{ from: length - 1, to: length }] : [];
   const replies = operations.map((operation) => {
     const before = read(value, operation);
     if (operation.name === 'GET') return before;
@@ -124,7 +145,7 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
     }
     return name === 'SET' ? before : after;
   });
-  for (const { from, to } of merged(changed)) writePart(entries, key, from, value.slice(from, to));
+  for (const { from, to } of merged(changed)) writePart(entries, key, from, value.bytes(from, to));
   return replies;
 }
 
@@ -143,6 +164,6 @@ export function bitfieldReadOnly(args: Arguments, { find, maxValueBytes }: Omit<
   const operations = operationsOf(args, maxValueBytes);
   if (operations.some(({ name }) => name !== 'GET'))
     throw new RespError('ERR BITFIELD_RO only supports the GET subcommand');
-  const value = find(args[1]!)?.value ?? new Uint8Array();
+  const value = new Fields(find(args[1]!));
   return operations.map((one) => read(value, one));
 }

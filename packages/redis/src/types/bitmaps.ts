@@ -1,3 +1,4 @@
+import { valueLength, valuePart } from '@dcache/base';
 import { CommandType, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
@@ -12,17 +13,21 @@ function setBit([, key, position, bit]: Arguments, entries: Entries): RespReply 
   const offset = bitOffset(position, entries.maxValueBytes);
   if (bit!.length !== 1 || (bit![0] !== 0x30 && bit![0] !== 0x31))
     throw new RespError('ERR bit is not an integer or out of range');
-  const value = entries.find(key!)?.value ?? empty;
-  const old = bitAt(value, offset);
   const at = Math.floor(offset / 8);
-  if (at < value.length && old === bit![0]! - 0x30) return old;
-  writePart(
-    entries,
-    key!,
-    at,
-    Uint8Array.of((value[at] ?? 0) ^ (old === bit![0]! - 0x30 ? 0 : 1 << (7 - (offset & 7)))),
-  );
+  const byte = valuePart(entries.find(key!), at, at + 1);
+  const old = bitAt(byte, offset & 7);
+  const isSame = old === bit![0]! - 0x30;
+  if (isSame && byte.length > 0) return old;
+  writePart(entries, key!, at, Uint8Array.of((byte[0] ?? 0) ^ (isSame ? 0 : 1 << (7 - (offset & 7)))));
   return old;
+}
+
+function getBit([, key, position]: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
+  const found = find(key!);
+  // As in Redis, an invalid offset is reported before a wrong type.
+  const offset = bitOffset(position, longestValueBytes);
+  const at = Math.floor(offset / 8);
+  return bitAt(valuePart(found, at, at + 1), offset & 7);
 }
 
 interface BitRange {
@@ -38,8 +43,8 @@ function countsBits(unit: Uint8Array | undefined): boolean {
 }
 
 /** A range of bytes or bits. Negative positions count from the end. */
-function rangeOf(value: Uint8Array, first: bigint, last: bigint, isBits: boolean): BitRange {
-  const total = BigInt(value.length) * (isBits ? 8n : 1n);
+function rangeOf(length: number, first: bigint, last: bigint, isBits: boolean): BitRange {
+  const total = BigInt(length) * (isBits ? 8n : 1n);
   const place = (at: bigint): bigint => (at >= 0n ? at : at + total > 0n ? at + total : 0n);
   const end = place(last) >= total ? total - 1n : place(last);
   const scale = isBits ? 1 : 8;
@@ -64,9 +69,12 @@ function bitCount(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
   if (args.length === 3 || args.length > 5) throw syntaxError();
   const [first, last] = args.length === 2 ? [0n, -1n] : [integer(args[2]), integer(args[3])];
   const isBits = countsBits(args[4]);
-  const value = find(args[1]!)?.value ?? empty;
+  const found = find(args[1]!);
+  const { from, to } = rangeOf(valueLength(found), first, last, isBits);
   // In Redis, only BITCOUNT compares the ends before it converts them.
-  return first < 0n && last < 0n && first > last ? 0 : countBits(value, rangeOf(value, first, last, isBits));
+  if (first < 0n && last < 0n && first > last) return 0;
+  const at = Math.floor(from / 8);
+  return countBits(valuePart(found, at, Math.ceil(to / 8)), { from: from - 8 * at, to: to - 8 * at });
 }
 
 function bitPosition(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
@@ -80,7 +88,7 @@ function bitPosition(args: Arguments, { find }: Pick<Entries, 'find'>): RespRepl
   const value = find(args[1]!)?.value;
   // A missing value is an endless sequence of zeros.
   if (!value) return bit === 1 ? -1 : 0;
-  const { from, to } = rangeOf(value, first, last, isBits);
+  const { from, to } = rangeOf(value.length, first, last, isBits);
   const skipped = bit === 1 ? 0 : 0xff;
   for (let at = from; at < to; at++) {
     while ((at & 7) === 0 && at + 8 <= to && value[at >>> 3] === skipped) at += 8;
@@ -136,7 +144,7 @@ export const bitmapCommands: readonly RespCommand[] = define('bitmap', [
     syntax: 'getbit key offset',
     flags: 'readonly fast',
     summary: 'Returns a bit of a value.',
-    read: ([, key, position], { find }) => bitAt(find(key!)?.value ?? empty, bitOffset(position, longestValueBytes)),
+    read: getBit,
   },
   {
     syntax: 'setbit key offset value',

@@ -1,4 +1,4 @@
-import { equalBytes, times, utf8 } from '@dcache/base';
+import { equalBytes, times, utf8, valueLength, valuePart, valueToSend } from '@dcache/base';
 import {
   atTime,
   type Command,
@@ -132,12 +132,13 @@ function range(name: string): Definition {
     summary: 'Returns a part of the value of a key.',
     read: ([, key, first, last], { find }) => {
       const [from, to] = [Number(integer(first)), Number(integer(last))];
-      const value = find(key!)?.value ?? new Uint8Array();
+      const found = find(key!);
+      const length = valueLength(found);
       if (from < 0 && to < 0 && from > to) return new Uint8Array();
-      const start = Math.max(0, from < 0 ? value.length + from : from);
+      const start = Math.max(0, from < 0 ? length + from : from);
       // As in Redis, a range that ends before the first byte contains the first byte.
-      const end = Math.min(value.length - 1, Math.max(0, to < 0 ? value.length + to : to));
-      return value.subarray(start, Math.max(start, end + 1));
+      const end = Math.min(length - 1, Math.max(0, to < 0 ? length + to : to));
+      return valuePart(found, start, Math.max(start, end + 1));
     },
   };
 }
@@ -170,7 +171,7 @@ function mayRepeat(sets: SetManyCommand['sets']): boolean {
 
 /** As in Redis, MGET returns null for a key of another type. */
 function stringOf(found: Found | undefined): RespReply {
-  return found?.collection ? undefined : found?.value;
+  return found?.collection ? undefined : valueToSend(found);
 }
 
 export const stringCommands: readonly RespCommand[] = define('string', [
@@ -178,7 +179,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     syntax: 'get key',
     flags: 'readonly fast',
     summary: 'Returns the value of a key.',
-    read: ([, key], { find }) => find(key!)?.value,
+    read: ([, key], { find }) => valueToSend(find(key!)),
   },
   {
     syntax:
@@ -220,7 +221,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write fast',
     summary: 'Returns the value of a key and deletes it.',
     change: ([, key], entries) => {
-      const value = entries.find(key!)?.value;
+      const value = valueToSend(entries.find(key!));
       if (value) entries.apply({ type: CommandType.delete, key: key! });
       return value;
     },
@@ -235,7 +236,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       // An option can be repeated, and its last time counts.
       for (let at = 2; at < args.length; at += persists ? 1 : 2)
         if (word(args[at]) !== option || !(persists || (isExpiryWord(option) && args[at + 1]))) throw syntaxError();
-      const value = entries.find(args[1]!)?.value;
+      const value = valueToSend(entries.find(args[1]!));
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;
       const expiry = persists ? never : expiryOf('getex', option, args.at(-1)!, entries.nowMs);
@@ -281,7 +282,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     syntax: 'strlen key',
     flags: 'readonly fast',
     summary: 'Returns the length of a value.',
-    read: ([, key], { find }) => find(key!)?.value.length ?? 0,
+    read: ([, key], { find }) => valueLength(find(key!)),
   },
   range('getrange'),
   range('substr'),

@@ -1,5 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { emptyBufferPool } from '@dcache/base';
 
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
 const minBytes = 32 * 1_048_576;
@@ -59,6 +60,7 @@ let known: (() => void) | undefined;
 
 /** Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
 function collectGarbage(): void {
+  emptyBufferPool();
   // All threads share the flag, so another one can reset it too early.
   for (let tries = 0; !known && tries < 3; tries++) {
     setFlagsFromString('--expose-gc');

@@ -77,7 +77,7 @@ function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate)
 function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, operation: Derivation): Reply {
   const { entries } = keyspace;
   const read = (one: Uint8Array): Collection | null | undefined => {
-    const found = entries.get(one);
+    const found = entries.borrow(one);
     return found && (found.collection ?? null);
   };
   const prepared = keyspace.prepared(key, update);

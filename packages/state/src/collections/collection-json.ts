@@ -5,11 +5,15 @@ import { DcacheError, type Found, typedValue } from '@dcache/protocol/commands';
 export const maxJsonBytes = 1_048_576;
 
 /**
- * Converts a collection to a JSON value, for protocols that only have values. Returns a value itself. Must run in the turn in which
- * the entry was found, because a collection is valid until the store changes.
+ * Converts a collection to a JSON value, for protocols that only have values. Copies a large value, with `lendBuffer`. Must run in
+ * the turn in which the entry was found, because both are valid until the store changes.
  */
 export function asValue(found: Found | undefined): Found | undefined {
   const collection = found?.collection;
+  if (found?.large) {
+    const { revision, expiresAtMs, flags } = found;
+    return { value: found.large.lend(), revision, expiresAtMs, flags };
+  }
   if (!found || !collection) return found;
   if (collection.bytes > maxJsonBytes)
     throw new DcacheError(

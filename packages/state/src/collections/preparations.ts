@@ -102,7 +102,7 @@ class Preparation {
   }
 
   #keep(key: Uint8Array): KeptCollection | null | undefined {
-    const found = this.#store.get(key);
+    const found = this.#store.borrow(key);
     this.#seen.push([key, found?.revision]);
     if (!found?.collection) return found && null;
     const kept = found.collection.keep();

@@ -1,4 +1,13 @@
-import { type CollectionDraft, type CollectionType, collectionFlags, noBytes, objectBytes } from '@dcache/base';
+import {
+  type CollectionDraft,
+  type CollectionType,
+  collectionFlags,
+  eagerBytes,
+  noBytes,
+  objectBytes,
+  valueLength,
+  withLarge,
+} from '@dcache/base';
 import { type Check, ConditionType, DcacheError, databaseOf, ifAbsent } from '@dcache/protocol/commands';
 import { hasExpired, type SetMeta } from '@dcache/store';
 import { type Find, type Stored, storedOf } from '../found.js';
@@ -73,7 +82,7 @@ export class OverlayEntries implements EntryTable {
     return this.#last!;
   }
 
-  get(key: Uint8Array): Stored | undefined {
+  borrow(key: Uint8Array): Stored | undefined {
     return this.stateOf(key).held;
   }
 
@@ -82,7 +91,7 @@ export class OverlayEntries implements EntryTable {
   }
 
   put(key: Uint8Array, written: Written): void {
-    this.#meter?.copy(written.value.length);
+    this.#meter?.copy(eagerBytes(written));
     this.#hold(this.stateOf(key), written);
   }
 
@@ -96,7 +105,7 @@ export class OverlayEntries implements EntryTable {
   expire(key: Uint8Array, { expiresAtMs = 0 }: SetMeta): boolean {
     const state = this.stateOf(key);
     const { held, draft } = state;
-    if (held) this.#hold(state, { value: held.value, flags: held.flags, expiresAtMs }, held.collection, draft);
+    if (held) this.#hold(state, held, held.collection, draft, expiresAtMs);
     return held !== undefined;
   }
 
@@ -187,7 +196,7 @@ export class OverlayEntries implements EntryTable {
         condition: found ? { type: ConditionType.revision, revision: found.revision } : ifAbsent,
       });
     const held = found && storedOf(found);
-    this.#meter?.keep(key.length + (held?.value.length ?? 0));
+    this.#meter?.keep(key.length + valueLength(held));
     const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };
     usedKeys.count = this.states.set(name, state).size;
     return state;
@@ -204,12 +213,14 @@ export class OverlayEntries implements EntryTable {
     written: Written | undefined,
     collection?: Stored['collection'],
     draft?: CollectionDraft,
+    expiresAtMs = written?.expiresAtMs ?? 0,
   ): void {
-    const isThere = written !== undefined && !hasExpired(written.expiresAtMs, this.#nowMs);
-    this.#meter?.keep((isThere ? written.value.length : 0) - (state.held?.value.length ?? 0));
-    state.held = isThere
-      ? { value: written.value, flags: written.flags, expiresAtMs: written.expiresAtMs, revision: pending, collection }
-      : undefined;
+    const isThere = written !== undefined && !hasExpired(expiresAtMs, this.#nowMs);
+    this.#meter?.keep((isThere ? valueLength(written) : 0) - valueLength(state.held));
+    if (!isThere) state.held = undefined;
+    else if (written.large)
+      state.held = withLarge(written.large, { flags: written.flags, expiresAtMs, revision: pending });
+    else state.held = { value: written.value, flags: written.flags, expiresAtMs, revision: pending, collection };
     state.draft = isThere ? draft : undefined;
     state.isWritten = true;
     this.changes++;

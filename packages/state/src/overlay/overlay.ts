@@ -118,7 +118,7 @@ export class Overlay implements Keyspace {
   }
 
   readonly find: Find = (key) => {
-    const held = this.entries.get(key);
+    const held = this.entries.borrow(key);
     return held && foundOf(held);
   };
 
@@ -158,7 +158,7 @@ export class Overlay implements Keyspace {
   #write(command: KeyWrite): Reply {
     const { entries } = this;
     const { changes } = entries;
-    const isNew = command.type === CommandType.update && !entries.get(command.key);
+    const isNew = command.type === CommandType.update && !entries.borrow(command.key);
     const reply = applyWrite(this, command);
     if (entries.changes === changes) return reply;
     if (command.type === CommandType.update) this.#recordUpdate(command, reply, isNew);

@@ -20,6 +20,8 @@ import { MergedPuts } from './merged-puts.js';
 
 /** If a value has more partial changes, the log gets the whole value. */
 const maxParts = 16;
+/** Applying a partial change costs about as much as writing this many bytes of a value. */
+const partBytes = 1_024;
 /** Size of the replaced writes that stay for keyspace notifications, in bytes. */
 const maxTold = 65_536;
 
@@ -77,7 +79,11 @@ export class PendingWrites {
   /** Adds a change of a part of a value. `result` is the whole value after it, which can need fewer writes. */
   change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
     const { places, isWhole } = this.#ownOf(name);
-    if ((isWhole && !this.#tellsEach) || places.length >= maxParts) this.set(name, key, result, eventOf(update));
+    // A large value is replaced only if its changes are about as large.
+    const isShorter = result.large
+      ? places.length >= Math.max(maxParts, result.large.length / partBytes)
+      : (isWhole && !this.#tellsEach) || places.length >= maxParts;
+    if (isShorter) this.set(name, key, result, eventOf(update));
     else this.update(name, key, update);
   }
 

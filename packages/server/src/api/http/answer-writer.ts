@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { writeAndReturn } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 import { AnswerRoom } from '../answer-room.js';
 import type { ClientResources } from '../client-resources.js';
@@ -93,7 +94,7 @@ export class AnswerWriter {
     if (body.length <= joinedBytes) return socket.write(head + nameOf(body), 'latin1');
     socket.cork();
     socket.write(head, 'latin1');
-    const hasRoom = socket.write(body);
+    const hasRoom = writeAndReturn(socket, body);
     socket.uncork();
     return hasRoom;
   }
@@ -103,7 +104,7 @@ export class AnswerWriter {
     for (;;) {
       const { value } = this.#parts!.next();
       if (!value) break;
-      if (!this.#socket.write(value)) return false;
+      if (!writeAndReturn(this.#socket, value)) return false;
     }
     this.#parts = undefined;
     return !this.#socket.writableNeedDrain;

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
+import { copiesWrites, inParts, returnBuffer } from '@dcache/base';
 import type { HttpHeaders } from '@dcache/protocol';
 import { nameOf } from '@dcache/state';
 import { AnswerRoom } from '../answer-room.js';
@@ -75,11 +76,7 @@ const partBytes = 262_144;
 export function partsOf(body: AnswerBody | undefined): Iterator<Uint8Array, void> | undefined {
   if (body === undefined || typeof body === 'string') return undefined;
   if (!(body instanceof Uint8Array)) return body.parts;
-  return body.length > partBytes ? divide(body) : undefined;
-}
-
-function* divide(body: Uint8Array): Generator<Uint8Array, void> {
-  for (let at = 0; at < body.length; at += partBytes) yield body.subarray(at, at + partBytes);
+  return body.length > partBytes ? inParts(body, partBytes) : undefined;
 }
 
 /** An exchange of `node:http`. */
@@ -166,15 +163,23 @@ export class NodeExchange implements HttpExchange {
     // A small body is sent as a Latin-1 string, so that node:http writes it and the headers as a single buffer. At 100
     // bytes, this reduces the processor time of a request from 27.1 µs to 21.4 µs.
     if (whole instanceof Uint8Array && whole.length <= joinedBytes) this.#response.end(nameOf(whole), 'latin1');
+    else if (whole instanceof Uint8Array && this.#isCopied) this.#response.end(whole, () => returnBuffer(whole));
     else this.#response.end(whole);
+  }
+
+  get #isCopied(): boolean {
+    return copiesWrites(this.#request.socket);
   }
 
   #sendParts(parts: Iterator<Uint8Array, void>): void {
     if (this.#response.destroyed) return;
     this.room.moved();
     const { value } = parts.next();
-    if (value) this.#response.write(value, () => this.#sendParts(parts));
-    else this.#response.end();
+    if (!value) return void this.#response.end();
+    this.#response.write(value, () => {
+      if (this.#isCopied) returnBuffer(value);
+      this.#sendParts(parts);
+    });
   }
 
   stream(status: number, headers: AnswerHeaders): Writable {

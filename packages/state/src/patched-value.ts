@@ -1,0 +1,33 @@
+import { LargeValue, valueLength, type WithValue } from '@dcache/base';
+
+/** A script can change one value many times. After this number, a copy is cheaper than the patches. */
+const maxPatches = 256;
+
+/** A large value with `bytes` at the position `at`, and zeros in a gap. The store applies only this change. */
+export class PatchedValue extends LargeValue {
+  readonly at: number;
+  readonly bytes: Uint8Array;
+  readonly #old: LargeValue | Uint8Array;
+  readonly #patches: number;
+
+  constructor(entry: WithValue, at: number, bytes: Uint8Array) {
+    super(Math.max(valueLength(entry), at + bytes.length));
+    this.at = at;
+    this.bytes = bytes;
+    const { large } = entry;
+    const before = large instanceof PatchedValue ? large.#patches : 0;
+    this.#old = large && before < maxPatches ? large : entry.value;
+    this.#patches = (before % maxPatches) + 1;
+  }
+
+  copyTo(target: Uint8Array, from: number): void {
+    const old = this.#old;
+    const oldBytes = Math.max(0, Math.min(target.length, old.length - from));
+    if (old instanceof Uint8Array) target.set(old.subarray(from, from + oldBytes));
+    else if (oldBytes > 0) old.copyTo(oldBytes === target.length ? target : target.subarray(0, oldBytes), from);
+    if (oldBytes < target.length) target.fill(0, oldBytes);
+    const start = Math.max(from, this.at);
+    const end = Math.min(from + target.length, this.at + this.bytes.length);
+    if (start < end) target.set(this.bytes.subarray(start - this.at, end - this.at), start - from);
+  }
+}

@@ -1,0 +1,96 @@
+import type { Arena } from './arena.js';
+import { Digest } from './digest.js';
+import type { Entries } from './entries.js';
+import { Epochs } from './epochs.js';
+import { Pages } from './pages.js';
+import { RecordView } from './record.js';
+
+/** From this size on, keeping the hash of a record costs less than computing it again. */
+const MIN_KEPT_BYTES = 2_048;
+/** Limit for the records that wait to be hashed, unless there is only one. Hashing this much takes about 15 ms. */
+const MAX_WAITING_BYTES = 32 * 2 ** 20;
+
+/** The parts of `Engine` that have the entries. */
+interface Source {
+  readonly arena: Arena;
+  readonly entries: Entries;
+  expiresAtMs(id: number): number;
+}
+
+/**
+ * The part of the state hash that covers the entries. It is the sum of a term for each: the hash of its record (key, value, flags),
+ * revision and expiry time.
+ *
+ * The hash of a large record is kept, so that it is read only once. This happens when the sum is needed, or when too many records
+ * wait. So a record that changes again before that is not read at all. The sum is the same either way (ADR 150).
+ */
+export class ContentHash {
+  readonly #source: Source;
+  readonly #sum = new Digest();
+  /** The hashes of large records that do not wait. No view reads them. */
+  readonly #kept = new Pages(2, new Epochs());
+  /** The large entries that `#sum` lacks, in the order of their last write. */
+  readonly #waiting = new Set<number>();
+  #waitingBytes = 0;
+  /** All ids that it has returned have left the set. A new iterator would skip their empty places again. */
+  readonly #oldest = this.#waiting.values();
+  readonly #record = new RecordView();
+
+  constructor(source: Source) {
+    this.#source = source;
+  }
+
+  get allocatedBytes(): number {
+    return this.#kept.allocatedBytes;
+  }
+
+  /** Call it after the record of an entry was written. `length` is that of the record. */
+  add(id: number, length: number): void {
+    if (length < MIN_KEPT_BYTES) return this.#term(id, length).add();
+    this.#waiting.add(id);
+    this.#waitingBytes += length;
+    while (this.#waitingBytes > MAX_WAITING_BYTES && this.#waiting.size > 1) this.#hashOldest();
+  }
+
+  /** Call it before the record of an entry is changed or freed. */
+  remove(id: number, length: number): void {
+    if (length >= MIN_KEPT_BYTES && this.#waiting.delete(id)) this.#waitingBytes -= length;
+    else this.#term(id, length).subtract();
+  }
+
+  /** Call it with -1 before only the revision and the expiry time of an entry change, and with 1 afterwards. */
+  retime(id: number, length: number, sign: 1 | -1): void {
+    if (length >= MIN_KEPT_BYTES && this.#waiting.has(id)) return;
+    if (sign === 1) this.#term(id, length).add();
+    else this.#term(id, length).subtract();
+  }
+
+  /** The sum for all entries, as 16 hexadecimal digits. */
+  total(): string {
+    while (this.#waiting.size > 0) this.#hashOldest();
+    return this.#sum.toString();
+  }
+
+  #hashOldest(): void {
+    const id = this.#oldest.next().value!;
+    const { arena, entries } = this.#source;
+    const [bytes, at] = [arena.bytes[entries.segment(id)]!, entries.offset(id)];
+    this.#record.read(bytes, at);
+    const length = this.#record.end - at;
+    this.#waiting.delete(id);
+    this.#waitingBytes -= length;
+    this.#kept.write(id).set(Digest.begin(bytes, at, length), this.#kept.at(id));
+    this.#term(id, length).add();
+  }
+
+  #term(id: number, length: number): Digest {
+    const { arena, entries } = this.#source;
+    const revision = entries.revision(id);
+    const expiresAtMs = this.#source.expiresAtMs(id);
+    if (length < MIN_KEPT_BYTES)
+      return this.#sum.ofBytes(arena.views[entries.segment(id)]!, entries.offset(id), length, revision, expiresAtMs);
+    const page = this.#kept.read(id);
+    const at = this.#kept.at(id);
+    return this.#sum.ofBegun(page[at]!, page[at + 1]!, revision, expiresAtMs);
+  }
+}
