@@ -9,6 +9,7 @@ const benchmarks = {
   resp: 'How many Redis commands does a cluster serve, beside redis-server with replicas?',
   'resp-writes': 'How much processor time does a Redis write cost each node?',
   'resp-sizes': 'How much processor time do Redis commands cost with values of up to 1 MB?',
+  'large-clients': 'Do thirty clients with values of 8 MiB cause an election or an error?',
   'resp-time': 'How much processor time do the commands of queues, locks and rate limits cost?',
   'resp-queues': 'How much processor time does a job of Bull or BullMQ cost?',
   'resp-shared': 'How much longer do callers wait if they share a connection?',

@@ -102,6 +102,8 @@ async function window(nodes, name, size) {
   await Promise.all(callers.map(run));
   // Followers apply the last entries a moment later.
   await sleep(20);
+  // A status contains the state hash, so no value is left unhashed.
+  if (nodes[0].name) await byRole(nodes);
   const times = nodes.map(({ child }, at) => (processorUs(child) - before[at]) / count);
   for (const { socket } of callers) socket.destroy();
   return times;

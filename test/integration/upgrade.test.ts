@@ -4,8 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
 import { encodeLogEntry } from '@dcache/protocol';
+import { type Command, CommandType, ExpireOnly, ExpiryType, type Update, UpdateType } from '@dcache/protocol/commands';
 import { RandomWrites } from '@dcache/sim';
 import { eventually } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
@@ -188,6 +190,44 @@ test('a log has the same replies, changes and states as in the released version'
         changes.splice(0),
         machine.stateHash(),
       ]);
+      assert.deepEqual(now, before, `${eviction}, entry ${index}`);
+    }
+  }
+});
+
+test('changes of large values have the same replies and states as in the released version', {
+  skip: whyNotReleased(),
+}, async () => {
+  const { server } = await builtRelease();
+  const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
+    String(pathToFileURL(join(server, '../../dist/index.js')))
+  );
+  const noise = Uint8Array.from({ length: 400_000 }, (_, at) => Math.imul(at, 0x9e3779b1) >>> 24);
+  for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none'] as const).entries()) {
+    const random = new SeededRandom(seed);
+    const below = (max: number): number => Math.floor(random.next() * max);
+    const anyKey = (): Uint8Array => noise.subarray(0, [1, 2, 3, 50, 400][below(5)]);
+    const change = (): Update => {
+      const [bytes, maxBytes] = [noise.subarray(7, 7 + below(30_000)), 500_000];
+      const updates: Update[] = [
+        { type: UpdateType.append, bytes, maxBytes },
+        { type: UpdateType.setRange, bytes, maxBytes, offset: below(400_000) },
+        { type: UpdateType.expire, expiry: { type: ExpiryType.after, ms: 1 + below(500) }, only: ExpireOnly.always },
+        { type: UpdateType.move, to: anyKey(), isCareful: false, ...(below(3) === 0 && { keeps: true }) },
+      ];
+      return updates[below(4)]!;
+    };
+    const machines = [CacheStateMachine, old.CacheStateMachine].map(
+      (Machine) => new Machine({ maxBytes: 900_000, eviction }),
+    );
+    for (let index = 1; index <= 300; index++) {
+      const value = noise.subarray(0, [3_000, 9_000, 300_000][below(3)]! + below(9));
+      const command: Command =
+        below(4) === 0
+          ? { type: CommandType.set, key: anyKey(), value, ttlMs: 0, flags: [0, 3, 0x100][below(3)]! }
+          : { type: CommandType.update, key: anyKey(), update: change() };
+      const data = encodeLogEntry({ stampMs: 5 * index, commands: [command] });
+      const [now, before] = machines.map((one) => [one.apply({ index, data }), index % 5 === 0 && one.stateHash()]);
       assert.deepEqual(now, before, `${eviction}, entry ${index}`);
     }
   }

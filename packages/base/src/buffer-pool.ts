@@ -6,13 +6,14 @@
 /** Smaller buffers are not worth it. */
 const minBytes = 8_192;
 /** Limit for the free buffers, in bytes. */
-const maxFreeBytes = 16 * 1_048_576;
+const maxFreeBytes = 32 * 1_048_576;
 
-/** By size. The last one was returned last. */
+/** By size. Both the sizes and their buffers are in the order of their last return. */
 const free = new Map<number, ArrayBufferLike[]>();
 let freeBytes = 0;
 /** Only the array that was lent can be returned, and only once. */
 const lent = new WeakSet<Uint8Array>();
+const tied = new WeakMap<Uint8Array, Uint8Array>();
 
 /**
  * Returns an array with any content. Whoever has it last may call `returnBuffer`. That is optional, because the garbage collector
@@ -59,9 +60,21 @@ export function returnBuffer(bytes: Uint8Array): void {
     while (other !== size && freeBytes + size > maxFreeBytes && buffers.pop()) freeBytes -= other;
   if (freeBytes + size > maxFreeBytes) return;
   freeBytes += size;
-  const buffers = free.get(size);
-  if (buffers) buffers.push(buffer);
-  else free.set(size, [buffer]);
+  const buffers = free.get(size) ?? [];
+  buffers.push(buffer);
+  free.delete(size);
+  free.set(size, buffers);
+}
+
+/** Makes `view` stand for a lent array in `returnTied`, and only there. So the view can be passed to any code, and be sent twice. */
+export function tie(view: Uint8Array, bytes: Uint8Array): void {
+  if (lent.has(bytes)) tied.set(view, bytes);
+}
+
+/** Returns the array that is tied to `view`, if there is one. */
+export function returnTied(view: Uint8Array): void {
+  const bytes = view.length < minBytes ? undefined : tied.get(view);
+  if (bytes) returnBuffer(bytes);
 }
 
 /** Leaves the free buffers to the garbage collector. */

@@ -103,8 +103,9 @@ export class ByteWriter {
   /** Size of the arrays that were not copied. */
   #largeBytes = 0;
 
-  constructor(capacityBytes = 256) {
-    this.#buffer = unfilledBytes(capacityBytes);
+  /** Takes the size of the first buffer, or the buffer itself. */
+  constructor(buffer: number | Uint8Array = 256) {
+    this.#buffer = typeof buffer === 'number' ? unfilledBytes(buffer) : buffer;
   }
 
   /** Number of written bytes. */

@@ -16,7 +16,7 @@ export { type Address, formatAddress, isLoopback, isUnspecified, parseAddress } 
 export { alignedClock } from './aligned-clock.js';
 export { ArgumentError, type Known, show, unknownOption, warnOfUnknownOptions } from './argument.js';
 export { AssertionError, assert, unreachable } from './assert.js';
-export { emptyBufferPool, inParts, isLent, lendBuffer, returnBuffer, tailOf } from './buffer-pool.js';
+export { emptyBufferPool, inParts, isLent, lendBuffer, returnBuffer, returnTied, tailOf, tie } from './buffer-pool.js';
 export {
   ByteReader,
   BytesError,

@@ -1,4 +1,4 @@
-import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
+import { ByteReader, BytesError, ByteWriter, lendBuffer, tie } from '@dcache/base';
 import { type Command, CommandType } from './command.js';
 import { commandBytes, readCommand, writeLogCommand } from './command-codec.js';
 
@@ -30,16 +30,31 @@ export interface LogEntry {
 const scratchBytes = 65_536;
 const scratch = new ByteWriter(scratchBytes);
 
-/** Encodes an entry. `commandsBytes` is the approximate size of the commands, so that the buffer need not grow. */
+/**
+ * Encodes an entry. `commandsBytes` is the approximate size of the commands, so that the buffer need not grow. A large result may be
+ * tied to a lent buffer, which the log returns.
+ */
 export function encodeLogEntry(
   entry: LogEntry,
   commandsBytes: number = entry.commands.reduce((sum, one) => sum + commandBytes(one), 0),
 ): Uint8Array {
-  const writer = 2 * commandsBytes < scratchBytes ? scratch : new ByteWriter(commandsBytes + 32);
+  const lent =
+    commandsBytes >= scratchBytes && entry.commands.every(isCopied) ? lendBuffer(commandsBytes + 32) : undefined;
+  const buffer = lent ? new Uint8Array(lent.buffer, 0, lent.length) : commandsBytes + 32;
+  const writer = 2 * commandsBytes < scratchBytes ? scratch : new ByteWriter(buffer);
   writer.reset();
   writer.u8(logEntryFormat).u8(LogEntryType.commands).u16(0).u64(entry.stampMs).varint(entry.commands.length);
   for (const command of entry.commands) writeLogCommand(writer, command);
-  return writer === scratch ? writer.copy() : writer.finish();
+  const data = writer === scratch ? writer.copy() : writer.finish();
+  if (lent) tie(data, lent);
+  return data;
+}
+
+/** Whether nothing refers to the bytes of a command when it has been applied. */
+function isCopied(command: Command): boolean {
+  if (command.type === CommandType.transaction)
+    return !command.atomic?.receipts.length && command.writes.every(isCopied);
+  return command.type === CommandType.set || command.type === CommandType.setMany;
 }
 
 /**

@@ -14,7 +14,7 @@ import type { ResolvedOptions } from './options.js';
 import { quietTicks } from './pace.js';
 import { Proposals } from './proposals.js';
 import { ReadBarriers } from './reads.js';
-import { Compactor, compactionFloor } from './snapshot/compactor.js';
+import { Compactor, compactionFloor, unusedEntries } from './snapshot/compactor.js';
 import { SnapshotExchange } from './snapshot/snapshot-exchange.js';
 import { foundWithState, restoreState } from './startup.js';
 import { describeStatus, type RaftEvents, type RaftStats, type RaftStatus } from './status.js';
@@ -53,6 +53,8 @@ export class Driver<Reply> {
   #activity = 0;
   /** The last term in which this node started to transfer leadership. */
   #handedOverTerm = 0;
+  /** The end of the log when the members last changed. */
+  #changedIndex = 0;
   /** The target of a leadership transfer that waits until the time of `lend` has passed. */
   #successor: { readonly to: NodeId; readonly term: number } | undefined;
   #soft: SoftState = { leader: noNode, role: Role.follower };
@@ -82,6 +84,7 @@ export class Driver<Reply> {
       applyConfEntry: (entry) => this.core.applyConfEntry(entry),
       onApplied: (index, term, reply) => this.proposals.applied(index, term, reply),
       onMembership: (change, confState, index) => {
+        this.#changedIndex = this.core.basicStatus().lastIndex;
         this.onUnrest();
         events.emit('membership-change', { change, confState, index });
       },
@@ -94,6 +97,7 @@ export class Driver<Reply> {
       state: () => this.applier.state,
       canSnapshot: () => this.exchange.canSend,
       floor: () => compactionFloor(this.core.status(), this.exchange.lowestSending),
+      unused: () => unusedEntries(this.core.status(), this.#changedIndex),
     });
     this.exchange = this.#makeExchange();
   }

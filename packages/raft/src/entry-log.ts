@@ -1,4 +1,4 @@
-import { assert } from '@dcache/base';
+import { assert, returnTied } from '@dcache/base';
 import { entrySize } from './core/entry-size.js';
 import type { Entry } from './core/message.js';
 import { ArchivedEntry, EntryArchive } from './entry-archive.js';
@@ -68,6 +68,14 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
       const at = this.position(++this.#archivedIndex);
       this.#recentBytes -= this.weightAt(at);
       this.items[at] = this.#archive.add(this.items[at] as Entry);
+    }
+  }
+
+  /** Returns the lent buffers of the entries from `first` to `last`. They must be removed at once. */
+  returnBuffers(first: number, last: number): void {
+    for (let index = Math.max(first, this.firstIndex); index <= Math.min(last, this.lastIndex); index++) {
+      const item = this.items[this.position(index)]!;
+      if (!(item instanceof ArchivedEntry)) returnTied(item.data);
     }
   }
 

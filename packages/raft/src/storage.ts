@@ -39,7 +39,7 @@ export interface LogStorage extends LogReader {
    */
   applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void>;
   /** Removes the entries up to `index`, but keeps the term of `index`. Missing entries are not an error. */
-  compact(index: number): void;
+  compact(index: number, unused?: IndexRange): void;
   /**
    * Creates a file for the state of a snapshot. Returns undefined if the storage keeps no snapshots. A file that is not
    * finished is removed.
@@ -130,7 +130,8 @@ export class MemoryStorage implements LogStorage {
     if (hardState !== undefined) this.#hardState = hardState;
   }
 
-  compact(index: number): void {
+  compact(index: number, unused?: IndexRange): void {
+    if (unused) this.#log.returnBuffers(unused.first, Math.min(unused.last, index));
     this.#log.compact(index);
   }
 
@@ -143,4 +144,10 @@ export class MemoryStorage implements LogStorage {
   }
 
   async close(): Promise<void> {}
+}
+
+/** Entries whose data nothing will read after they have left the log, so that its memory can be used again. Includes both ends. */
+export interface IndexRange {
+  readonly first: number;
+  readonly last: number;
 }

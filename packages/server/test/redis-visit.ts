@@ -63,7 +63,7 @@ export function visit(options: VisitOptions = {}): Visit {
         receiver.resolve(result ?? { ...done, results: sets.map(() => done) });
       });
     },
-    store: { get: () => found },
+    store: { get: () => found, borrow: () => found },
     look: async <Result>(asked: LookOptions, look: (find: Find) => Result): Promise<Result> => {
       looks.push(asked);
       await (asked.barrier ?? confirm());

@@ -37,9 +37,12 @@ export class OwnBuffers {
   /** The oldest first. The operation that has freed one may still read it. */
   readonly #spare: OwnBuffer[] = [];
   #spareBytes = 0;
+  /** Whether a buffer was taken since the last call of `tidy`. */
+  #isBusy = false;
 
   /** Returns at least `length` bytes with any content. A new buffer has room to grow. `count` is that of `mappedBytes`. */
   take(length: number, count: number): OwnBuffer {
+    this.#isBusy = true;
     const at = this.#spare.findLastIndex((one) => one.bytes.length >= length && one.touchedBytes <= 1.25 * length);
     if (at >= 0) return this.#remove(at);
     return { bytes: mappedBytes(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
@@ -52,9 +55,10 @@ export class OwnBuffers {
     this.#spareBytes += buffer.touchedBytes;
   }
 
-  /** Returns the spare buffers to the system. Call it between operations. */
+  /** Returns the spare buffers to the system, unless they are in demand. Call it between operations. */
   tidy(): void {
-    while (this.#spare.length > 0) unmap(this.#remove(0).bytes);
+    while (!this.#isBusy && this.#spare.length > 0) unmap(this.#remove(0).bytes);
+    this.#isBusy = false;
   }
 
   #remove(at: number): OwnBuffer {

@@ -1,4 +1,4 @@
-import { concatBytes, returnBuffer } from '@dcache/base';
+import { concatBytes, lendBuffer, maxEagerBytes, returnBuffer, tie } from '@dcache/base';
 
 /**
  * An invalid request. The connection must be closed after the error reply, because the start of the next request is
@@ -44,6 +44,9 @@ const maxAllocatedArguments = 16;
 const strangerArguments = 10;
 const strangerBytes = 16_384;
 
+/** So many bytes before and after a large argument are copied, so that their chunks can be returned. */
+const maxCopiedBytes = 1_024;
+
 const noArguments: Uint8Array[] = [];
 
 const carriageReturn = 0x0d;
@@ -56,7 +59,8 @@ const dollar = 0x24;
  * Memory is only used for received bytes, and not for a claimed length.
  *
  * Arguments are views of the received bytes, or of a copy if the command arrived in several parts. To keep a small
- * argument, copy it.
+ * argument, copy it. A large one may be tied to a lent buffer, which `returnTied` returns. This ends the life of all arguments of
+ * its command, and of no other.
  */
 export class RespRequestReader {
   readonly #limits: RespRequestLimits;
@@ -71,6 +75,12 @@ export class RespRequestReader {
   #later: Uint8Array[] = [];
   #laterBytes = 0;
   #wantedBytes = 0;
+  /** The length of the argument that is incomplete, and the argument when it has arrived, if it is large. */
+  #wantedLength = 0;
+  #joined: Uint8Array | undefined;
+  /** Whether the current command has begun at the start of `#bytes`, and a large argument of it there. */
+  #isAlone = false;
+  #large: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
   #waitsForLine = false;
   /** Arguments of the incomplete command, their number, and that of the missing ones, which is -1 between commands. */
@@ -88,7 +98,7 @@ export class RespRequestReader {
 
   /** The approximate memory of the bytes and arguments that `next` has not returned. */
   get heldBytes(): number {
-    const argumentBytes = this.#argumentBytes + this.#count * argumentOverheadBytes;
+    const argumentBytes = this.#argumentBytes + (this.#joined?.length ?? 0) + this.#count * argumentOverheadBytes;
     return this.#bytes.length - this.#at + this.#laterBytes + argumentBytes;
   }
 
@@ -108,6 +118,7 @@ export class RespRequestReader {
     this.#later.push(chunk);
     this.#laterBytes += chunk.length;
     if (left + this.#laterBytes < this.#wantedBytes) return;
+    if (this.#wantedLength > maxEagerBytes) return this.#join(left);
     if (this.#waitsForLine && left + this.#laterBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
     this.#use(concatBytes([this.#bytes.subarray(this.#at), ...this.#later]));
     for (const one of this.#later) returnBuffer(one);
@@ -115,12 +126,41 @@ export class RespRequestReader {
     this.#laterBytes = 0;
   }
 
+  /** Copies the argument that the last chunk completes. The bytes behind it stay where they are. */
+  #join(left: number): void {
+    const joined = lendBuffer(this.#wantedBytes);
+    joined.set(this.#bytes.subarray(this.#at));
+    if (this.#isAlone && this.#at <= maxCopiedBytes) {
+      for (let i = 0; i < this.#count; i++) this.#arguments[i] = this.#arguments[i]!.slice();
+      returnBuffer(this.#bytes);
+    }
+    const last = this.#later.pop()!;
+    let at = left;
+    for (const chunk of this.#later) {
+      joined.set(chunk, at);
+      at += chunk.length;
+      returnBuffer(chunk);
+    }
+    const usedBytes = joined.length - at;
+    joined.set(last.subarray(0, usedBytes), at);
+    this.#joined = new Uint8Array(joined.buffer, joined.length - 2 - this.#wantedLength, this.#wantedLength);
+    tie(this.#joined, joined);
+    this.#later = [];
+    this.#laterBytes = 0;
+    const isKept = last.length - usedBytes > maxCopiedBytes;
+    this.#use(isKept ? last.subarray(usedBytes) : new Uint8Array(last.subarray(usedBytes)));
+    if (!isKept) returnBuffer(last);
+  }
+
   #use(bytes: Uint8Array): void {
     this.#bytes = bytes;
     this.#buffer = bytes.buffer;
     this.#offset = bytes.byteOffset;
     this.#at = 0;
+    this.#isAlone = false;
+    this.#large = undefined;
     this.#wantedBytes = 0;
+    this.#wantedLength = 0;
     this.#waitsForLine = false;
   }
 
@@ -136,6 +176,7 @@ export class RespRequestReader {
         if (inline === undefined || inline.length > 0) return inline;
         continue;
       }
+      this.#isAlone = this.#at === 0;
       const count = this.#number('too big mbulk count string', 'invalid multibulk length');
       if (count === undefined) return undefined;
       if (count > maxArguments) throw new RespProtocolError('invalid multibulk length');
@@ -152,6 +193,8 @@ export class RespRequestReader {
       this.#missing--;
     }
     const whole = this.#arguments;
+    if (this.#large && this.#isAlone && this.#at === this.#bytes.length) tie(this.#large, this.#bytes);
+    this.#large = undefined;
     this.#arguments = noArguments;
     this.#count = 0;
     this.#argumentBytes = 0;
@@ -164,6 +207,12 @@ export class RespRequestReader {
 
   #argument(): Uint8Array | undefined {
     const start = this.#at;
+    const joined = this.#joined;
+    if (joined) {
+      this.#joined = undefined;
+      this.#argumentBytes += joined.length;
+      return joined;
+    }
     if (start >= this.#bytes.length) return undefined;
     if (this.#bytes[start] !== dollar)
       throw new RespProtocolError(`expected '$', got '${printable(this.#bytes[start]!)}'`);
@@ -176,10 +225,12 @@ export class RespRequestReader {
     const end = this.#at + length;
     if (end + 2 > this.#bytes.length) {
       this.#wantedBytes = end + 2 - start;
+      this.#wantedLength = length;
       this.#at = start;
       return undefined;
     }
     const argument = new Uint8Array(this.#buffer, this.#offset + this.#at, length);
+    if (length > maxEagerBytes) this.#large = argument;
     this.#at = end + 2;
     this.#argumentBytes += length;
     return argument;

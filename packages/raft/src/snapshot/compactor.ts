@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@dcache/base';
 import { Role, type SnapshotMetadata } from '../core/message.js';
 import type { Status } from '../core/ready.js';
 import type { StateMachine } from '../state-machine.js';
-import type { LogStorage } from '../storage.js';
+import type { IndexRange, LogStorage } from '../storage.js';
 
 export interface CompactorOptions {
   readonly storage: LogStorage;
@@ -20,6 +20,8 @@ export interface CompactorOptions {
   readonly canSnapshot: () => boolean;
   /** The lowest index of a follower that is catching up. The entries after it are kept, within the limit in bytes. */
   readonly floor: () => number | undefined;
+  /** See `unusedEntries`. */
+  readonly unused?: () => IndexRange | undefined;
 }
 
 /** Delay before the next attempt after a failed snapshot, for example on a full disk, in milliseconds. */
@@ -170,7 +172,7 @@ export class Compactor {
     const byCount = Math.min(upTo - trailingEntries, floor() ?? upTo);
     const byBytes = storage.sizeBytes <= trailingBytes ? 0 : storage.firstIndexWithin(trailingBytes) - 1;
     const index = Math.min(upTo, Math.max(byCount, byBytes));
-    if (index >= storage.firstIndex()) storage.compact(index);
+    if (index >= storage.firstIndex()) storage.compact(index, this.#options.unused?.());
   }
 }
 
@@ -187,4 +189,14 @@ export function compactionFloor({ id, role, peers }: Status, lowestSending: numb
     if (floor === undefined || index < floor) floor = index;
   }
   return floor;
+}
+
+/**
+ * The entries that all members have acknowledged. A message that is still on its way can refer to their data, but its receiver
+ * ignores an entry that it has. A removed member may lack those up to `changedIndex`, the end of the log at the last change of
+ * members. Only the leader knows this (ADR 151).
+ */
+export function unusedEntries({ role, peers }: Status, changedIndex: number): IndexRange | undefined {
+  if (role !== Role.leader) return undefined;
+  return { first: changedIndex + 1, last: Math.min(...peers.map(({ matchIndex }) => matchIndex)) };
 }
