@@ -24,6 +24,7 @@ import { LeaderDeadline } from './leader-deadline.js';
 import { isMember, ReplicaReader, type ReplicaView } from './replica-reader.js';
 import { ValueReader } from './value-reader.js';
 import { WriteObservers } from './write-observers.js';
+import { WriteWindow } from './write-window.js';
 
 export interface RouterOptions extends ReplicaView {
   readonly groupCommit: GroupCommit;
@@ -40,6 +41,8 @@ export interface RouterOptions extends ReplicaView {
 const writeOverheadBytes = 1_024;
 /** With more pending writes, none may be followed by another of its client. The session of a node has room for only 4,000. */
 const maxFollowedWrites = 500;
+/** The windows of five nodes fit into the uncommitted entries of their leader. In bytes. */
+const windowBytes = 12 * 1_048_576;
 
 /**
  * Decides which node handles a request. The leader proposes writes, and a follower forwards them. For a read, this node
@@ -56,6 +59,7 @@ export class Router implements CommandHandler {
   readonly #leaderDeadline: LeaderDeadline;
   readonly #maxInFlightBytes: number;
   readonly #observers: WriteObservers;
+  readonly #window = new WriteWindow<PendingWrite>(windowBytes, (write) => this.#attempt(write));
   #inFlightBytes = 0;
   #inFlightWrites = 0;
 
@@ -85,14 +89,15 @@ export class Router implements CommandHandler {
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver, options: RequestOptions = noOptions): void {
     const bytes = commandBytes(command);
-    const isFirst = this.#inFlightBytes === 0;
-    this.#inFlightBytes += bytes + writeOverheadBytes;
-    this.#inFlightWrites++;
-    const write = new PendingWrite(command, bytes, receiver, options, this.#parts.clock.monotonicMs(), this.#tried);
+    const inFlightBytes = this.#inFlightBytes + bytes + writeOverheadBytes;
     // A write above the limit is accepted if no others are pending. Otherwise it would never be.
-    if (isFirst || this.#inFlightBytes <= this.#maxInFlightBytes) return this.#attempt(write);
-    const text = `${this.#inFlightBytes} bytes of writes are under way; try again in a moment`;
-    this.#settle(write, undefined, new DcacheError('busy', text));
+    if (this.#inFlightBytes > 0 && inFlightBytes > this.#maxInFlightBytes) {
+      receiver.reject(new DcacheError('busy', `${inFlightBytes} bytes of writes are under way; try again in a moment`));
+      return;
+    }
+    this.#inFlightBytes = inFlightBytes;
+    this.#inFlightWrites++;
+    this.#window.add(new PendingWrite(command, bytes, receiver, options, this.#parts.clock.monotonicMs(), this.#tried));
   }
 
   /**
@@ -197,6 +202,7 @@ export class Router implements CommandHandler {
     this.#inFlightBytes -= write.bytes + writeOverheadBytes;
     this.#inFlightWrites--;
     this.#unstamp(write);
+    this.#window.end(write);
     if (reply) write.receiver.resolve(reply);
     else write.receiver.reject(error);
   }

@@ -52,6 +52,9 @@ interface Batch {
 /** A batch gets the timeout once for each part of this size. */
 const bytesOfTimeout = 4_194_304;
 
+/** A larger frame arrives in several chunks, so it has a buffer of its own. */
+const ownFrameBytes = 65_536;
+
 const noWrites: readonly WaitingWrite[] = [];
 
 /**
@@ -173,8 +176,8 @@ export async function answerForwarded(
   payload: Uint8Array,
   appendAll: (commands: readonly Command[]) => Promise<readonly Settled[]>,
 ): Promise<Uint8Array> {
-  // Copy the frame, because the commands wait and its buffer may be reused. `slice` of a Buffer would not copy.
-  const { batch, commands } = decodeForwardRequest(new Uint8Array(payload));
+  // Copy a small frame, because the commands wait and its buffer may be reused. `slice` of a Buffer would not copy.
+  const { batch, commands } = decodeForwardRequest(payload.length > ownFrameBytes ? payload : new Uint8Array(payload));
   const settled = await appendAll(commands);
   return encodeForwardResponse({ batch, outcomes: settled.map((one) => one.reply ?? toOutcome(one.error)) });
 }
