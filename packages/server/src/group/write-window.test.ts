@@ -6,7 +6,13 @@ test('writes above the window wait in their order, and one that exceeds it start
   const started: number[] = [];
   const window = new WriteWindow<{ bytes: number }>(10, ({ bytes }) => started.push(bytes));
   for (const bytes of [4, 5, 6, 1, 30, 2]) window.add({ bytes });
-  for (const [ended, next] of [[4, [4, 5]], [5, [6, 1]], [6, []], [1, [30]], [30, [2]]] as const) {
+  for (const [ended, next] of [
+    [4, [4, 5]],
+    [5, [6, 1]],
+    [6, []],
+    [1, [30]],
+    [30, [2]],
+  ] as const) {
     window.end({ bytes: ended });
     assert.deepEqual(started.splice(0), next);
   }
