@@ -5,15 +5,15 @@ import { firstTimeMs, hasTimes, hasTrees, logicalBytes } from './collection/entr
 import { SEGMENT_BYTES } from './collection/page-memory.js';
 import type { StoredCollection } from './collection/stored-collection.js';
 import { Compactor } from './compactor.js';
-import { ContentHash } from './content-hash.js';
 import { Bit, Entries, type Queue } from './entries.js';
 import { Epochs } from './epochs.js';
 import { createEviction, type Eviction } from './eviction.js';
 import { ExpiryTree } from './expiry-tree.js';
 import { Ghosts } from './ghosts.js';
 import { hasExpired } from './has-expired.js';
+import { ContentHash } from './large/content-hash.js';
+import { overwrite, placeRecord } from './large/overwrite.js';
 import { ENTRY_OVERHEAD_BYTES, type Local, type Settings } from './options.js';
-import { overwrite, placeRecord } from './overwrite.js';
 import { equalAt, patchedBytes, RecordView, recordBytes, WHOLE, writeRecord } from './record.js';
 import { SegmentPool } from './segment-pool.js';
 import { SharedIndex } from './shared-index.js';

@@ -14,7 +14,8 @@
  *
  * Reading order: `types.ts`, `options.ts`, `engine.ts` (which connects the parts), then the parts:
  * `arena.ts`, `table.ts`, `entries.ts`, `eviction.ts`, `expiry-tree.ts`, `compactor.ts`, `snapshot-format.ts`. An entry can have a
- * hash, set, sorted set, list or stream instead of a value: `collection/collections.ts`, then `tree.ts`.
+ * hash, set, sorted set, list or stream instead of a value: `collection/collections.ts`, then `tree.ts`. The folder `large` has
+ * what keeps the cost of a large value low.
  */
 export { orderingScores } from './collection/score-order.js';
 export { StoreError, type StoreErrorCode } from './errors.js';

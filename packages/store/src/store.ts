@@ -5,6 +5,7 @@ import { allocatedBytesOf, tidy } from './engine-memory.js';
 import { viewOf } from './engine-view.js';
 import { type FrozenEntries, frozenEntries } from './frozen-entries.js';
 import { seededHash } from './hash.js';
+import { StoredLargeValue } from './large/stored-large-value.js';
 import { advance, keptBytes, keptSizeOf, makeRoom, noteReads, set, setEviction, setMaxBytes } from './limits.js';
 import { type EvictionPolicy, integer, type Local, resolveOptions, type StoreOptions } from './options.js';
 import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './rewrite.js';
@@ -13,7 +14,6 @@ import { MIN_INDEX_BYTES } from './shared-layout.js';
 import { SnapshotReader } from './snapshot-reader.js';
 import { SnapshotWriter } from './snapshot-writer.js';
 import { stateHashOf } from './state-hash.js';
-import { StoredLargeValue } from './stored-large-value.js';
 import type {
   DamageListener,
   Entry,

@@ -1,9 +1,9 @@
-import type { Arena } from './arena.js';
-import { Digest } from './digest.js';
-import type { Entries } from './entries.js';
-import { Epochs } from './epochs.js';
-import { Pages } from './pages.js';
-import { RecordView } from './record.js';
+import type { Arena } from '../arena.js';
+import { Digest } from '../digest.js';
+import type { Entries } from '../entries.js';
+import { Epochs } from '../epochs.js';
+import { Pages } from '../pages.js';
+import { RecordView } from '../record.js';
 
 /** From this size on, keeping the hash of a record costs less than computing it again. */
 const MIN_KEPT_BYTES = 2_048;

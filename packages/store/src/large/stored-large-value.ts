@@ -1,5 +1,5 @@
 import { assert, LargeValue } from '@dcache/base';
-import type { Engine } from './engine.js';
+import type { Engine } from '../engine.js';
 
 /** The value of an entry. Its record can move meanwhile, so each read finds it again. */
 export class StoredLargeValue extends LargeValue {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
-import { Digest } from './digest.js';
-import type { StoreOptions } from './options.js';
-import { Store } from './store.js';
+import { Digest } from '../digest.js';
+import type { StoreOptions } from '../options.js';
+import { Store } from '../store.js';
 
 const noise = Uint8Array.from({ length: 3_000_000 }, (_, at) => Math.imul(at, 0x9e3779b1) >>> 24);
 const key = utf8('key');
