@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 
 /** Name of the file -> the question that it answers. */
 const benchmarks = {
+  'one-caller': 'How long does one caller wait for a read, a write and a web request, beside redis-server?',
   server: 'How fast are HTTP and gRPC, beside bare servers and etcd? With `versions`: on which Node.js?',
   resp: 'How many Redis commands does a cluster serve, beside redis-server with replicas?',
   'resp-writes': 'How much processor time does a Redis write cost each node?',
@@ -33,6 +34,7 @@ const benchmarks = {
   raft: 'How many durable writes does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
+const usesBundle = ['embedded', 'one-caller'];
 const collectsGarbage = ['bcache', 'snapshot'];
 
 function run(command, args, cwd) {
@@ -43,7 +45,7 @@ function run(command, args, cwd) {
 const [name, ...options] = process.argv.slice(2);
 if (Object.hasOwn(benchmarks, name)) {
   const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
-  run('npm', ['run', '--silent', name === 'embedded' ? 'prepare' : 'build'], pathOf('..'));
+  run('npm', ['run', '--silent', usesBundle.includes(name) ? 'prepare' : 'build'], pathOf('..'));
   run(process.execPath, [
     ...(collectsGarbage.includes(name) ? ['--expose-gc'] : []),
     pathOf(`${name}.mjs`),

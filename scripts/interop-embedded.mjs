@@ -8,6 +8,7 @@ import { installPacked, isInstallOnly, run } from './packed.mjs';
 const packages = [
   ...['bullmq@6', 'ioredis@5', 'redis@5', 'connect-redis@9', 'express@5', 'express-session@1'],
   ...['socket.io@4', 'socket.io-client@4', '@socket.io/redis-adapter@8', '@sinonjs/fake-timers@14'],
+  ...['ioredis6@npm:ioredis@6', 'redis4@npm:redis@4', 'redis6@npm:redis@6', 'keyv@5', '@keyv/redis@5'],
 ];
 const textOf = (path) => readFileSync(new URL(`../${path}`, import.meta.url), 'utf8');
 const files = {
@@ -16,6 +17,7 @@ const files = {
   'delayed-job.test.mjs': textOf('examples/embedded/delayed-job.test.mjs'),
   'application.test.mjs': textOf('test/programs/embedded-application.test.mjs'),
   'fake-timers.test.mjs': textOf('test/programs/fake-timers.test.mjs'),
+  'accelerate.test.mjs': textOf('test/programs/accelerate.test.mjs'),
   'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
   'script.mjs': `import { embedRedis } from 'dcache/embedded';
     import { connect } from 'node:net';
@@ -48,7 +50,7 @@ try {
     const reply = run(process.execPath, [outfile], join(folder, 'bundled'));
     if (reply !== ':1\n') throw new Error(`the bundle ${name} has answered ${reply}`);
   }
-  for (const test of ['fake-timers', 'delayed-job', 'application'])
+  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'application'])
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
 } catch (error) {
   console.error(error.message);

@@ -27,6 +27,31 @@ export const serverBugs = [
     edits: [['|| this.lentMs > 0', '']],
   },
   {
+    name: 'commits-without-a-holder',
+    story: 'a leader commits an entry that a follower with a read lease lacks',
+    file: 'raft/dist/core/replication.js',
+    edits: [['if (member.holdsCommits)', 'if (false)']],
+  },
+  {
+    name: 'counts-no-keys',
+    story: 'a node with a read lease reads a key that an unapplied entry of its log writes',
+    file: 'server/dist/lease/lease-table.js',
+    edits: [['places.push(groupOf(key));', ';']],
+  },
+  {
+    name: 'forgets-the-leases-of-followers',
+    story: 'a leader that steps down votes, or hands over, while a follower has a read lease',
+    file: 'raft/dist/lease-grants.js',
+    simulation: 'elections',
+    edits: [['promise.lend(leaseMargin * askedMs);', '']],
+  },
+  {
+    name: 'opens-a-lease-too-early',
+    story: 'a lease opens while the log has entries whose keys are not counted',
+    file: 'raft/dist/read-lease.js',
+    edits: [['if (applied < Math.min(this.#uncounted, this.#options.core().lastIndex))', 'if (false)']],
+  },
+  {
     name: 'takes-the-leaders-word',
     story: 'a job runs again when its leader has forgotten it, although its entry is still in the log',
     file: 'redis/dist/execution/sent-jobs.js',

@@ -7,11 +7,12 @@ import type { Host } from './network.js';
 
 forceIoThreads();
 
-const dcacheBin = fileURLToPath(new URL('../../../packages/server/bin/dcache.js', import.meta.url));
+const application = fileURLToPath(new URL('./application.js', import.meta.url));
 const wallClock = new URL('./wall-clock.js', import.meta.url).href;
 const hungDisk = fileURLToPath(new URL('./hung-disk.cjs', import.meta.url));
 const rpcPort = 9200;
 const serfPort = 9000;
+const applicationPort = 9300;
 /** There are always at least two log files of 16 MiB. */
 const diskBytes = 400 * 1_048_576;
 
@@ -57,6 +58,10 @@ export class Machine {
     return `${this.host.address}:${rpcPort}`;
   }
 
+  get applicationAddress(): string {
+    return `${this.host.address}:${applicationPort}`;
+  }
+
   get serfAddress(): string {
     return `${this.host.address}:${serfPort}`;
   }
@@ -73,7 +78,7 @@ export class Machine {
       program!,
       [
         ...[...enter, process.execPath, '--max-old-space-size=512', '--import', wallClock],
-        ...[dcacheBin, '--id', this.name, '--insecure'],
+        ...[application, '--id', this.name, '--insecure'],
         ...['--addr', this.serfAddress, '--rpc-port', String(rpcPort), '--http', '--grpc', '--resp'],
         // Requests time out early, and nodes that were disconnected need snapshots.
         ...['--request-timeout', '2s', '--trailing-entries', '500', ...storage, ...flags],
@@ -82,6 +87,8 @@ export class Machine {
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
         env: {
           ...process.env,
+          CHAOS_NODE: this.rpcAddress,
+          CHAOS_APPLICATION_PORT: String(applicationPort),
           CHAOS_CLOCK_AHEAD_MS: String(this.#aheadMs),
           ...(this.#disk && {
             CHAOS_HANG_FILE: `${this.#disk}.hangs`,

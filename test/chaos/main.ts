@@ -114,15 +114,23 @@ async function run({ minutes, isDurable, seed }: Options, folder: string): Promi
   const { write, message } = pipelines.compared;
   console.log(`${write} times a message followed its write, and ${message} times a write followed its message`);
   failure ??= watchers.judge() ?? pipelines.judge();
+  if (workload.accelerated.local === 0) failure ??= 'no accelerated client has answered a read itself';
   if (failure !== undefined) console.log(`failed: ${failure}`);
   return judge(workload) && failure === undefined;
 }
 
-function report({ history, counts, answers, near }: Workload, outages: Outages, possible: readonly Fault[]): void {
+function report(
+  { history, counts, answers, near, accelerated }: Workload,
+  outages: Outages,
+  possible: readonly Fault[],
+): void {
   const { answered, refused, unknown } = counts;
   const total = answered + refused + unknown;
   console.log(`\n${total} operations: ${answered} answered, ${refused} refused, ${unknown} without a known outcome`);
-  console.log(`${history.size - total} reads through a near cache, which answered ${near.hits} itself`);
+  console.log(
+    `${history.size - total - accelerated.reads} reads through a near cache, which answered ${near.hits} itself`,
+  );
+  console.log(`${accelerated.reads} reads of accelerated clients, which answered ${accelerated.local} themselves`);
   console.log('\nlongest time in which no client was answered, for each fault:');
   const made = outages.longest(answers);
   for (const { name, times, longestMs } of made)

@@ -1,5 +1,6 @@
 import type { Random } from '@dcache/base';
 import { type CacheAction, type CacheStep, HistoryRecorder, type Operation } from '@dcache/sim';
+import { AcceleratedReader } from './accelerated-reader.js';
 import { type Connection, GrpcConnection, HttpConnection, RespConnection, type Seen } from './connections.js';
 import type { Machine } from './machine.js';
 import { NearReader } from './near-reader.js';
@@ -20,6 +21,7 @@ export class Workload {
   readonly #random: Random;
   readonly #places: readonly { readonly machine: Machine; readonly connection: Connection }[];
   readonly near: NearReader;
+  readonly accelerated: AcceleratedReader = new AcceleratedReader(this.history);
   readonly #clients: Promise<void>[] = [];
   #values = 0;
   /** The positions in the history at which the cluster lost its data. */
@@ -40,6 +42,8 @@ export class Workload {
   start(): void {
     for (const { machine, connection } of this.#places) this.#clients.push(this.#work(machine, connection));
     this.#clients.push(this.#readNear());
+    for (const machine of new Set(this.#places.map(({ machine }) => machine)))
+      this.#clients.push(this.#readAccelerated(machine));
   }
 
   /** Resolves when all clients have received their last response. */
@@ -61,6 +65,13 @@ export class Workload {
       const key = this.register();
       for (let count = this.#random.below(8); count >= 0; count--) await this.near.read(key);
       await sleep(this.#random.below(10));
+    }
+  }
+
+  async #readAccelerated(machine: Machine): Promise<void> {
+    while (!this.#isStopped) {
+      const isDone = await this.accelerated.read(machine, this.register());
+      await sleep(isDone ? this.#random.below(10) : 100);
     }
   }
 

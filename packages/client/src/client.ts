@@ -300,7 +300,7 @@ export class Client {
     level: ReadLevel | undefined,
     options: CallOptions,
   ): Promise<Response> {
-    // The leader has the lease. Another server needs an additional round trip.
+    // The lease of the leader delays no write, and a learner has none.
     const target = level === 'lease' ? 'leader' : 'any';
     const limit = this.#caller.limit(options, level !== 'local');
     return (await this.#reads.run(limit, () => this.#caller.call(method, request, target, 'read', limit))) as Response;

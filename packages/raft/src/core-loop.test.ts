@@ -136,6 +136,7 @@ async function makeFollower(storage: LogStorage, clock: Clock = systemClock, lea
     onTurn: nothing,
     onSoftState: nothing,
     onReadState: nothing,
+    onEntries: () => {},
     onApply: nothing,
     onSnapshotNeeded: nothing,
     onLeaderLost: nothing,

@@ -2,6 +2,7 @@ import { BusyTime } from './busy.js';
 import { coalesce } from './coalesce.js';
 import type { LogReader } from './core/log-reader.js';
 import {
+  type Entry,
   EntryType,
   localAppendThread,
   localApplyThread,
@@ -9,6 +10,7 @@ import {
   MessageType,
   type NodeId,
   noNode,
+  type ReadState,
   Role,
   type SoftState,
 } from './core/message.js';
@@ -17,6 +19,7 @@ import type { Ready } from './core/ready.js';
 import { fromSource } from './core/source.js';
 import { Histogram } from './histogram.js';
 import { VotePromise } from './lease.js';
+import { LeaseGrants } from './lease-grants.js';
 import type { ResolvedOptions } from './options.js';
 import { Outbox } from './outbox.js';
 import { countedTicks, overduePart } from './pace.js';
@@ -27,8 +30,9 @@ export interface CoreLoopHandler {
   /** Called before the output of the core is taken. The last chance to add something to this turn. */
   onTurn(): void;
   onSoftState(soft: SoftState): void;
-  /** The read with this `context` can be served when `index` is applied. */
-  onReadState(index: number, context: number): void;
+  onReadState(read: ReadState): void;
+  /** Called before these entries are stored, acknowledged or sent. */
+  onEntries(entries: readonly Entry[]): void;
   /** There are entries to apply. Pass the responses of the message to `deliver` afterwards. */
   onApply(message: Message): void;
   /** A member needs a snapshot. */
@@ -70,6 +74,7 @@ export class CoreLoop {
   };
   readonly appendLatency: Histogram = new Histogram();
   readonly promise: VotePromise;
+  readonly grants: LeaseGrants;
   readonly #options: ResolvedOptions<unknown>;
   readonly #handler: CoreLoopHandler;
   readonly #electionTimeoutMs: number;
@@ -102,6 +107,9 @@ export class CoreLoop {
     // its cluster, has heard none.
     if (log.initialState().hardState.term > 1) this.promise.renew();
     this.core = makeCore(options, log, applied);
+    const { core, promise } = this;
+    const run = (work: () => void): void => this.run(work);
+    this.grants = new LeaseGrants({ clock: options.clock, core, promise, maxMs: options.followerLeaseMs, run });
     this.#outbox = new Outbox({
       ...options,
       isFollowingLearner: (id) => this.core.isFollowingLearner(id),
@@ -134,6 +142,7 @@ export class CoreLoop {
 
   stop(): void {
     this.#isStopped = true;
+    this.grants.stop();
   }
 
   /** Processes an event and schedules a turn. An exception stops the node. */
@@ -199,7 +208,7 @@ export class CoreLoop {
       // The vote promise has expired according to the clock. The core counts ticks and can be one tick behind.
       if (this.#lostLeader !== noNode && isVoteRequest(message)) this.core.forgetLeader();
       if (message.type === MessageType.appendResponse && message.context === fromSource) this.core.foundSource(from);
-      this.step(message);
+      this.step(message.type === MessageType.readIndex && message.index > 0 ? this.grants.decide(message) : message);
     }
   }
 
@@ -299,6 +308,7 @@ export class CoreLoop {
 
   #turn(): void {
     this.#handler.onTurn();
+    this.grants.look();
     this.#outbox.hasCommittedChange = false;
     while (this.core.hasReady()) this.#handle(this.core.ready());
     this.#outbox.send();
@@ -310,7 +320,7 @@ export class CoreLoop {
   #handle(ready: Ready): void {
     if (ready.hardState !== undefined) this.#commitIndex = ready.hardState.commit;
     if (ready.softState !== undefined) this.#handler.onSoftState(ready.softState);
-    for (const { index, context } of ready.readStates) this.#handler.onReadState(index, context);
+    for (const read of ready.readStates) this.#handler.onReadState(read);
     const heldVotes: Message[] = [];
     let write: Message | undefined;
     for (const message of ready.messages) {
@@ -338,6 +348,7 @@ export class CoreLoop {
     const { storage, clock } = this.#options;
     const { entries, snapshot, responses, term, vote, commit } = message;
     const hardState = term === 0 ? undefined : { term, vote, commit };
+    if (entries.length > 0) this.#handler.onEntries(entries);
     const startMs = clock.monotonicMs();
     const done = (): void => {
       if (entries.length > 0) this.appendLatency.observe((clock.monotonicMs() - startMs) / 1000);

@@ -13,6 +13,7 @@ import { bestSuccessor } from './membership.js';
 import type { ResolvedOptions } from './options.js';
 import { quietTicks } from './pace.js';
 import { Proposals } from './proposals.js';
+import { ReadLease } from './read-lease.js';
 import { ReadBarriers } from './reads.js';
 import { Compactor, compactionFloor, unusedEntries } from './snapshot/compactor.js';
 import { SnapshotExchange } from './snapshot/snapshot-exchange.js';
@@ -25,7 +26,7 @@ const ticksPerIdleLook = 20;
 
 /**
  * Creates the parts of a node and connects them: `core-loop.ts` runs the core, `applier.ts` applies entries, `reads.ts`
- * and `lease.ts` handle reads, `snapshot/snapshot-exchange.ts` transfers snapshots, and `snapshot/compactor.ts`
+ * and `read-lease.ts` handle reads, `snapshot/snapshot-exchange.ts` transfers snapshots, and `snapshot/compactor.ts`
  * compacts the log. This class is internal; `node.ts` contains the public API.
  */
 export class Driver<Reply> {
@@ -36,7 +37,9 @@ export class Driver<Reply> {
   readonly exchange: SnapshotExchange;
   readonly reads: ReadBarriers;
   readonly supplies: Supplies;
+  /** The lease that a leader lends, and the one with which a voter reads. */
   readonly lease: Lease;
+  readonly readLease: ReadLease;
   readonly handover: Handover;
   readonly fullDisk: FullDiskPolicy;
   /** The leader may have failed, or the members have changed. */
@@ -67,6 +70,12 @@ export class Driver<Reply> {
     this.#onFailure = onFailure;
     this.electionTimeoutMs = options.electionTicks * options.tickMs;
     this.lease = new Lease(options.clock, options.leaseMs);
+    this.readLease = new ReadLease({
+      ...options,
+      core: () => this.core,
+      members: () => this.applier.state.confState,
+      startRound: () => this.reads.startRound(),
+    });
     this.handover = new Handover(options.clock);
     this.fullDisk = new FullDiskPolicy({
       ...options,
@@ -85,6 +94,7 @@ export class Driver<Reply> {
       onApplied: (index, term, reply) => this.proposals.applied(index, term, reply),
       onMembership: (change, confState, index) => {
         this.#changedIndex = this.core.basicStatus().lastIndex;
+        this.readLease.drop();
         this.onUnrest();
         events.emit('membership-change', { change, confState, index });
       },
@@ -157,10 +167,15 @@ export class Driver<Reply> {
     return new CoreLoop(this.#options as ResolvedOptions<unknown>, log, this.applier.index, {
       onTurn: () => {
         this.fullDisk.lookAgain();
+        this.readLease.checkTerm();
         this.reads.flush();
       },
       onSoftState: (soft) => this.#onSoftState(soft),
-      onReadState: (index, context) => this.reads.onReadState(index, context),
+      onReadState: (read) => {
+        this.readLease.onReadState(read);
+        this.reads.onReadState(read.index, read.context);
+      },
+      onEntries: (entries) => this.readLease.onEntries(entries),
       onApply: (message) => this.applier.push(message),
       onSnapshotNeeded: (to) => this.exchange.send(to),
       isBacklogged: () => this.#isBacklogged(),
@@ -226,6 +241,8 @@ export class Driver<Reply> {
     // The election that follows ignores the lease, and its message can be delayed: use no lease for the rest of this
     // term.
     this.lease.renounce(term);
+    this.readLease.renounce(term);
+    this.loop.grants.renounce(term);
     this.#successor = { to, term };
     this.#passOn();
     return this.loop.promise.lentMs;
@@ -244,6 +261,7 @@ export class Driver<Reply> {
   /** Settles all pending operations, after the error `cause` or an orderly stop. */
   end(cause: RaftError | undefined): void {
     this.#isRunning = false;
+    if (this.hasBegun) this.readLease.drop();
     const why = cause === undefined ? 'the node was stopped' : `the node has ended: ${cause.message}`;
     this.proposals.failAll(why, cause);
     this.reads.failAll(new RaftError('stopped', why, { cause }));
@@ -286,7 +304,7 @@ export class Driver<Reply> {
       maxPending: maxPendingReads,
       timeoutMs: readTimeoutMs,
       retryMs: this.electionTimeoutMs,
-      issue: (context) => this.core.readIndex(context),
+      issue: (context) => this.core.readIndex(context, this.readLease.ask(context)),
       now: () => ({ sent: this.lease.now(), term: this.core.term }),
       onConfirmed: (term, sent) => {
         const { core } = this;
@@ -332,7 +350,7 @@ export class Driver<Reply> {
 
   /** Applies pending entries for one time slice. Schedules another turn if some remain. */
   #apply(): void {
-    if (!this.exchange.isWhole) return;
+    if (!this.exchange.isWhole) return this.readLease.drop();
     if (!this.applier.isIdle) {
       const { done, bytes } = this.applier.run();
       for (const message of done) this.loop.deliver(message.responses);
@@ -341,6 +359,7 @@ export class Driver<Reply> {
       this.#campaignAlone();
       if (!this.applier.isIdle) this.schedule();
     }
+    if (this.#isRunning) this.readLease.onApplied(this.applier.index);
     this.reads.onApplied(this.applier.index);
   }
 
@@ -385,6 +404,7 @@ export class Driver<Reply> {
   #onSoftState(soft: SoftState): void {
     const before = this.#soft;
     this.#soft = soft;
+    this.readLease.drop();
     const { term } = this.core;
     if (before.role === Role.leader && soft.role !== Role.leader) {
       this.proposals.leadershipEnded(this.#handedOverTerm);
@@ -423,6 +443,7 @@ export class Driver<Reply> {
   #onRestored(from: NodeId, metadata: SnapshotMetadata): void {
     const { index, term, confState } = metadata;
     this.applier.restored(metadata);
+    this.readLease.drop();
     this.compactor.onSnapshot(index);
     this.proposals.coveredBySnapshot(index);
     this.#counts.snapshotsInstalled++;

@@ -60,6 +60,7 @@ export { type DiskFile, type FileSystem, nodeFileSystem } from './disk/file-syst
 export { SimulatedDisk } from './disk/simulated-disk.js';
 export { RaftError, type RaftErrorCode, type RaftErrorDetails } from './errors.js';
 export type { HistogramSnapshot } from './histogram.js';
+export type { LeaseMoment } from './lease.js';
 export type { MembershipChange } from './membership.js';
 export { FrameKind } from './net/frame.js';
 export { MemoryNetwork, type MemoryNetworkOptions } from './net/memory-network.js';
@@ -72,6 +73,7 @@ export {
 export { StreamTransport, type StreamTransportOptions } from './net/stream-transport.js';
 export { RaftNode } from './node.js';
 export type { RaftNodeOptions } from './options.js';
+export type { LeaseReader } from './read-lease.js';
 export type { SnapshotAck, SnapshotAckStatus, SnapshotPiece } from './snapshot/snapshot-frame.js';
 export type { AppliedEntry, StateMachine, StateMachineSnapshot } from './state-machine.js';
 export type {

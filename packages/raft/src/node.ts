@@ -143,13 +143,17 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
    * Resolves with an index when the local state machine has all writes that were acknowledged anywhere before the call.
    * Read it synchronously then.
    *
-   * `linearizable` works on any node. A quorum confirms the leader, in one round for all reads of a turn. `lease` works
-   * only on the leader, and needs no round while its lease lasts. Call `isLeaseValid()` after the read, and discard the
-   * result if it returns false. (Thesis §6.4)
+   * `linearizable` works on any node. A quorum confirms the leader, in one round for all reads of a turn. `lease` needs
+   * no message while this voter has a lease. Without one, it is `linearizable`, and asks for a lease. (Thesis §6.4)
    */
   readBarrier(level: 'linearizable' | 'lease'): Promise<number> {
     // All reads of a turn share one promise.
-    return level === 'linearizable' && this.#state === 'running' ? this.#driver.reads.request() : this.#barrier(level);
+    return level === 'linearizable' && this.#state === 'running' ? this.#driver.reads.request() : this.#leaseBarrier();
+  }
+
+  /** Asks for a read lease, unless this node has one that is in its first half. See `LeaseReader`. A learner gets none. */
+  renewLease(): void {
+    if (this.#state === 'running') this.#driver.readLease.renew();
   }
 
   /**
@@ -162,11 +166,11 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     return this.#driver.reads.applied(this.#driver.core.basicStatus().lastIndex);
   }
 
-  /** Whether a read that was made just now, after a `lease` barrier, is guaranteed to be current as of the barrier. */
+  /** Whether this node has a lease, so that no leader of a later term can exist. */
   isLeaseValid(): boolean {
     if (this.#state !== 'running') return false;
-    const { role, term } = this.#driver.core;
-    return role === Role.leader && this.#driver.lease.isValid(term);
+    const { core, lease, readLease } = this.#driver;
+    return readLease.isOpen || (core.role === Role.leader && lease.isValid(core.term));
   }
 
   /**
@@ -281,19 +285,14 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     return { ...this.#counts, ...this.#driver.stats() };
   }
 
-  async #barrier(level: 'linearizable' | 'lease'): Promise<number> {
+  async #leaseBarrier(): Promise<number> {
     this.#assertRunning();
-    if (level === 'linearizable') return this.#driver.reads.request();
-    const { role, term } = this.#driver.core;
-    if (role !== Role.leader) throw notLeader(this.#driver.core);
-    if (this.#driver.lease.isValid(term)) {
-      if (this.#driver.lease.isOld(term)) this.#driver.reads.confirm();
-      const index = this.#driver.loop.commitIndex;
-      if (this.#driver.applier.index >= index && this.#driver.exchange.isWhole) return index;
-      await this.#driver.reads.applied(index);
-      if (this.isLeaseValid()) return index;
-    }
-    return this.#driver.reads.request();
+    const { core, loop, readLease, reads, applier } = this.#driver;
+    readLease.renew();
+    if (!readLease.isOpen) return reads.request();
+    // A follower does not know which of its entries are committed.
+    const index = core.role === Role.leader ? loop.commitIndex : core.lastIndex;
+    return applier.index >= index ? index : reads.applied(index);
   }
 
   async #stop(): Promise<void> {

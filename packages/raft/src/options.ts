@@ -1,5 +1,7 @@
 import { type Clock, type Logger, type Random, silentLogger, systemClock, systemRandom } from '@dcache/base';
 import type { NodeId } from './core/message.js';
+import { leaseMargin } from './lease-grants.js';
+import type { LeaseReader } from './read-lease.js';
 import type { StateMachine } from './state-machine.js';
 import type { LogStorage } from './storage.js';
 import type { Transport } from './transport.js';
@@ -35,6 +37,13 @@ export interface RaftNodeOptions<Reply> {
    * to differ by a fifth. (Thesis §6.4.1)
    */
   readonly leaseMs?: number;
+  /**
+   * The same for a follower, from the time at which it has asked. Its leader grants no longer leases than its own value. A follower that
+   * fails delays writes for 1.2 times this, plus 25 ms. At most 5/6 of `leaseMs`. Default 140 for the default of `leaseMs`.
+   */
+  readonly followerLeaseMs?: number;
+  /** Learns when this node has a read lease, and which entries are not applied. Default: none. */
+  readonly leaseReader?: LeaseReader;
 
   /** Maximum size of a proposal. At most 48 MiB, so that it fits into a frame. Default 16 MiB. */
   readonly maxProposalBytes?: number;
@@ -101,6 +110,9 @@ export interface RaftNodeOptions<Reply> {
 export type ResolvedOptions<Reply> = Required<Omit<RaftNodeOptions<Reply>, 'bootstrap'>> &
   Pick<RaftNodeOptions<Reply>, 'bootstrap'>;
 
+const nothing = (): void => {};
+const noReader: LeaseReader = { count: () => nothing, open: nothing, close: nothing };
+
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
@@ -126,6 +138,12 @@ export function resolveOptions<Reply>(options: RaftNodeOptions<Reply>): Resolved
   const heartbeatTicks = integer('heartbeatTicks', 2, 1, 1000);
   const electionTicks = integer('electionTicks', 10, heartbeatTicks + 1, 10_000);
   const longestLeaseMs = (electionTicks - 1) * tickMs;
+  const leaseMs = integer(
+    'leaseMs',
+    Math.min(longestLeaseMs, Math.ceil(electionTicks * tickMs * 0.75)),
+    1,
+    longestLeaseMs,
+  );
   return {
     id: integer('id', 0, 1, 2 ** 52 - 1),
     storage: options.storage,
@@ -135,7 +153,9 @@ export function resolveOptions<Reply>(options: RaftNodeOptions<Reply>): Resolved
     tickMs,
     heartbeatTicks,
     electionTicks,
-    leaseMs: integer('leaseMs', Math.min(longestLeaseMs, Math.ceil(electionTicks * tickMs * 0.75)), 1, longestLeaseMs),
+    leaseMs,
+    followerLeaseMs: integer('followerLeaseMs', Math.floor(0.375 * leaseMs), 0, Math.floor(leaseMs / leaseMargin)),
+    leaseReader: options.leaseReader ?? noReader,
     maxProposalBytes: integer('maxProposalBytes', 16 * mebibyte, 1, 48 * mebibyte),
     maxPendingProposals: integer('maxPendingProposals', 16_384, 1),
     maxUncommittedBytes: integer('maxUncommittedBytes', 64 * mebibyte, 1),

@@ -99,9 +99,13 @@ export class ReadBarriers {
     return waiter.promise;
   }
 
-  /** Starts a round without reads, to extend the lease. */
+  /** Extends the lease that the leader lends, unless a round is in progress. */
   confirm(): void {
-    if (this.#rounds.size > 0) return;
+    if (this.#rounds.size === 0) this.startRound();
+  }
+
+  /** Starts a round in this turn, even if there are no reads. */
+  startRound(): void {
     this.#wantsRound = true;
     this.#options.schedule();
   }

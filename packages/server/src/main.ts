@@ -7,6 +7,7 @@ import { LogOutput } from './observe/log-output.js';
 import { standardError } from './observe/log-target.js';
 import { toText } from './observe/log-text.js';
 import type { Server } from './server.js';
+import type { ServerContext } from './server-context.js';
 import { formatConfiguration, loadConfiguration } from './settings/config.js';
 import { toOptions } from './settings/effective.js';
 import type { ServerOptions } from './settings/options.js';
@@ -22,7 +23,7 @@ const stopTimeoutMs = 15_000;
  * node serves. SIGINT ends it at once, and SIGTERM after it has drained. An error is reported once in one line on
  * standard error: as text if the node does not start, and as the last line of the log if it had to stop later.
  */
-export async function main(args: readonly string[]): Promise<number | undefined> {
+export async function main(args: readonly string[], context: ServerContext = {}): Promise<number | undefined> {
   if (args[0] === 'dev') return (await import('./solo/dev.js')).dev(args.slice(1));
   let server: Server | EngineServer;
   let logger: PinoLogger;
@@ -49,6 +50,7 @@ export async function main(args: readonly string[]): Promise<number | undefined>
     logger = pino({ level: logLevel, base: null, timestamp: pino.stdTimeFunctions.isoTime }, output);
     for (const warning of warnings) logger.warn({ id: options.id }, warning);
     server = new Node(options, {
+      ...context,
       logger,
       namesFlags: true,
       logsRequests: logger.isLevelEnabled('debug'),

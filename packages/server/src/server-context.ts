@@ -1,3 +1,4 @@
+import type { MessagePort } from 'node:worker_threads';
 import type { Clock, Logger } from '@dcache/base';
 import type { BackupHooks } from './backup/hooks.js';
 
@@ -28,6 +29,8 @@ export interface ServerContext {
   readonly otherKeys?: readonly string[];
   /** Only used with the option `backup`. */
   readonly backup?: BackupHooks;
+  /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */
+  readonly application?: MessagePort;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
   readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */

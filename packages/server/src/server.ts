@@ -22,6 +22,7 @@ import { NodeBackup } from './backup/node-backup.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Group } from './group/group.js';
 import { peersOf } from './group/peer-links.js';
+import { ApplicationLink } from './io/application-link.js';
 import { basisOf, Lifecycle } from './lifecycle.js';
 import { keySeedOf } from './log/cluster-id.js';
 import { FoundingBounds } from './members/founding-bounds.js';
@@ -77,8 +78,11 @@ export class Server implements CommandHandler {
     this.#onFatal = onFatal;
     const { settings, guard, clock, logger, metrics, security } = basis;
     const { maxBytes, eviction } = settings;
-    const sharing = settings.ioThreads > 0 ? new StoreSharing() : undefined;
-    const takePeer = sharing && ((socket: Socket) => this.#apiServer.takePeer(socket));
+    const { application } = context;
+    const sharing = new StoreSharing();
+    const hasThreads = settings.ioThreads > 0;
+    const storeOptions = { maxBytes, eviction, ...((hasThreads || application) && { sharing }) };
+    const takePeer = hasThreads ? (socket: Socket) => this.#apiServer.takePeer(socket) : undefined;
     const onCluster = (cluster: string): void => this.#group.stateMachine.reseed(keySeedOf(cluster));
     const localNode = new LocalNode({
       ...basis,
@@ -99,7 +103,7 @@ export class Server implements CommandHandler {
       raft: { clock: rawClock },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       makeStateMachine: (onStamp) =>
-        new Machine({ maxBytes, eviction, sharing }, onStamp, (founded) => this.#isRestoring || bounds.are(founded)),
+        new Machine(storeOptions, onStamp, (founded) => this.#isRestoring || bounds.are(founded)),
       checkWrite: (command) => this.#backup?.checkWrite(command),
       connect: (to) => peersOf(to, localNode, security, { guard, clock, logger }),
       observeRead: (isHit) => metrics.observeRead(isHit),
@@ -149,7 +153,8 @@ export class Server implements CommandHandler {
         requests.check();
         await group.takeOver();
       },
-      ...(sharing && {
+      onResp: (resp) => application && new ApplicationLink({ ...basis, port: application, sharing, group, resp }),
+      ...(hasThreads && {
         makePort: async (port, apis) => {
           const { threadPort } = await import('./io/thread-port.js');
           const threads = threadPort({ ...basis, ...apis, sharing, group, port });

@@ -26,6 +26,7 @@ export { toReply } from './engine/wire/reply.js';
 export { Group } from './group/group.js';
 export type { Links } from './group/group-options.js';
 export { handlePeerFrame } from './group/peer-frames.js';
+export { LeaseView } from './lease/lease-view.js';
 export { ClusterWatch } from './members/cluster-watch.js';
 export { memberTags } from './members/member-tags.js';
 export { datedClusterId } from './members/seniority.js';

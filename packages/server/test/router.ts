@@ -5,6 +5,8 @@ import type { ConfState, RaftStatus } from '@dcache/raft';
 import { CacheStateMachine } from '@dcache/state';
 import { HandClock, turn } from '@dcache/testing';
 import { Router, type RouterOptions } from '#src/group/router.js';
+import { LeaseTable } from '#src/lease/lease-table.js';
+import { LeaseView } from '#src/lease/lease-view.js';
 import { GroupCommit, type Settled } from '#src/log/group-commit.js';
 import { LogTime } from '#src/log/log-time.js';
 import type { ReplicatedLog } from '#src/log/replicated-log.js';
@@ -29,9 +31,8 @@ class FakeLog implements ReplicatedLog {
   /** The errors of the next calls, in order. */
   readonly appendFailures: Error[] = [];
   readonly barrierFailures: Error[] = [];
-  readonly barriers: string[] = [];
+  barriers = 0;
   appended = 0;
-  leases: boolean[] = [];
   onBarrier: () => void = () => {};
   #leader = self;
 
@@ -51,18 +52,14 @@ class FakeLog implements ReplicatedLog {
     return this.machine.apply({ data: data.slice() });
   }
 
-  async readBarrier(level: Exclude<ReadLevel, 'local'>): Promise<void> {
-    this.barriers.push(level);
+  async readBarrier(): Promise<void> {
+    this.barriers++;
     const failure = this.barrierFailures.shift();
     if (failure) throw failure;
     this.onBarrier();
   }
 
   settled(): undefined {}
-
-  isLeaseValid(): boolean {
-    return this.leases.shift() ?? true;
-  }
 
   onLeaderChange(listener: () => void): () => void {
     this.listeners.add(listener);
@@ -104,6 +101,9 @@ export interface World {
   readonly log: FakeLog;
   readonly clock: HandClock;
   readonly time: LogTime;
+  readonly lease: LeaseTable;
+  /** The times at which reads have asked for a lease. */
+  readonly renewals: readonly number[];
   /** The other nodes, by id. */
   readonly leaders: Map<number, FakeLeader>;
   readonly forwarder: Forwarder;
@@ -114,6 +114,8 @@ export function make(more: Partial<RouterOptions> = {}): World {
   const log = new FakeLog();
   const clock = new HandClock();
   const time = new LogTime(clock);
+  const lease = new LeaseTable();
+  const renewals: number[] = [];
   const leaders = new Map<number, FakeLeader>();
   const forwarder: Forwarder = new Forwarder(
     {
@@ -144,12 +146,13 @@ export function make(more: Partial<RouterOptions> = {}): World {
     forwarder,
     stateMachine: log.machine,
     time,
+    lease: new LeaseView(lease.memory, clock, () => renewals.push(clock.monotonicMs())),
     clock,
     readConsistency: ReadLevel.linearizable,
     requestTimeoutMs: 5_000,
     ...more,
   });
-  return { log, clock, time, leaders, forwarder, router };
+  return { log, clock, time, lease, renewals, leaders, forwarder, router };
 }
 
 /** Records the result of a request. `settled` is true when it has ended. */

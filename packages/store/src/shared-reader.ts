@@ -1,4 +1,7 @@
-import { collectionTypeOf, copyBytes } from '@dcache/base';
+import { Copies, collectionTypeOf, copyBytes, noBytes } from '@dcache/base';
+import { hasTimes, hasTrees } from './collection/entry-parts.js';
+import { PackedItems } from './collection/packed-items.js';
+import { StoredCollection, type TreeMemory } from './collection/stored-collection.js';
 import { hasExpired } from './has-expired.js';
 import { type KeyHash, seededHash } from './hash.js';
 import { equalAt, RecordView } from './record.js';
@@ -20,7 +23,7 @@ import {
   Slot,
 } from './shared-layout.js';
 import type { SharingMessage, SharingStart } from './sharing.js';
-import type { StoredValue } from './types.js';
+import type { Entry, StoredValue } from './types.js';
 
 /** Maximum number of attempts while the writer changes the same shard. */
 const MAX_TRIES = 8;
@@ -38,6 +41,9 @@ export type SharedRead = StoredValue | undefined | 'ask';
 /** A shard that was read, and its sequence. */
 type Seen = readonly [words: Int32Array, at: number, sequence: number];
 
+/** Reading a packed collection needs no trees. */
+const noTrees = {} as TreeMemory;
+
 /** Reads the entries of a store that another thread writes. */
 export class SharedReader {
   #hash: KeyHash = seededHash(0);
@@ -52,6 +58,7 @@ export class SharedReader {
   #droppedBytes = 0;
   readonly #record = new RecordView();
   readonly #copy = new Uint8Array(COPY_BYTES);
+  readonly #copies = new Copies();
   readonly #found: { -readonly [Field in keyof StoredValue]: StoredValue[Field] } = {
     bytes: this.#copy,
     at: 0,
@@ -86,6 +93,23 @@ export class SharedReader {
 
   /** As `Store.view`. The value is a copy that is valid until the next call. */
   view(key: Uint8Array): SharedRead {
+    const read = this.#stored(key);
+    return read !== undefined && read !== 'ask' && collectionTypeOf(read.flags) !== undefined ? 'ask' : read;
+  }
+
+  /** As `Store.get`. Unlike `view`, it also returns packed collections without expiring fields. They must not be changed. */
+  entry(key: Uint8Array): Entry | undefined | 'ask' {
+    const read = this.#stored(key);
+    if (read === undefined || read === 'ask') return read;
+    const { bytes, length: valueBytes, flags, expiresAtMs, revision } = read;
+    const value = bytes === this.#copy ? this.#copies.take(bytes, 0, valueBytes) : bytes;
+    const type = collectionTypeOf(flags);
+    if (type === undefined) return { revision, expiresAtMs, flags, valueBytes, value };
+    const collection = new StoredCollection(noTrees, new PackedItems(type, value));
+    return { revision, expiresAtMs, flags, valueBytes, value: noBytes, collection };
+  }
+
+  #stored(key: Uint8Array): SharedRead {
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const seed = this.#seed;
       const hash = this.#hash(key, 0, key.length);
@@ -205,7 +229,7 @@ export class SharedReader {
 
   #copyOf(bytes: Uint8Array, words: Int32Array, at: number): SharedRead {
     const { valueAt, valueBytes, end, flags } = this.#record;
-    if (end > bytes.length || collectionTypeOf(flags) !== undefined) return 'ask';
+    if (end > bytes.length || hasTrees(flags) || hasTimes(flags)) return 'ask';
     const high = words[at + Slot.high]!;
     const expiresAtMs = (high & 0xffff) * 2 ** 32 + (words[at + Slot.expiry]! >>> 0);
     if (hasExpired(expiresAtMs, this.nowMs)) return undefined;

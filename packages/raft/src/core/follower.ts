@@ -28,10 +28,15 @@ export function stepFollower(state: RaftState, message: Message): void {
       return;
     case MessageType.readIndex:
       if (state.leader === noNode) state.trace?.({ kind: 'read-dropped', term: state.term });
-      else state.send(MessageType.readIndex, state.leader, { from: message.from, context: message.context });
+      else {
+        const { from, context, logTerm, index } = message;
+        state.send(MessageType.readIndex, state.leader, { from, context, logTerm, index });
+      }
       return;
-    case MessageType.readIndexResponse:
-      state.readStates.push({ index: message.index, context: message.context });
+    case MessageType.readIndexResponse: {
+      const { index, context, vote } = message;
+      state.readStates.push(vote === state.id ? { index, context, isLease: true } : { index, context });
+    }
   }
 }
 

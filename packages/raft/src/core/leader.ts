@@ -1,7 +1,7 @@
 import { assert } from '@dcache/base';
 import { type ConfChange, decodeConfChange } from './conf-change.js';
 import { refusalOf } from './membership.js';
-import { type Entry, EntryType, type Message, MessageType, noBytes, noNode } from './message.js';
+import { type Entry, EntryType, type Message, MessageType, type NodeId, noBytes, noNode, Role } from './message.js';
 import { type Progress, ProgressState } from './progress.js';
 import { confirmReads, releaseWaitingReads, requestRead } from './read.js';
 import type { ConfChangeRefusal, DropReason, ProposeResult } from './ready.js';
@@ -13,9 +13,11 @@ import type { RaftState } from './state.js';
 /** Handles a message of the current term, or without a term. */
 export function stepLeader(state: RaftState, message: Message): void {
   switch (message.type) {
-    case MessageType.readIndex:
-      requestRead(state, { from: message.from, context: message.context });
+    case MessageType.readIndex: {
+      const { from, context, logTerm, index } = message;
+      requestRead(state, { from, context, isOfTerm: logTerm === state.term, asksForLease: index > 0 });
       return;
+    }
     case MessageType.forgetLeader:
       return;
     default:
@@ -131,6 +133,16 @@ export function checkQuorum(state: RaftState): void {
     member.wasSilent = !member.recentActive;
     member.recentActive = false;
   }
+}
+
+/** Begins or ends the time in which commits wait for a voter with a read lease. */
+export function holdCommits(state: RaftState, id: NodeId, isOn: boolean): void {
+  const member = state.tracker.get(id);
+  if (state.role !== Role.leader || member === undefined || member.holdsCommits === isOn) return;
+  member.holdsCommits = isOn;
+  if (!tryCommit(state)) return;
+  releaseWaitingReads(state);
+  broadcastAppend(state);
 }
 
 function handleAppendResponse(state: RaftState, member: Progress, message: Message): void {

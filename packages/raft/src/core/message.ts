@@ -104,7 +104,8 @@ export const localApplyThread: NodeId = Number.MAX_SAFE_INTEGER - 1;
  * - `voteResponse`, `preVoteResponse`: reject; a rejection by a former voter has commit and logTerm of a committed
  *   entry.
  * - `heartbeat`: commit, context. `heartbeatResponse`: context; reject if the disk has no room for more log.
- * - `readIndex`: context. `readIndexResponse`: context, index.
+ * - `readIndex`: context; logTerm is the term of the node that reads; index is the length of the lease that it asks for.
+ * - `readIndexResponse`: context, index; vote is the receiver if it has got the lease.
  * - `snapshot`: snapshot. `snapshotStatus`: reject.
  * - `transferLeader`: from is the next leader.
  * - `storageAppend`: entries; term, vote and commit of the hard state if term is not 0; snapshot; responses.
@@ -289,4 +290,6 @@ export interface SoftState {
 export interface ReadState {
   readonly index: number;
   readonly context: number;
+  /** The leader has granted the lease for which this follower has asked. */
+  readonly isLease?: true;
 }

@@ -41,6 +41,8 @@ export class Progress {
   /** `matchIndex` at the last heartbeat, and the number of heartbeats since the last progress. */
   sourceMatch = 0;
   idleHeartbeats = 0;
+  /** Whether this voter has a read lease. Then the leader commits no entry that it lacks. */
+  holdsCommits = false;
 
   constructor(id: NodeId, nextIndex: number, isLearner: boolean, maxInflight: number, maxInflightBytes: number) {
     this.id = id;
@@ -58,6 +60,7 @@ export class Progress {
     this.recentActive = false;
     this.wasSilent = false;
     this.hasRoom = undefined;
+    this.holdsCommits = false;
   }
 
   /** Whether no message arrived for at least an election timeout. */

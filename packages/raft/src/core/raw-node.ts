@@ -2,6 +2,7 @@ import { assert } from '@dcache/base';
 import { type ConfChange, confChangeEntryType, decodeConfChange, encodeConfChange } from './conf-change.js';
 import { entriesSize } from './entry-size.js';
 import { answerHeartbeat } from './follower.js';
+import { holdCommits } from './leader.js';
 import { applyConfChange, assertReadable, forsake, pendingMembers, refusalOf } from './membership.js';
 import {
   type ConfState,
@@ -209,16 +210,38 @@ export class RawNode {
    * answered. The index arrives as a `ReadState` with the same context. It can also be lost; then request it again with
    * a new context. `context` is an integer from 1 to 2^53-1 that this node has never used. Start with a random one, so
    * that a response to a request from before a restart is not confused with that to a later request. (Thesis §6.4)
+   *
+   * With `leaseMs`, a follower also asks for a read lease. It gets one if the leader calls `holdCommits` before it steps the request.
    */
-  readIndex(context: number): ReadIndexResult {
+  readIndex(context: number, leaseMs: number = 0): ReadIndexResult {
     assert(
       Number.isSafeInteger(context) && context > 0,
       `a read's context is an integer from 1 to 2^53-1, got ${context}`,
     );
     const state = this.#state;
     if (state.role === Role.leader) return requestRead(state, { from: noNode, context });
-    step(state, makeMessage(MessageType.readIndex, this.id, { context }));
+    step(state, makeMessage(MessageType.readIndex, this.id, { context, logTerm: state.term, index: leaseMs }));
     return state.role === Role.follower && state.leader !== noNode ? 'requested' : 'no-leader';
+  }
+
+  /** On a leader: begins or ends the time in which it commits no entry that this voter lacks. A new term ends it, too. */
+  holdCommits(id: NodeId, isOn: boolean): void {
+    holdCommits(this.#state, id, isOn);
+  }
+
+  /** On a leader: the last entry that a quorum has stored. */
+  get quorumIndex(): number {
+    return this.#state.tracker.committed();
+  }
+
+  /** On a leader: the last entry that a voter has stored. Undefined for other nodes, and while replication is interrupted. */
+  voterMatch(id: NodeId): number | undefined {
+    const member = this.#state.tracker.get(id);
+    return member && !member.isLearner && member.state === ProgressState.replicate ? member.matchIndex : undefined;
+  }
+
+  get lastIndex(): number {
+    return this.#state.log.lastIndex;
   }
 
   /**

@@ -6,6 +6,9 @@ export interface PendingRead {
   readonly from: NodeId;
   /** The requester's number for the read. */
   readonly context: number;
+  /** Whether the follower was in the term of this leader when it sent the request. */
+  readonly isOfTerm?: boolean;
+  readonly asksForLease?: boolean;
 }
 
 interface Round {
@@ -62,7 +65,7 @@ export class ReadIndexQueue {
   takeTo(sequence: number): readonly ConfirmedRead[] {
     let count = 0;
     while (count < this.#queue.length && this.#queue[count]!.sequence <= sequence) count++;
-    return this.#queue.splice(0, count).map(({ index, read: { from, context } }) => ({ index, from, context }));
+    return this.#queue.splice(0, count).map(({ index, read }) => ({ ...read, index }));
   }
 
   /** The highest sequence number that the member has confirmed. */

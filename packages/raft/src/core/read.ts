@@ -27,13 +27,21 @@ export function releaseWaitingReads(state: RaftState): void {
 
 function startRead(state: RaftState, read: PendingRead): void {
   // A single voter is certainly the leader. A leader that is no longer a voter needs a confirmation.
-  if (state.options.readOnly === 'lease' || state.tracker.isOnlyVoter(state.id)) {
+  if (state.options.readOnly === 'lease' || state.tracker.isOnlyVoter(state.id) || confirmsItself(state, read)) {
     answerRead(state, read, state.log.committed);
     return;
   }
   const sequence = state.reads.add(state.log.committed, read);
   state.reads.confirm(state.id, sequence);
   broadcastHeartbeat(state, sequence);
+}
+
+/**
+ * A voter that asks in the term of this leader had not voted in a later one when its reads began, and neither has the leader. If the
+ * two are a quorum, no other leader has committed anything before these reads. So they need no round of heartbeats.
+ */
+function confirmsItself({ id, tracker }: RaftState, { from, isOfTerm }: PendingRead): boolean {
+  return isOfTerm === true && tracker.committed({ matchIndex: (one) => (one === id || one === from ? 1 : 0) }) === 1;
 }
 
 /** Handles a heartbeat response with `sequence`: the member accepted this leader after the reads up to it arrived. */
@@ -58,6 +66,7 @@ function answerRead(state: RaftState, read: PendingRead, index: number): void {
   if (from === noNode || from === state.id) state.readStates.push({ index, context });
   else {
     sendRecent(state, from);
-    state.send(MessageType.readIndexResponse, from, { index, context });
+    const isLease = read.asksForLease && state.tracker.get(from)?.holdsCommits;
+    state.send(MessageType.readIndexResponse, from, { index, context, vote: isLease ? from : noNode });
   }
 }

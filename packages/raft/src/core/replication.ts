@@ -95,9 +95,11 @@ export function broadcastHeartbeat(state: RaftState, context: number): void {
   }
 }
 
-/** Commits the entries that a quorum has stored, if they are of this term. (Raft §5.3, §5.4.2) */
+/** Commits the entries that a quorum and all holders of a read lease have stored, if they are of this term. (Raft §5.3, §5.4.2) */
 export function tryCommit(state: RaftState): boolean {
-  return state.log.tryCommit(state.tracker.committed(), state.term);
+  let index = state.tracker.committed();
+  for (const member of state.tracker.members) if (member.holdsCommits) index = Math.min(index, member.matchIndex);
+  return state.log.tryCommit(index, state.term);
 }
 
 /** Whether the leader has committed an entry of its term. Only then is its commit index up to date. */

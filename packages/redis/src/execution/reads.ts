@@ -5,6 +5,7 @@ import type { Entries, ReadCommand } from '../command/command.js';
 import type { Combination, Listing, Steps } from '../command/item-replies.js';
 import { Allowance, metered } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
+import { keysIn } from '../syntax/key-places.js';
 import { entriesOf } from './entries.js';
 import { type Call, type ReadForm, runQueued, runRead, type Seen, whole } from './invoke.js';
 import { encodedIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
@@ -119,8 +120,19 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
     return fail(error);
   }
   if (find) return end(readFirst(steps, find));
-  const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp };
+  const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp, keys: () => keysOf(steps) };
   return cache.look(options, (seen) => readFirst(steps, seen)).then(end, fail);
+}
+
+/** The keys of some reads. Undefined if one of them reads more than its keys. */
+function keysOf(steps: readonly Step[]): readonly Uint8Array[] | undefined {
+  const all: Uint8Array[] = [];
+  for (const { command, args } of steps) {
+    const keys = command.runsScript || args.length > maxNow ? undefined : keysIn(command, args);
+    if (!keys) return undefined;
+    all.push(...keys);
+  }
+  return all;
 }
 
 /** Ends a step with its result. Never rejects. */
@@ -220,7 +232,7 @@ function readCollections(step: Step): Promise<RespReply> {
   return room.read(async (admit) => {
     let work: LaterWork | undefined;
     try {
-      const found = await server.cache.look({ admit }, (find) => {
+      const found = await server.cache.look({ admit, keys: () => keysOf([step]) }, (find) => {
         // The first result was not valid.
         work?.release();
         const begun = begin(find, admit);

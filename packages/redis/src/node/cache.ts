@@ -20,6 +20,8 @@ export interface LookOptions extends ReadOptions {
   readonly barrier?: Promise<void> | undefined;
   /** A write that has its reply, and that the read must see. It was on its way when `barrier` began. */
   readonly after?: SessionStamp | undefined;
+  /** The keys of the read, if its result depends on nothing else. Then writes of other keys do not delay it at the level `lease`. */
+  readonly keys?: (() => readonly Uint8Array[] | undefined) | undefined;
 }
 
 /** The data of a node that holds it itself. */

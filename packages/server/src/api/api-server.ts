@@ -57,6 +57,8 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly takeOver?: () => Promise<void>;
   /** For `BGSAVE` and `LASTSAVE`. Undefined without a backup. */
   readonly backup?: RespBackup | undefined;
+  /** Called when the node serves Redis clients. */
+  readonly onResp?: (resp: RespApi) => void;
   /** Creates the port. Default: one in this thread. */
   readonly makePort?: (options: PortOptions, apis: ClientApis) => Promise<ClientPort>;
 }
@@ -107,6 +109,7 @@ export class ApiServer {
       grpc: settings.grpc ? { admin, near } : undefined,
     });
     this.#apis = apis;
+    if (apis.resp) options.onResp?.(apis.resp);
     const warning = openFilesWarning(openFiles, settings.ioThreads, settings.maxConnections);
     if (warning !== undefined) logger.warn({ openFiles }, warning);
     const port: PortOptions = {

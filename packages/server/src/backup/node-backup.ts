@@ -1,6 +1,6 @@
 import { Archive, BackupError, openStorage, prune } from '@dcache/backup';
 import { inTime, pause } from '@dcache/base';
-import { type Command, DcacheError, ReadLevel } from '@dcache/protocol/commands';
+import { type Command, DcacheError } from '@dcache/protocol/commands';
 import type { RespBackup } from '@dcache/redis';
 import type { Group } from '../group/group.js';
 import type { NodeBasis } from '../node-basis.js';
@@ -236,7 +236,7 @@ export class NodeBackup implements RespBackup {
     const { confState, appliedIndex, lastIndex } = log.status();
     if (log.isLeader && confState.voters.length === 1 && appliedIndex === lastIndex) return;
     await log.settled();
-    await log.readBarrier(ReadLevel.linearizable);
+    await log.readBarrier();
   }
 
   async #repeat(task: string, intervalMs: number, run: () => Promise<void>): Promise<void> {

@@ -1,7 +1,8 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
-import type { Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import { type Logger, silentLogger } from '@dcache/base';
+import { Accelerator } from './accelerate/accelerator.js';
 import { callSiteOf } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
 import { answerCredentials } from './credentials-link.js';
@@ -32,6 +33,9 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly #ended: Promise<Error | undefined>;
   /** The functions that wait for answers of the thread, by the ids of their questions. */
   readonly #asked = new Map<number, (text: string | undefined) => void>();
+  /** Leads to the node, for the `Accelerator`. */
+  readonly #toNode: MessagePort;
+  #accelerator: Accelerator | undefined;
   #lastId = 0;
   #logger: Logger = silentLogger;
   #credentials: EmbeddedOptions['backupCredentials'];
@@ -43,8 +47,11 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
     const { secret } = plan;
     Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
+    const { port1, port2: application } = new MessageChannel();
+    this.#toNode = port1;
+    const given = { workerData: { plan, application }, transferList: [application] };
     // The thread does not need the flags of the process, and some would break it.
-    const thread = startThread({ name: 'dcache', workerData: plan, execArgv: [], resourceLimits });
+    const thread = startThread({ name: 'dcache', ...given, execArgv: [], resourceLimits });
     this.#thread = thread;
     // A node without `listen` has no other members, and one without a backup nothing to upload.
     if (plan.listen !== undefined || plan.backup !== undefined)
@@ -107,6 +114,17 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   get url(): string {
     const login = this.password === undefined ? '' : `:${encodeURIComponent(this.password)}@`;
     return `redis://${login}${this.host}:${this.port}`;
+  }
+
+  accelerate<Client extends object>(client: Client): Client {
+    if (typeof client !== 'object' || client === null)
+      throw new TypeError(`accelerate takes a client of ioredis or node-redis, got ${typeof client}`);
+    if (typeof (client as Partial<Promise<unknown>>).then === 'function')
+      throw new TypeError('accelerate takes a client, got a promise; await it first');
+    const warn = (message: string): void => this.#logger.warn({}, message);
+    this.#accelerator ??= new Accelerator(this.#toNode, `${this.host}:${this.port}`, warn);
+    this.#accelerator.accelerate(client);
+    return client;
   }
 
   async status(): Promise<EmbeddedStatus> {

@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
+import type { MessagePort } from 'node:worker_threads';
 import type { CredentialsProvider } from '@dcache/backup';
 import { type Logger, pause, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
@@ -26,6 +27,7 @@ export class Instance {
   readonly #logger: Logger;
   readonly #report: (report: Report) => void;
   readonly #credentials: CredentialsProvider | undefined;
+  readonly #application: MessagePort;
   readonly #door = new ClientDoor();
   readonly #ending = new AbortController();
   readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
@@ -34,9 +36,16 @@ export class Instance {
   /** Undefined while no node serves this process. */
   #answer: Answerer | undefined;
 
-  constructor(plan: Plan, logger: Logger, report: (report: Report) => void, credentials?: CredentialsProvider) {
+  constructor(
+    plan: Plan,
+    logger: Logger,
+    report: (report: Report) => void,
+    application: MessagePort,
+    credentials?: CredentialsProvider,
+  ) {
     this.#credentials = credentials;
     this.#plan = plan;
+    this.#application = application;
     this.#logger = logger;
     this.#report = report;
   }
@@ -109,6 +118,7 @@ export class Instance {
     };
     const server = new Server(await serverOptions(this.#plan, folder), {
       logger: this.#logger,
+      application: this.#application,
       namesFlags: true,
       yieldsToOlderCluster: true,
       ...(secret === undefined

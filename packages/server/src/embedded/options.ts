@@ -85,6 +85,11 @@ export interface EmbeddedRedis {
   on<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
   once<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
   off<Name extends keyof EmbeddedEvents>(event: Name, listener: EmbeddedEvents[Name]): this;
+  /**
+   * Lets a client of ioredis or node-redis answer the reads of a cache from the memory of this process, at the level `lease`. Returns
+   * the same client. It must be connected to `url`. Its duplicates are accelerated, too.
+   */
+  accelerate<Client extends object>(client: Client): Client;
   /** For a health check. Never rejects: `isReady` is false if the node has no leader, stops, or does not answer within 2 s. */
   status(): Promise<EmbeddedStatus>;
   /** The metrics of the node in the text format of Prometheus, without those of the process. Rejects if no node answers. */

@@ -1,13 +1,13 @@
 /** The entry point of the worker thread. */
 import { inspect } from 'node:util';
-import { parentPort, workerData } from 'node:worker_threads';
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import type { Logger } from '@dcache/base';
 import { inOptionNames } from '../settings/program-options.js';
 import { CredentialsLink } from './credentials-link.js';
 import { Instance } from './instance.js';
 import type { LogLevel, Order, Plan, Report } from './plan.js';
 
-const plan = workerData as Plan;
+const { plan, application } = workerData as { readonly plan: Plan; readonly application: MessagePort };
 const report = (message: Report): void => parentPort!.postMessage(message);
 
 /** The options of the server that have other names here. */
@@ -35,7 +35,7 @@ const logger: Logger = {
 };
 
 const credentials = new CredentialsLink(report);
-const instance = new Instance(plan, logger, report, plan.hasCredentials ? credentials.ask : undefined);
+const instance = new Instance(plan, logger, report, application, plan.hasCredentials ? credentials.ask : undefined);
 parentPort!.on('message', (order: Order | null) => {
   if (order?.kind === 'stop') instance.stop(plan.drainMs);
   else if (order?.kind === 'leave-now') instance.stop(0);

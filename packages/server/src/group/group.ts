@@ -1,6 +1,8 @@
 import { CommandType, maxEntryBytes, type Reply } from '@dcache/protocol/commands';
 import { RaftNode, type RaftStatus } from '@dcache/raft';
 import type { CacheStateMachine } from '@dcache/state';
+import { LeaseTable } from '../lease/lease-table.js';
+import { LeaseView } from '../lease/lease-view.js';
 import { expireInTime } from '../log/expiry-clock.js';
 import { FeatureGate } from '../log/feature-gate.js';
 import { GroupCommit } from '../log/group-commit.js';
@@ -54,6 +56,7 @@ const stallMessage =
 export class Group {
   readonly log: RaftReplicatedLog;
   readonly time: LogTime;
+  readonly leaseTable: LeaseTable = new LeaseTable();
   readonly timeProbe: TimeProbe;
   readonly stateMachine: CacheStateMachine;
   readonly changes: ChangeFeed;
@@ -245,6 +248,7 @@ export class Group {
       gate,
       stateMachine,
       time,
+      lease: new LeaseView(this.leaseTable.memory, clock, () => log.renewLease()),
       clock,
       readConsistency,
       requestTimeoutMs,
@@ -252,6 +256,7 @@ export class Group {
     this.router = router;
     const runner = new JobRunner({ link: jobs, groupCommit, log, stateMachine });
     this.requests = new Requests(router, stateMachine, time, changes, runner, settings, options.observeRead);
+    this.requests.onClose = () => this.leaseTable.end();
   }
 
   /**
@@ -267,6 +272,7 @@ export class Group {
       transport: this.links,
       stateMachine: skippingMachine(stateMachine, settings.skipEntry ?? [], logger),
       ...(isFounder ? { bootstrap: { context: localNode.identity(), keepsState: this.#hasState } } : {}),
+      leaseReader: this.leaseTable,
       maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
       trailingEntries: settings.trailingEntries,
       trailingBytes: trailingBytesOf(stateMachine.store.stats().maxBytes, settings.inMemory, settings.standalone),

@@ -1,4 +1,4 @@
-import { CommandType, NotAppendedError, ReadLevel, type Reply } from '@dcache/protocol/commands';
+import { CommandType, NotAppendedError, type Reply } from '@dcache/protocol/commands';
 import type { Transact } from '@dcache/redis';
 import { type CacheStateMachine, type Find, unlessExpired } from '@dcache/state';
 import type { GroupCommit } from '../log/group-commit.js';
@@ -49,7 +49,7 @@ export class JobRunner {
     }, clients);
     if (!hasRead) return reply;
     // The state was current if this node has still been the leader afterwards. (Thesis §6.4)
-    if (!reply) await log.readBarrier(ReadLevel.linearizable);
+    if (!reply) await log.readBarrier();
     if (!reply && log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
     return undefined;
   }

@@ -14,6 +14,7 @@ import type { RaftStatus } from '@dcache/raft';
 import type { LookOptions } from '@dcache/redis';
 import type { CacheStateMachine, Find, FindView } from '@dcache/state';
 import { unlessExpired, viewIn } from '@dcache/state';
+import type { LeaseView } from '../lease/lease-view.js';
 import type { LogTime } from '../log/log-time.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
 import type { LeaderDeadline, WaitLimit } from './leader-deadline.js';
@@ -23,6 +24,7 @@ export interface ReplicaView {
   readonly log: ReplicatedLog;
   readonly stateMachine: CacheStateMachine;
   readonly time: LogTime;
+  readonly lease: Pick<LeaseView, 'isOpen' | 'isUnchanged' | 'isSettled' | 'stampMs'>;
   readonly readConsistency: ReadLevel;
 }
 
@@ -32,7 +34,7 @@ export interface ReplicaView {
  */
 const disagreementMs = 1_000;
 
-/** Reads this node's store after the read barrier of the consistency level. */
+/** Reads this node's store at a consistency level: at once, under the lease of the node, or after the read barrier. */
 export class ReplicaReader {
   readonly #parts: ReplicaView;
   readonly #leaderDeadline: LeaderDeadline;
@@ -82,6 +84,17 @@ export class ReplicaReader {
 
   readonly #viewLocal: FindView = (key) => viewIn(this.#parts.stateMachine.store, key, this.#nowMs);
 
+  /** An entry that expires by this time may be gone on other nodes, or should be. */
+  readonly #dueMs = (): number => Math.max(this.#parts.time.nowMs(), this.#parts.lease.stampMs);
+
+  /** Callers keep this function, so it checks the lease itself. */
+  readonly #viewLeased: FindView = (key) => {
+    const { lease, stateMachine } = this.#parts;
+    if (!lease.isOpen() || !lease.isUnchanged(key)) return 'ask';
+    const found = viewIn(stateMachine.store, key);
+    return found === 'ask' || unlessExpired(found, this.#dueMs) === found ? found : 'ask';
+  };
+
   /**
    * Returns a function that reads values at this level, or a promise for it if reads must wait for the barrier. The
    * reads of one turn share the promise, and must handle expired entries themselves. Undefined if the caller must use
@@ -89,7 +102,7 @@ export class ReplicaReader {
    */
   views(level: ReadLevel = this.#parts.readConsistency): FindView | Promise<FindView> | undefined {
     if (level === ReadLevel.local) return this.#hasData ? this.#viewLocal : undefined;
-    if (level !== ReadLevel.linearizable) return undefined;
+    if (level === ReadLevel.lease && this.#parts.lease.isOpen()) return this.#viewLeased;
     const barrier = this.barrier();
     if (barrier !== this.#lastBarrier) {
       this.#lastBarrier = barrier;
@@ -100,7 +113,7 @@ export class ReplicaReader {
 
   /** The barrier for reads of the level linearizable. Does not wait for a leader. */
   barrier(): Promise<void> {
-    return this.#parts.log.readBarrier(ReadLevel.linearizable);
+    return this.#parts.log.readBarrier();
   }
 
   /** Resolves when this node has applied a write that the leader has answered. */
@@ -108,7 +121,7 @@ export class ReplicaReader {
     const { stateMachine } = this.#parts;
     // The commit index usually comes with the answer, and the log takes it in this turn.
     if (!stateMachine.hasPassed(stamp)) await new Promise(setImmediate);
-    if (!stateMachine.hasPassed(stamp)) await this.#barrier(ReadLevel.linearizable, {});
+    if (!stateMachine.hasPassed(stamp)) await this.#barrier({});
   }
 
   /** See `RespCache.beginBarrier`. */
@@ -123,26 +136,54 @@ export class ReplicaReader {
    * may be called again if the first result is not valid.
    */
   look<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
-    const { level = this.#parts.readConsistency, barrier, after } = options;
+    const { level = this.#parts.readConsistency } = options;
     if (level === ReadLevel.local) return this.#lookLocal(look);
-    const passed = barrier && after ? barrier.then(() => this.catchUp(after)) : barrier;
-    // An async function would create several more promises, which cost as much as the read.
-    return (passed ?? this.#parts.log.readBarrier(level)).then(
-      () => this.#lookBehind(level, options, look),
-      async (error) => {
-        await this.#barrier(level, options, error);
-        return this.#lookBehind(level, options, look);
-      },
-    );
+    if (level === ReadLevel.lease && this.#isLeased(options)) return this.#lookLeased(options, look);
+    return this.#lookLinearizably(options, look);
   }
 
   async #lookLocal<Result>(look: (find: Find) => Result): Promise<Result> {
     return look(this.findLocal());
   }
 
-  /** Reads after the barrier of `level`. */
-  #lookBehind<Result>(level: ReadLevel, options: ReadOptions, look: (find: Find) => Result): Result | Promise<Result> {
-    const { stateMachine, log } = this.#parts;
+  #isLeased({ keys }: LookOptions): boolean {
+    const { lease } = this.#parts;
+    return lease.isOpen() && (lease.isSettled || (keys?.()?.every((key) => lease.isUnchanged(key)) ?? false));
+  }
+
+  async #lookLeased<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
+    const { stateMachine, lease } = this.#parts;
+    let isValid = true;
+    const find: Find = (key) => {
+      const found = stateMachine.read(key);
+      isValid &&= lease.isUnchanged(key) && unlessExpired(found, this.#dueMs) === found;
+      return found;
+    };
+    try {
+      const result = look(find);
+      if (isValid) return result;
+    } catch (error) {
+      if (isValid) throw error;
+    }
+    return this.#lookLinearizably(options, look);
+  }
+
+  #lookLinearizably<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
+    const { barrier, after } = options;
+    const passed = barrier && after ? barrier.then(() => this.catchUp(after)) : barrier;
+    // An async function would create several more promises, which cost as much as the read.
+    return (passed ?? this.barrier()).then(
+      () => this.#lookBehind(options, look),
+      async (error) => {
+        await this.#barrier(options, error);
+        return this.#lookBehind(options, look);
+      },
+    );
+  }
+
+  /** Reads after the barrier. */
+  #lookBehind<Result>(options: ReadOptions, look: (find: Find) => Result): Result | Promise<Result> {
+    const { stateMachine } = this.#parts;
     let isDue = false;
     const find = (key: Uint8Array): Found | undefined => {
       const found = stateMachine.read(key);
@@ -150,29 +191,15 @@ export class ReplicaReader {
       return found;
     };
     const result = look(find);
-    if (isDue) return this.#lookWhenPassed(level, options, look);
-    if (level === ReadLevel.linearizable || log.isLeaseValid()) return result;
-    return this.#lookAgain(options, () => look(find));
+    return isDue ? this.#lookWhenPassed(options, look) : result;
   }
 
   /** Reads again, because the first read found an entry that may have expired. */
-  async #lookWhenPassed<Result>(level: ReadLevel, options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
-    const { stateMachine, log } = this.#parts;
-    if (await this.#passTime(options)) return this.#lookAgain(options, () => look((key) => stateMachine.read(key)));
-    // The log did not accept an entry, for example because disks are full. Expired entries must not be returned for
-    // hours.
-    const result = look(this.#findAlmostDue);
-    if (level === ReadLevel.linearizable || log.isLeaseValid()) return result;
-    return this.#lookAgain(options, () => look(this.#findAlmostDue));
-  }
-
-  /**
-   * Reads again at the level linearizable. The lease may be invalid for the rest of the term, after a transfer of
-   * leadership was tried.
-   */
-  async #lookAgain<Result>(options: ReadOptions, look: () => Result): Promise<Result> {
-    await this.#barrier(ReadLevel.linearizable, options);
-    return look();
+  async #lookWhenPassed<Result>(options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
+    // The log may not accept an entry, for example because disks are full. Expired entries must not be returned for hours.
+    if (!(await this.#passTime(options))) return look(this.#findAlmostDue);
+    await this.#barrier(options);
+    return look((key) => this.#parts.stateMachine.read(key));
   }
 
   /**
@@ -203,7 +230,7 @@ export class ReplicaReader {
   /**
    * Waits for the read barrier, and retries when there is a new leader. `failure` is the error of an earlier attempt.
    */
-  async #barrier(level: Exclude<ReadLevel, 'local'>, options: RequestOptions, failure?: unknown): Promise<void> {
+  async #barrier(options: RequestOptions, failure?: unknown): Promise<void> {
     let limit: WaitLimit | undefined;
     for (let error = failure; ; ) {
       if (error !== undefined) {
@@ -212,7 +239,7 @@ export class ReplicaReader {
         await this.#leaderDeadline.next(limit);
       }
       try {
-        return await this.#parts.log.readBarrier(level);
+        return await this.barrier();
       } catch (thrown) {
         error = thrown;
       }

@@ -40,6 +40,8 @@ export interface WriteSettings {
  * while the node starts or stops. It counts requests, so that pending ones can end before the node stops.
  */
 export class RequestGate implements CommandHandler {
+  /** Called when the gate closes, for reads that do not pass it. */
+  onClose: () => void = () => {};
   readonly #target: RequestTarget;
   readonly #defaultTtlMs: number;
   readonly #limits: Limits;
@@ -73,6 +75,7 @@ export class RequestGate implements CommandHandler {
   close(reason = 'this node is stopping; ask another'): void {
     this.#closedFor ??= reason;
     this.#state = 'closed';
+    this.onClose();
   }
 
   /** Resolves when no requests are pending, or after a second. */

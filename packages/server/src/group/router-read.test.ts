@@ -22,22 +22,7 @@ test('a linearizable read waits for a barrier and then sees everything that was 
   };
   const found = await router.read(utf8('a'));
   assert.equal(found && fromUtf8(found.value), 'new');
-  assert.deepEqual(log.barriers, ['linearizable']);
-});
-
-test('if the lease ends during a read, the read is repeated with a round of messages', async () => {
-  const { log, router } = make();
-  await router.write(set('a', 'old'));
-  log.leases.push(false, false, false, false);
-  log.onBarrier = () => {
-    if (log.barriers.at(-1) === 'linearizable')
-      log.machine.apply({ data: encodeLogEntry({ stampMs: 1, commands: [set('a', 'new')] }).slice() });
-  };
-  const found = await router.read(utf8('a'), { level: ReadLevel.lease });
-  assert.equal(found && fromUtf8(found.value), 'new');
-  // After an offered transfer of leadership, a leader has no lease for the rest of its term. This must not cause a
-  // loop.
-  assert.deepEqual(log.barriers, ['lease', 'linearizable']);
+  assert.equal(log.barriers, 1);
 });
 
 test('a local read needs no barrier, and hides entries that have expired by this node’s clock', async () => {
@@ -110,7 +95,7 @@ test('a read fails at once if the error of the log is not about leadership', asy
   const { log, router } = make();
   log.barrierFailures.push(new DcacheError('busy', 'too many reads'));
   await assert.rejects(router.read(utf8('a')), { code: 'busy' });
-  assert.deepEqual(log.barriers, ['linearizable']);
+  assert.equal(log.barriers, 1);
 });
 
 test('a collection is read as JSON, unless it is too large for one answer', async () => {

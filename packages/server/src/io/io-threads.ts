@@ -9,7 +9,7 @@ import { type PortStats, sumOfPorts } from '../observe/port-stats.js';
 import type { Order, RelayedClient, ThreadReport } from './messages.js';
 import { ReadGate } from './read-gate.js';
 import type { RelayedSocket } from './relayed-socket.js';
-import { Count, SharedState } from './shared-state.js';
+import { Count, SharedState, sharedMs } from './shared-state.js';
 import { ThreadHandle } from './thread-handle.js';
 
 /** Interval at which the threads learn the time, in milliseconds. */
@@ -21,7 +21,7 @@ export interface IoThreadsOptions
   extends Pick<ClientApis, 'resources' | 'resp' | 'http' | 'grpc'>,
     Pick<NodeBasis, 'settings' | 'metrics' | 'clock' | 'logger'> {
   readonly sharing: StoreSharing;
-  readonly group: Pick<Group, 'requests' | 'time' | 'stateMachine'>;
+  readonly group: Pick<Group, 'requests' | 'time' | 'stateMachine' | 'leaseTable' | 'log'>;
   readonly port: PortOptions;
   /** The cores that this process may use. */
   readonly cores: number;
@@ -143,6 +143,9 @@ export abstract class IoThreads implements ClientPort {
         settings,
         place,
         state: this.state.buffer,
+        lease: group.leaseTable.memory,
+        // A delay between the two clocks makes leases seem shorter to the I/O thread, never longer.
+        originMs: Math.max(...[0, 1, 2].map(() => sharedMs() - clock.monotonicMs())),
         frequencies: metrics.frequencies.buffer,
         maxConnections: port.maxConnections,
         relaysAll: metrics.tellsEach,
@@ -150,6 +153,7 @@ export abstract class IoThreads implements ClientPort {
       sharing,
       requests: group.requests,
       gate: this.#gate,
+      renewLease: () => group.log.renewLease(),
       guard: port.guard,
       clock,
       logger,

@@ -98,6 +98,8 @@ export type ToMain =
   | readonly [type: 'failed', id: number]
   /** See `write-codec.ts`. */
   | readonly [type: 'writes', bytes: Uint8Array]
+  /** See `RaftNode.renewLease`. */
+  | readonly [type: 'renew']
   /** `reads` wait for the barrier. */
   | readonly [type: 'barrier', number: number, reads: number]
   | readonly [
@@ -147,6 +149,9 @@ export interface ThreadStart {
   /** The place of the thread's counters in `state`. */
   readonly place: number;
   readonly state: SharedArrayBuffer;
+  /** The memory of the `LeaseTable`, and the time of `sharedMs` at which the monotonic clock of the main thread was 0. */
+  readonly lease: SharedArrayBuffer;
+  readonly originMs: number;
   /** The memory of `KeyFrequencies`. */
   readonly frequencies: SharedArrayBuffer;
   readonly store: SharingStart;

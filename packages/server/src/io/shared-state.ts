@@ -1,7 +1,7 @@
 import type { SharedCount } from '@dcache/mux';
 
 /** Milliseconds on a clock that all threads of the process have in common. */
-function sharedMs(): number {
+export function sharedMs(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds * 1_000 + nanoseconds / 1_000_000;
 }

@@ -4,6 +4,8 @@ import { utf8 } from '@dcache/base';
 import { ReadLevel } from '@dcache/protocol';
 import type { SharedReader, StoredValue } from '@dcache/store';
 import { HandClock } from '@dcache/testing';
+import { LeaseTable } from '../lease/lease-table.js';
+import { LeaseView } from '../lease/lease-view.js';
 import { LargeValues, type MainLink } from './main-link.js';
 import { SharedState } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';
@@ -20,6 +22,7 @@ test('reads that wait together get the values of their own keys', async () => {
     link: { barrier: () => Promise.resolve() } as unknown as MainLink,
     reader: { view } as unknown as SharedReader,
     state: SharedState.create(1),
+    lease: new LeaseView(new LeaseTable().memory, new HandClock(), () => {}),
     readConsistency: ReadLevel.linearizable,
     observeRead: () => {},
     clock: new HandClock(),
@@ -44,6 +47,7 @@ test('the main thread sends a large value only after this thread has reserved me
     link: { barrier: () => Promise.resolve(), read } as unknown as MainLink,
     reader: { view: () => 'ask' } as unknown as SharedReader,
     state: SharedState.create(1),
+    lease: new LeaseView(new LeaseTable().memory, new HandClock(), () => {}),
     readConsistency: ReadLevel.linearizable,
     observeRead: () => {},
     clock: new HandClock(),

@@ -13,6 +13,7 @@ import {
 import type { Find, FindView } from '@dcache/state';
 import { foundOf, unlessExpired } from '@dcache/state';
 import type { SharedReader, StoredValue } from '@dcache/store';
+import type { LeaseView } from '../lease/lease-view.js';
 import { LargeValues, type MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 
@@ -26,6 +27,7 @@ export interface ThreadCacheOptions {
   readonly link: MainLink;
   readonly reader: SharedReader;
   readonly state: SharedState;
+  readonly lease: LeaseView;
   readonly readConsistency: ReadLevel;
   /** Called for each key that is read here. */
   readonly observeRead: (isHit: boolean) => void;
@@ -45,7 +47,7 @@ export class ThreadCache implements CommandHandler {
   /** As `Reader.views`. Undefined if the main thread has to read. */
   views(level: ReadLevel = this.#options.readConsistency): FindView | Promise<FindView> | undefined {
     if (level === ReadLevel.local) return this.#options.state.hasData ? this.#view : undefined;
-    if (level !== ReadLevel.linearizable) return undefined;
+    if (level === ReadLevel.lease && this.#options.lease.isOpen()) return this.#viewLeased;
     const barrier = this.#options.link.barrier();
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;
@@ -141,12 +143,17 @@ export class ThreadCache implements CommandHandler {
   }
 
   /** Later than log time can be. This thread learns log time with a delay. */
-  readonly #soonMs = (): number => this.#options.state.nowMs + marginMs;
+  readonly #soonMs = (): number => Math.max(this.#options.state.nowMs + marginMs, this.#options.lease.stampMs);
 
   readonly #view: FindView = (key) => {
     const found = this.#options.reader.view(key);
     if (found === 'ask') return found;
     return unlessExpired(found, this.#soonMs) ?? (found && 'ask');
+  };
+
+  readonly #viewLeased: FindView = (key) => {
+    const { lease } = this.#options;
+    return lease.isOpen() && lease.isUnchanged(key) ? this.#view(key) : 'ask';
   };
 }
 

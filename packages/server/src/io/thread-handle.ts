@@ -30,6 +30,7 @@ export interface ThreadHandleOptions {
   readonly sharing: StoreSharing;
   readonly requests: Pick<Requests, 'submit' | 'readMany'>;
   readonly gate: ReadGate;
+  readonly renewLease: () => void;
   /** Serves a connection in this thread. */
   readonly accept: (client: RelayedClient, socket: RelayedSocket, onProven: () => void) => void;
   /** Undefined if gRPC is disabled. */
@@ -111,6 +112,7 @@ export class ThreadHandle {
         );
     },
     barrier: (number, reads) => this.#options.gate.pass(reads, (hasPassed) => this.send(['passed', number, hasPassed])),
+    renew: () => this.#options.renewLease(),
     read: (...asked) => void this.#read(...asked),
     report: (report, isAnswer) => {
       this.#options.onReport(report);

@@ -11,6 +11,7 @@ import type { HttpFastPath } from '../api/http/fast-path.js';
 import { checkHostOf } from '../api/http/origin.js';
 import { makePort } from '../api/port.js';
 import { MemoryReturn } from '../group/memory-return.js';
+import { LeaseView } from '../lease/lease-view.js';
 import { KeyFrequencies } from '../observe/key-frequencies.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
@@ -28,7 +29,7 @@ import {
   type ToMain,
   type ToThread,
 } from './messages.js';
-import { Count, SharedState } from './shared-state.js';
+import { Count, SharedState, sharedMs } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';
 import type { ThreadParts } from './thread-parts.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
@@ -67,8 +68,10 @@ export class ThreadServer {
     this.#slow = new ThreadSlowLog(settings.slowRequestMs, clock);
     const metrics = new RequestMetrics(this.#slow, { logger, frequencies: new KeyFrequencies(start.frequencies) });
     this.#metrics = metrics;
+    const nodeClock = { monotonicMs: () => sharedMs() - start.originMs, wallMs: () => clock.wallMs() };
     const cache = new ThreadCache({
       link,
+      lease: new LeaseView(start.lease, nodeClock, () => link.send(['renew'])),
       reader: this.#reader,
       state,
       readConsistency: settings.readConsistency,

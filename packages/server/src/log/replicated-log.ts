@@ -1,4 +1,4 @@
-import { DcacheError, type ErrorCode, NotAppendedError, ReadLevel, type Reply } from '@dcache/protocol/commands';
+import { DcacheError, type ErrorCode, NotAppendedError, type Reply } from '@dcache/protocol/commands';
 import {
   type ConfState,
   type MembershipChange,
@@ -22,19 +22,13 @@ export interface ReplicatedLog {
    * `NotAppendedError` if the entry is certainly not in the log, otherwise with a `DcacheError`.
    */
   append(data: Uint8Array): Promise<readonly Reply[]>;
-  /**
-   * Resolves when the state machine of this node can be read at this level. Read synchronously then. After a read at
-   * the level `lease`, check `isLeaseValid`. On a follower, this level needs the same round trip as a linearizable
-   * read.
-   */
-  readBarrier(level: Exclude<ReadLevel, 'local'>): Promise<void>;
+  /** Resolves when the state machine of this node has all writes that were acknowledged before the call. Read synchronously then. */
+  readBarrier(): Promise<void>;
   /**
    * A leader must know the outcome of all earlier entries before it appends more. It does not if they are from earlier leaders, or if
    * `append` has given up on one of them. Then this returns a promise that resolves when they are applied, and rejects like `append`.
    */
   settled(): Promise<void> | undefined;
-  /** Whether the result of a lease read may be used. Always true on a follower, which uses no lease. */
-  isLeaseValid(): boolean;
   status(): RaftStatus;
   /** Rejects with a `DcacheError`. */
   changeMember(change: MembershipChange): Promise<ConfState>;
@@ -156,9 +150,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return settling;
   }
 
-  readBarrier(level: Exclude<ReadLevel, 'local'>): Promise<void> {
+  readBarrier(): Promise<void> {
     if (!this.#node) return Promise.reject(starting());
-    const barrier = this.#node.readBarrier(this.#leader === this.id ? level : ReadLevel.linearizable);
+    const barrier = this.#node.readBarrier('linearizable');
     // All reads of a turn share one promise.
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;
@@ -167,8 +161,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#readable;
   }
 
-  isLeaseValid(): boolean {
-    return this.#leader !== this.id || this.node.isLeaseValid();
+  /** As `RaftNode.renewLease`. */
+  renewLease(): void {
+    this.#node?.renewLease();
   }
 
   /** How long no other node can become leader, in milliseconds. 0 if this node may not be the leader. */

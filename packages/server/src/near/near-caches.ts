@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { type Clock, pause } from '@dcache/base';
 import { type Command, DcacheError, type Found, type ReadOptions } from '@dcache/protocol/commands';
+import type { LookOptions } from '@dcache/redis';
 import { asValue, changedKeysOf, nameOf } from '@dcache/state';
 import type { Admission } from '../log/group-commit.js';
 import { NearCache, type NearConnection } from './near-cache.js';
@@ -14,7 +15,7 @@ export interface LeaseHolder {
   readonly isLeader: () => boolean;
   /** As `Reader.look`. */
   readonly look: <Result>(
-    options: ReadOptions,
+    options: LookOptions,
     look: (find: (key: Uint8Array) => Found | undefined) => Result,
   ) => Promise<Result>;
   readonly clock: Clock;
@@ -89,7 +90,7 @@ export class NearCaches {
 
   /** Reads a key at the level `lease`. `keep` tells whether the cache may store the result. */
   read(id: number, key: Uint8Array, options: ReadOptions): Promise<{ found: Found | undefined; keep: boolean }> {
-    return this.#leaseHolder.look({ ...options, level: 'lease' }, (find) => {
+    return this.#leaseHolder.look({ ...options, level: 'lease', keys: () => [key] }, (find) => {
       const found = asValue(find(key));
       if (found) options.admit?.(found.value.length);
       return { found, keep: found !== undefined && this.#keep(id, nameOf(key)) };

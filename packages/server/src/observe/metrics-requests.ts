@@ -74,6 +74,8 @@ export class RequestMetrics {
   readonly frequencies: KeyFrequencies;
   hits: number = 0;
   misses: number = 0;
+  /** The reads of accelerated clients, by the thread that has answered them. */
+  readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 
   /** `debug` is a logger that writes debug lines. Without it, requests have no ids. */
   constructor(

@@ -14,7 +14,9 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
   assert.ok(summaries.some(({ isDurable }) => isDurable) && summaries.some(({ isDurable }) => !isDurable));
   const happened = new Set(summaries.flatMap(({ counts }) => [...counts.keys()]));
   assert.deepEqual(
-    [...countedEvents, ...applicationEvents].filter((name) => !happened.has(name)),
+    [...countedEvents, ...applicationEvents, 'read under the lease of a follower'].filter(
+      (name) => !happened.has(name),
+    ),
     [],
   );
 });

@@ -68,7 +68,9 @@ export class Applications {
     // Allows for the slowest clocks, and for a pause of both the node and the client.
     const world = { ...this.#world, longestLagMs: usesLease ? 15_000 : 25_000 };
     const levels = ['lease', 'local'] as const;
-    for (const level of usesLease ? (['lease', scheduler.pick(levels)] as const) : (['local'] as const))
+    // The leader lends its lease to near caches all the time. This would hide faults in the shorter leases of followers.
+    const lends = usesLease && scheduler.chance(0.75);
+    for (const level of lends ? (['lease', scheduler.pick(levels)] as const) : (['local'] as const))
       this.#add(level === 'lease', (process, calls) =>
         new NearClient(world, process, calls, level).work(() => this.#isOver),
       );

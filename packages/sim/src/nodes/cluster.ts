@@ -8,6 +8,7 @@ import { type CacheNode, voterLimit, zoneOf } from './cache-node.js';
 import { ChangeLog } from './change-log.js';
 import { Connections } from './connections.js';
 import { Gossip } from './gossip.js';
+import type { LeaseReaders } from './lease-readers.js';
 import { Member } from './member.js';
 import { MembersCheck } from './members-check.js';
 import type { DriverMutation } from './mutation.js';
@@ -65,6 +66,8 @@ export class DriverCluster {
   /** Called when the first node has removed all entries, because the cluster begins again. */
   onRenewed: () => void = () => {};
   /** Called for each change that a node applies. It may throw a `Violation`. */
+  /** Undefined in runs whose clocks are too bad for leases. */
+  leaseReaders: LeaseReaders | undefined;
   onChange: (change: Change) => void = () => {};
   readonly #trace: TraceLog;
   /** Hash of the state at each index. */
@@ -187,6 +190,7 @@ export class DriverCluster {
   #changed(id: NodeId, change: Change): void {
     this.log.take(id, change);
     this.onChange(change);
+    this.leaseReaders?.changed(id, change);
     if (change.kind !== 'replaced' || !this.renewals.replaced(id, change.revision)) return;
     this.count('renewal');
     this.note(`node ${id} begins again, empty`);
@@ -303,13 +307,14 @@ export class DriverCluster {
   /** A leader was elected without a majority. The log after `appliedIndex` may be written anew. */
   #recovered(leader: NodeId, forsaken: ReadonlySet<NodeId>, appliedIndex: number): void {
     this.count('recovery');
+    this.leaseReaders?.forget();
     this.#check(() => this.renewals.elected(leader, forsaken));
     for (const index of this.#states.keys()) if (index > appliedIndex) this.#states.delete(index);
     this.#membersCheck.rewind(appliedIndex);
     this.log.fork(this.members.get(leader)!.node!.group.stateMachine.appliedIndex);
   }
 
-  /** While a leader can serve lease reads or has lent its lease, there must be no other leader with a later term. */
+  /** While a node has a lease or has lent one, there must be no other leader with a later term. */
   #checkLeases(elected: NodeId): void {
     const term = this.members.get(elected)?.node?.group.log.status().term ?? 0;
     for (const member of this.members.values()) {

@@ -18,6 +18,7 @@ import { DriverClient } from './clients.js';
 import { DriverCluster, type DriverSettings } from './cluster.js';
 import { Expiry, type ExpiryWorld } from './expiry.js';
 import { DriverFaults, drawFaults, machineFaults, scriptFaults } from './faults.js';
+import { LeaseReaders } from './lease-readers.js';
 import { Locks } from './locks.js';
 import { Messages } from './messages.js';
 import { DriverOperator } from './operator.js';
@@ -136,6 +137,13 @@ class DriverRun {
     this.#expiry = new Expiry(world);
     this.#locks = hasRightClocks ? new Locks(world) : undefined;
     this.#cluster.onChange = (change) => this.#locks?.changed(change);
+    if (usesLease)
+      this.#cluster.leaseReaders = new LeaseReaders({
+        ...world,
+        members: () => this.#cluster.members.values(),
+        isOver: () => this.#isHealed,
+        counted: (what) => this.#cluster.count(what),
+      });
     const ofPipelines: PipelineWorld = {
       ...world,
       leader: () => this.#cluster.leader()?.member,
@@ -190,6 +198,7 @@ class DriverRun {
     this.#faults.start();
     this.#publish();
     this.#applications.start();
+    this.#cluster.leaseReaders?.start();
     await this.#work(scheduler.nowMs + this.#durationMs);
     // Extend a run with few operations or faults until it is meaningful.
     while (this.#history.size < this.#durationMs / msPerOperation) await this.#work(scheduler.nowMs + 1_000);

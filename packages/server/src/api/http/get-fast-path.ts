@@ -52,6 +52,7 @@ interface Batch {
 
 const levels: Readonly<Record<string, ReadLevel | undefined>> = {
   '?consistency=local': ReadLevel.local,
+  '?consistency=lease': ReadLevel.lease,
   '?consistency=linearizable': ReadLevel.linearizable,
 };
 

@@ -1,0 +1,69 @@
+import type { RespReply } from '@dcache/protocol/commands';
+import type { Find } from '@dcache/state';
+import type { Arguments, Entries, ReadCommand } from '../command/command.js';
+import { runRead, whole } from '../execution/invoke.js';
+import { maxNow } from '../execution/reads.js';
+import { withStoredKeys } from '../syntax/key-places.js';
+import { hasArity } from '../syntax/subcommands.js';
+import { hashCommands } from '../types/hashes.js';
+import { keyCommands } from '../types/keys.js';
+import { listCommands } from '../types/lists.js';
+import { setCommands } from '../types/sets.js';
+import { sortedSetCommands } from '../types/sorted-sets.js';
+import { stringCommands } from '../types/strings.js';
+
+/** The reads of a cache. They use nothing but the values of their keys, not even the time. */
+const names = new Set(
+  [
+    'get mget getrange strlen exists type',
+    'hget hmget hgetall hexists hkeys hvals hlen hstrlen',
+    'smembers sismember smismember scard',
+    'lrange lindex llen',
+    'zrange zrevrange zrangebyscore zrevrangebyscore zscore zmscore zrank zrevrank zcard zcount',
+  ].flatMap((line) => line.split(' ')),
+);
+
+/** A read that can run in the thread of an application. */
+export class ApplicationRead {
+  readonly name: string;
+  readonly hasOneKey: boolean;
+  readonly #command: ReadCommand;
+  readonly #nameBytes: Uint8Array;
+
+  constructor(command: ReadCommand) {
+    this.name = command.name;
+    this.hasOneKey = command.keys?.[1] === 1;
+    this.#command = command;
+    this.#nameBytes = Buffer.from(command.name);
+  }
+
+  /** `given` has the arguments from the position `from` on. Undefined if the node has to run the command. */
+  argumentsOf(given: readonly unknown[], from: number, database: number): Arguments | undefined {
+    if (given.length > maxNow) return undefined;
+    const args = [this.#nameBytes];
+    for (let at = from; at < given.length; at++) {
+      const one = given[at];
+      if (typeof one === 'string') args.push(Buffer.from(one));
+      else if (Buffer.isBuffer(one)) args.push(one);
+      else return undefined;
+    }
+    return hasArity(this.#command.arity, args) ? withStoredKeys(this.#command, args, database) : undefined;
+  }
+
+  /** Throws the error of the command. */
+  run(args: Arguments, database: number, find: Find): RespReply {
+    return runRead({ command: this.#command, args, database }, { find } as Entries, whole);
+  }
+}
+
+/** These reads by their names, in lower case and in upper case. */
+export function applicationReads(): ReadonlyMap<string, ApplicationRead> {
+  const groups = [stringCommands, keyCommands, hashCommands, setCommands, listCommands, sortedSetCommands];
+  const reads = new Map<string, ApplicationRead>();
+  for (const command of groups.flat()) {
+    if (command.kind !== 'read' || !names.has(command.name)) continue;
+    const read = new ApplicationRead(command);
+    reads.set(command.name, read).set(command.name.toUpperCase(), read);
+  }
+  return reads;
+}

@@ -1,0 +1,150 @@
+import type { EventEmitter } from 'node:events';
+import { AcceleratedClient, type Acceleration, type Connection } from './accelerated-client.js';
+import { unknown } from './application-cache.js';
+import type { ReplyShape } from './reply-shape.js';
+
+interface CommandOptions {
+  /** By the first byte of each type of reply. */
+  readonly typeMapping?: Readonly<Record<string, unknown>>;
+  readonly abortSignal?: unknown;
+  /** These three tie a command to others. */
+  readonly asap?: unknown;
+  readonly chainId?: unknown;
+  readonly prelude?: unknown;
+}
+
+type Batch = readonly { readonly args: readonly unknown[] }[];
+
+/** The internals of a client of node-redis 5 and 6 on which acceleration depends. */
+interface NodeRedis extends EventEmitter {
+  /** The object from which the client and the results of methods such as `withTypeMapping` inherit. */
+  readonly _self: NodeRedis;
+  readonly _commandOptions?: CommandOptions;
+  readonly isOpen: boolean;
+  readonly isReady: boolean;
+  readonly socketEpoch: number;
+  sendCommand(args: readonly unknown[], options?: CommandOptions): Promise<unknown>;
+  _executeMulti(commands: Batch, ...rest: unknown[]): Promise<unknown>;
+  _executePipeline(commands: Batch, ...rest: unknown[]): Promise<unknown>;
+  duplicate(...args: unknown[]): object;
+}
+
+/** The methods that use the connection without `sendCommand`, and the commands that they stand for. */
+const bypassing: Readonly<Record<string, string>> = {
+  ...{ SUBSCRIBE: 'subscribe', subscribe: 'subscribe', PSUBSCRIBE: 'subscribe', pSubscribe: 'subscribe' },
+  ...{ SSUBSCRIBE: 'subscribe', sSubscribe: 'subscribe', SUNSUBSCRIBE: 'unsubscribe', sUnsubscribe: 'unsubscribe' },
+  ...{
+    UNSUBSCRIBE: 'unsubscribe',
+    unsubscribe: 'unsubscribe',
+    PUNSUBSCRIBE: 'unsubscribe',
+    pUnsubscribe: 'unsubscribe',
+  },
+  ...{
+    MONITOR: 'monitor',
+    monitor: 'monitor',
+    reset: 'reset',
+    QUIT: 'quit',
+    quit: 'quit',
+    close: 'quit',
+    destroy: 'quit',
+  },
+};
+
+/** The key of bulk strings in a `typeMapping`. */
+const bulk = String('$'.charCodeAt(0));
+
+export function isNodeRedis(client: object): client is NodeRedis {
+  const { sendCommand, _executeMulti, _executePipeline, duplicate, socketEpoch, _self } = client as Partial<NodeRedis>;
+  const hasMethods = [sendCommand, _executeMulti, _executePipeline, duplicate].every(
+    (one) => typeof one === 'function',
+  );
+  return hasMethods && typeof socketEpoch === 'number' && _self !== undefined;
+}
+
+/** `base` is the `_self` of a client. */
+export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void {
+  const { sendCommand, duplicate } = base;
+  const ask = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
+  const accelerated = new AcceleratedClient(shared, { name: 'node-redis', newestMajor: 6, ask });
+  const { lane } = accelerated;
+  const tracked = (reply: Promise<unknown>): Promise<unknown> => {
+    // A promise of its own, so that a rejection that the application ignores is still reported.
+    const own = reply.then();
+    lane.track(reply);
+    return own;
+  };
+  const isReady = (): boolean => base.isOpen && base.isReady;
+
+  base.sendCommand = function (args, options) {
+    const name = String(args[0]);
+    const hasBuffers = buffersOf(options, [this._commandOptions, base._commandOptions]);
+    const read = hasBuffers !== undefined && isReady() ? accelerated.readOf(name) : undefined;
+    if (!read) {
+      accelerated.passes(name);
+      return tracked(sendCommand.call(this, args, options));
+    }
+    const shapeOf = ({ nestsPairs, mapPrototype }: Connection): ReplyShape => ({
+      hasBuffers: hasBuffers === true,
+      hasSimpleBuffers: false,
+      hasStringNumbers: false,
+      nestsPairs,
+      mapPrototype,
+    });
+    return new Promise((resolve, reject) =>
+      lane.take({
+        answer: () => {
+          const reply = isReady() ? accelerated.answer(read, args, 1, shapeOf) : unknown;
+          if (reply !== unknown) resolve(reply);
+          return reply !== unknown;
+        },
+        send: () => {
+          accelerated.countSent();
+          const reply = sendCommand.call(this, args, options);
+          reply.then(resolve, reject);
+          lane.track(reply);
+        },
+      }),
+    );
+  };
+  for (const method of ['_executeMulti', '_executePipeline'] as const) {
+    const run = base[method];
+    base[method] = function (commands, ...rest) {
+      lane.flush();
+      for (const { args } of commands) accelerated.passes(String(args[0]));
+      return tracked(run.call(this, commands, ...rest));
+    };
+  }
+  const methods = base as unknown as Record<string, (...args: unknown[]) => unknown>;
+  for (const [method, name] of Object.entries(bypassing)) {
+    const run = methods[method];
+    if (!run) continue;
+    methods[method] = function (...args) {
+      accelerated.passes(name);
+      return run.apply(this, args);
+    };
+  }
+  base.on('ready', () => accelerated.reset());
+  base.duplicate = function (...args) {
+    const twin = duplicate.apply(this, args);
+    shared.accelerate(twin);
+    return twin;
+  };
+}
+
+/** Whether a command with these options gets bulk strings as buffers. Undefined if only the client can follow the options. */
+function buffersOf(
+  own: CommandOptions | undefined,
+  defaults: readonly (CommandOptions | undefined)[],
+): boolean | undefined {
+  if (isSpecial(own) || defaults.some(isSpecial)) return undefined;
+  const mapping = own?.typeMapping;
+  // The versions differ in which defaults apply to a command without options.
+  if (!mapping) return defaults.some((one) => one?.typeMapping) ? undefined : false;
+  const types = Object.keys(mapping);
+  if (types.length === 0) return false;
+  return types.length === 1 && mapping[bulk] === Buffer ? true : undefined;
+}
+
+function isSpecial(options: CommandOptions | undefined): boolean {
+  return Boolean(options && (options.abortSignal || options.asap || options.chainId || options.prelude));
+}

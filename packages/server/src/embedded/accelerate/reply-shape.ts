@@ -1,0 +1,52 @@
+import { formatDouble } from '@dcache/base';
+import { RespDouble, RespMap, RespPairs, type RespReply, RespSet, RespSimple } from '@dcache/protocol/commands';
+
+/** The values into which a client decodes replies. */
+export interface ReplyShape {
+  /** Whether bulk strings, and simple ones, become buffers instead of strings. */
+  readonly hasBuffers: boolean;
+  readonly hasSimpleBuffers: boolean;
+  /** Whether integers become strings. */
+  readonly hasStringNumbers: boolean;
+  /** Whether the connection speaks RESP3, in which pairs are arrays of their own. */
+  readonly nestsPairs: boolean;
+  /** The prototype of the objects for maps. Then doubles are numbers. Undefined if maps are flat arrays, and doubles are text. */
+  readonly mapPrototype: object | null | undefined;
+}
+
+/** Returns what the decoder of the client would. Throws if this is not certain. */
+export function shaped(reply: RespReply, shape: ReplyShape): unknown {
+  if (reply instanceof Uint8Array)
+    return textOf(Buffer.from(reply.buffer, reply.byteOffset, reply.length), shape.hasBuffers);
+  if (reply === undefined) return null;
+  if (typeof reply === 'number') return shape.hasStringNumbers ? String(reply) : reply;
+  if (Array.isArray(reply)) return reply.map((one) => shaped(one, shape));
+  if (reply instanceof RespSet) return shaped(reply.items, shape);
+  if (reply instanceof RespPairs) return shaped(shape.nestsPairs ? reply.pairs : reply.pairs.flat(), shape);
+  if (reply instanceof RespMap && !reply.isNested) return mapOf(reply, shape);
+  if (reply instanceof RespSimple) return textOf(Buffer.from(reply.text), shape.hasSimpleBuffers);
+  if (typeof reply === 'string') return textOf(Buffer.from(reply), shape.hasBuffers);
+  if (!(reply instanceof RespDouble)) throw uncertain;
+  if (shape.nestsPairs && shape.hasStringNumbers) return reply.text ?? formatDouble(reply.value);
+  if (shape.mapPrototype === undefined) return shaped(reply.text ?? formatDouble(reply.value), shape);
+  // The clients add up the digits of a fraction themselves, so they can get another number than the one that was sent.
+  if (Number.isSafeInteger(reply.value)) return reply.value;
+  throw uncertain;
+}
+
+const uncertain = new Error('only the client knows how it decodes this reply');
+
+function textOf(bytes: Buffer, isBuffer: boolean): Buffer | string {
+  return isBuffer ? bytes : bytes.toString();
+}
+
+function mapOf({ pairs }: RespMap, shape: ReplyShape): unknown {
+  if (shape.mapPrototype === undefined) return shaped(pairs.flat(), shape);
+  const object: Record<string, unknown> = Object.create(shape.mapPrototype);
+  for (const [field, value] of pairs) {
+    const name = String(shaped(field, shape));
+    if (name === '__proto__') throw uncertain;
+    object[name] = shaped(value, shape);
+  }
+  return object;
+}

@@ -1,0 +1,74 @@
+import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import type { RespApi } from '@dcache/redis';
+import type { StoreSharing } from '@dcache/store';
+import type { Group } from '../group/group.js';
+import type { NodeBasis } from '../node-basis.js';
+import { type ApplicationReport, Shared, type ToApplication, type ToNode } from './application-messages.js';
+
+/** Time from a read of the application to the request for its report, in milliseconds. */
+const reportMs = 50;
+
+export interface ApplicationLinkParts extends Pick<NodeBasis, 'metrics' | 'clock'> {
+  readonly port: MessagePort;
+  readonly sharing: StoreSharing;
+  readonly group: Pick<Group, 'leaseTable' | 'log' | 'time' | 'stateMachine'>;
+  readonly resp: Pick<RespApi, 'add' | 'onAttention'>;
+}
+
+/**
+ * Lets the application of an embedded node read the store in its own thread (ADR 148). The node does all that needs a timer, because
+ * the tests of an application may have replaced its timers.
+ */
+export class ApplicationLink {
+  readonly #parts: ApplicationLinkParts;
+  readonly #numbers = new Float64Array(new SharedArrayBuffer(8 * Object.keys(Shared).length));
+
+  constructor(parts: ApplicationLinkParts) {
+    this.#parts = parts;
+    this.#numbers[Shared.clockAhead] = Number.POSITIVE_INFINITY;
+    parts.resp.onAttention = (isOn) => {
+      this.#numbers[Shared.needsAll] = Number(isOn);
+    };
+    parts.port.on('message', (message: ToNode) => this.#take(message));
+    parts.port.unref();
+  }
+
+  #take(message: ToNode): void {
+    const { clock, group } = this.#parts;
+    const numbers = this.#numbers;
+    // The message was on its way for some time, so the clocks differ by less than this.
+    numbers[Shared.clockAhead] = Math.min(numbers[Shared.clockAhead]!, clock.monotonicMs() - message.atMs);
+    numbers[Shared.logAhead] = group.time.nowMs() - clock.monotonicMs();
+    numbers[Shared.logAheadOfWall] = group.time.nowMs() - clock.wallMs();
+    if (message.kind === 'report') this.#count(message.report);
+    else if (message.kind === 'active') clock.after(reportMs, () => this.#send({ kind: 'report' }));
+    else if (message.kind === 'renew') group.log.renewLease();
+    else this.#start();
+  }
+
+  #start(): void {
+    const { sharing, group, metrics } = this.#parts;
+    const { port1, port2: storePort } = new MessageChannel();
+    const memory = { lease: group.leaseTable.memory, numbers: this.#numbers.buffer };
+    const store = sharing.open(port1);
+    this.#send({ kind: 'start', store, storePort, ...memory, frequencies: metrics.frequencies.buffer }, [storePort]);
+  }
+
+  #send(message: ToApplication, moved: readonly MessagePort[] = []): void {
+    this.#parts.port.postMessage(message, moved);
+  }
+
+  #count({ calls, sent, hits, misses, reads }: ApplicationReport): void {
+    const { metrics, resp, group } = this.#parts;
+    for (const [name, count] of calls) {
+      // Measuring such a read would take a good part of its time, which is far below the first bound.
+      metrics.of('resp', name).observe(0, count);
+      metrics.accelerated.application += count;
+      resp.add(count, []);
+    }
+    metrics.accelerated.node += sent;
+    metrics.hits += hits;
+    metrics.misses += misses;
+    if (reads) group.stateMachine.store.noteReads(reads);
+  }
+}

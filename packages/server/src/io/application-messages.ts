@@ -1,0 +1,44 @@
+import type { MessagePort } from 'node:worker_threads';
+import type { SharingStart } from '@dcache/store';
+
+/* What the thread of an application and that of its embedded node exchange, so that the application can read the store itself. */
+
+/** The places of the numbers that the node writes, in milliseconds. */
+export const Shared = {
+  /** The monotonic clock of the node is at most this far ahead of the application's. */
+  clockAhead: 0,
+  /** How far log time is ahead of the node's monotonic clock, and of the wall clock. */
+  logAhead: 1,
+  logAheadOfWall: 2,
+  /** 1 while the node must see all commands, for `MONITOR` or `CLIENT PAUSE`. */
+  needsAll: 3,
+} as const;
+
+/** What the application has read since its last report. */
+export interface ApplicationReport {
+  /** The commands that it has answered itself, by their names. */
+  readonly calls: ReadonlyMap<string, number>;
+  /** The number of such commands that it has sent to the node instead. */
+  readonly sent: number;
+  readonly hits: number;
+  readonly misses: number;
+  /** The result of `SharedReader.takeReads`. */
+  readonly reads: Uint32Array | undefined;
+}
+
+/** `open` begins the exchange. `active` follows the first read after a report. `atMs` is the monotonic time of the application. */
+export type ToNode =
+  | { readonly kind: 'open' | 'renew' | 'active'; readonly atMs: number }
+  | { readonly kind: 'report'; readonly atMs: number; readonly report: ApplicationReport };
+
+export interface ApplicationStart {
+  readonly kind: 'start';
+  readonly store: SharingStart;
+  readonly storePort: MessagePort;
+  /** The memory of the `LeaseTable`, of the `Shared` numbers, and of `KeyFrequencies`. */
+  readonly lease: SharedArrayBuffer;
+  readonly numbers: SharedArrayBuffer;
+  readonly frequencies: SharedArrayBuffer;
+}
+
+export type ToApplication = ApplicationStart | { readonly kind: 'report' };

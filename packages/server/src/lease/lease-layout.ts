@@ -1,0 +1,43 @@
+/* The memory in which a node tells its threads about its read lease. Times are those of the node's clock, in milliseconds. */
+
+/** The places of the times. */
+export const Time = {
+  /** The end of the lease, by the monotonic and by the wall clock. */
+  until: 0,
+  untilWall: 1,
+  /** From this time on, a read asks for the next lease. */
+  renew: 2,
+  /** The highest stamp of a counted entry, in log time. */
+  stamp: 3,
+} as const;
+
+/** Keys are counted in groups, by their hash. */
+const groups = 16_384;
+
+/** The places of the numbers of unapplied entries. The groups of keys come before them. */
+export const Count: { readonly barring: number; readonly all: number } = {
+  /** Entries that can change any key. One more while there is no lease. */
+  barring: groups,
+  all: groups + 1,
+};
+
+const timesBytes = 32;
+
+export function newLeaseMemory(): SharedArrayBuffer {
+  return new SharedArrayBuffer(timesBytes + 4 * (groups + 2));
+}
+
+export function timesIn(memory: SharedArrayBuffer): Float64Array {
+  return new Float64Array(memory, 0, timesBytes / 8);
+}
+
+export function countsIn(memory: SharedArrayBuffer): Int32Array {
+  return new Int32Array(memory, timesBytes);
+}
+
+/** The group of a key, by FNV-1a. Keys of one group only send each other's reads to the leader, so the hash needs no seed. */
+export function groupOf(key: Uint8Array): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
+  return (hash ^ (hash >>> 15)) & (groups - 1);
+}

@@ -1,0 +1,77 @@
+import { CommandType, decodeLogEntry } from '@dcache/protocol/commands';
+import type { Entry, LeaseMoment, LeaseReader } from '@dcache/raft';
+import { changedKeysOf } from '@dcache/state';
+import { Count, countsIn, groupOf, newLeaseMemory, Time, timesIn } from './lease-layout.js';
+
+/** A larger entry counts for all keys, because decoding it a second time would take too long. In bytes. */
+const maxDecodedBytes = 262_144;
+
+/**
+ * The read lease of this node, and the keys that the unapplied entries of its log can change (ADR 147). Raft writes it, and each thread
+ * reads it with a `LeaseView`.
+ *
+ * An eviction does not count as a change. So a node can still find a key that another node has just evicted, with the value of its last
+ * write. Otherwise, any write to a full cache would stop all reads under the lease.
+ */
+export class LeaseTable implements LeaseReader {
+  readonly memory: SharedArrayBuffer = newLeaseMemory();
+  readonly #times = timesIn(this.memory);
+  readonly #counts = countsIn(this.memory);
+  #state: 'open' | 'closed' | 'ended' = 'closed';
+
+  constructor() {
+    Atomics.add(this.#counts, Count.barring, 1);
+  }
+
+  count({ data }: Pick<Entry, 'data'>): () => void {
+    const counts = this.#counts;
+    const places = this.#placesOf(data);
+    places.push(Count.all);
+    for (const place of places) Atomics.add(counts, place, 1);
+    return () => {
+      for (const place of places) Atomics.sub(counts, place, 1);
+    };
+  }
+
+  open(until: LeaseMoment, renewMs: number): void {
+    if (this.#state === 'ended') return;
+    this.#times[Time.until] = until.monotonicMs;
+    this.#times[Time.untilWall] = until.wallMs;
+    this.#times[Time.renew] = renewMs;
+    if (this.#state === 'closed') Atomics.sub(this.#counts, Count.barring, 1);
+    this.#state = 'open';
+  }
+
+  close(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'closed';
+    Atomics.add(this.#counts, Count.barring, 1);
+    this.#times[Time.until] = 0;
+    this.#times[Time.renew] = 0;
+  }
+
+  /** The node takes no more requests. */
+  end(): void {
+    this.close();
+    this.#state = 'ended';
+  }
+
+  #placesOf(data: Uint8Array): number[] {
+    if (data.length === 0) return [];
+    if (data.length > maxDecodedBytes) return [Count.barring];
+    const places: number[] = [];
+    try {
+      const { stampMs, commands } = decodeLogEntry(data, () => {});
+      this.#times[Time.stamp] = Math.max(this.#times[Time.stamp]!, stampMs);
+      for (const command of commands) {
+        const keys = command.type === CommandType.configure ? 'all' : changedKeysOf(command);
+        if (keys === 'all') return [Count.barring];
+        for (const key of keys) places.push(groupOf(key));
+      }
+    } catch {
+      // The state machine reports the fault, if the entry is committed.
+      return [Count.barring];
+    }
+    return places;
+  }
+}
