@@ -1,11 +1,12 @@
 // What a backup costs. `writes`: the processor time of a write on a node with a backup, as a multiple of that on a node without one, with
-// the same load on both in turn. It includes all uploads and snapshots. `start`: the time and the peak memory of a start from the backup.
+// the same load on both at once. It includes all uploads and snapshots. `start`: the time and the peak memory of a start from the backup.
 // Needs Linux and redis-benchmark. The storage is the program in MINIO_SERVER, or else a folder.
 // Options: --only writes|start   --rounds 5   --megabytes 1000
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { eventually, s3Env, startRealS3 } from '@dcache/testing';
@@ -44,8 +45,8 @@ function saved({ rpc }) {
 
 async function writes() {
   const rows = {
-    'SET of 100 bytes': { count: 50_000, bytes: 100, pipeline: 1, keys: 10_000 },
-    'the same in pipelines of 16': { count: 500_000, bytes: 100, pipeline: 16, keys: 10_000 },
+    'SET of 100 bytes': { count: 30_000, bytes: 100, pipeline: 1, keys: 10_000 },
+    'the same in pipelines of 16': { count: 300_000, bytes: 100, pipeline: 16, keys: 10_000 },
     'SET of 10,000 bytes': { count: 10_000, bytes: 10_000, pipeline: 1, keys: 1_000 },
   };
   const nodes = [await started([]), await started(backup('writes'))];
@@ -54,14 +55,11 @@ async function writes() {
     const rounds = [];
     // The first round warms up.
     for (let round = 0; round <= Number(values.rounds); round++) {
-      const times = [];
-      for (const node of round % 2 === 0 ? nodes : nodes.toReversed()) {
-        const before = processorMs(node.child);
-        await load(node, row);
-        // The next interval uploads the rest. Asking the node for it would cost time, too.
-        if (node === nodes[1]) await new Promise((resolve) => setTimeout(resolve, 5_200));
-        times[nodes.indexOf(node)] = (1_000 * (processorMs(node.child) - before)) / row.count;
-      }
+      const before = nodes.map(({ child }) => processorMs(child));
+      await Promise.all(nodes.map((node) => load(node, row)));
+      // The next interval uploads the rest. Asking the node for it would cost time, too.
+      await sleep(5_200);
+      const times = nodes.map(({ child }, at) => (1_000 * (processorMs(child) - before[at])) / row.count);
       if (round > 0) rounds.push(times);
     }
     const [without, withIt] = [0, 1].map((at) => median(rounds.map((times) => times[at])).toFixed(1));

@@ -44,8 +44,9 @@ export class Bench {
    */
   async node(name, other, flags = () => [], nodeFlags = [], bin = ownBin) {
     const node = { name, rpc: await freePort(), serf: await freePort() };
-    const args = ['--id', name, '--rpc-port', String(node.rpc), '--http', '--grpc', '--log-level', 'error'];
+    const args = ['--id', name, '--rpc-port', String(node.rpc), '--http', '--grpc'];
     args.push(...flags(node));
+    if (!args.includes('--log-level')) args.push('--log-level', 'error');
     if (!args.includes('--addr')) args.push('--addr', `127.0.0.1:${node.serf}`);
     args.push(...(other === undefined ? ['--bootstrap'] : ['--join', `127.0.0.1:${other.serf}`]));
     node.run = () => {

@@ -20,12 +20,19 @@ async function pagesIn(folder: string): Promise<string[]> {
   return (await readdir(join(root, folder))).filter((file) => file.endsWith('.md')).map((file) => `${folder}/${file}`);
 }
 
-/** The recipes, the examples for test runners and the embedded Redis are in examples/. They and Upstash's clients have tests of their own. */
+/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients and the backup have tests of their own. */
 async function samplesOf(...languages: readonly string[]): Promise<readonly Sample[]> {
   const docs = (await Promise.all(['docs', 'docs/bcache'].map(pagesIn)))
     .flat()
     .filter(
-      (page) => !['docs/recipes.md', 'docs/testing-with-redis.md', 'docs/embedded.md', 'docs/rest.md'].includes(page),
+      (page) =>
+        ![
+          'docs/backup.md',
+          'docs/recipes.md',
+          'docs/testing-with-redis.md',
+          'docs/embedded.md',
+          'docs/rest.md',
+        ].includes(page),
     );
   const found: Sample[] = [];
   for (const page of [

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
@@ -27,6 +27,7 @@ class Deployment {
   folder = mkdtempSync(resolve('run-'));
   running = new Map();
   log = '';
+  program = 'server.mjs';
 
   static async create(t, isOnDisk) {
     const made = Object.assign(new Deployment(), { isOnDisk, gossipPort: await freePort() });
@@ -51,10 +52,10 @@ class Deployment {
       NODE_OPTIONS: '--require ./late-dns.cjs',
       HOSTS_FILE: join(this.folder, 'hosts'),
       ...(this.isOnDisk && { DATA_DIR: join(this.folder, `data${at}`) }),
-      ...(this.hasBackup && { BACKUP: `file://${this.folder}/backup` }),
+      ...(this.takeoverMs && { BACKUP: `file://${this.folder}/backup`, TAKEOVER_MS: this.takeoverMs }),
       ...(!isAlone && { LISTEN: `${hosts[at]}:${this.gossipPort}`, PEERS: 'web.test' }),
     };
-    const child = spawn(process.execPath, ['server.mjs'], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn(process.execPath, [this.program], { env, stdio: ['ignore', 'ignore', 'pipe'] });
     child.stderr.on('data', (text) => {
       this.log += `${at}: ${text}`;
     });
@@ -184,7 +185,9 @@ test('no job, session or lock is lost from 1 to 3 instances, in restarts, and ba
 test('without a disk, overlapping deployments lose no job or session, and kill -9 only the last', {
   skip,
 }, async (t) => {
-  const web = Object.assign(await Deployment.create(t, false), { hasBackup: true });
+  const web = Object.assign(await Deployment.create(t, false), { program: 'backed.mjs', takeoverMs: 600_000 });
+  const times = '$& backupIntervalMs: 300, backupTakeoverMs: Number(process.env.TAKEOVER_MS),';
+  writeFileSync(web.program, readFileSync('server.mjs', 'utf8').replace('backup: BACKUP,', times));
   web.publishName();
   await web.start(0, true);
   const [jobs, sessions] = [[], new Map()];
@@ -218,6 +221,7 @@ test('without a disk, overlapping deployments lose no job or session, and kill -
   const before = records();
   await web.until('two uploads follow', async () => (await web.holders(Date.now())) && records() >= before + 2);
   await web.end(2, 'SIGKILL');
+  web.takeoverMs = 100;
   await web.start(0, true);
   assert.match(web.log, /restored the state of \S+ from file:.*has not stopped in order/);
   for (const [cookie, name] of sessions) assert.equal((await web.ask(0, 'GET', '/me', cookie))?.body, name);
