@@ -20,10 +20,20 @@ const classOf: ReadonlyMap<string, string> = new Map(
   }).flatMap(([letter, events]) => events.map((event) => [event, letter] as const)),
 );
 
+/** The name of an event, its channel, and the beginning of the channels of keys. */
+interface EventTexts {
+  readonly database: number;
+  readonly name: Uint8Array;
+  readonly channel: Uint8Array;
+  readonly keyspace: Uint8Array;
+}
+
 /** Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and `__keyevent@DATABASE__:EVENT`. */
 export class Notifications {
   readonly #subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>;
   readonly #listen: (listener: (change: Change) => void) => () => void;
+  /** Those of the last notification of each event. One write can cause thousands. */
+  readonly #texts = new Map<string, EventTexts>();
   #flags: ReadonlySet<string> = new Set();
   #stop: () => void = () => {};
 
@@ -62,12 +72,22 @@ export class Notifications {
       if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;
       // Copied, because the message is sent after the memory of the change was reused.
       const key = Buffer.from(keyWithoutDatabase(change.key));
-      const name = Buffer.from(event);
-      if (this.#flags.has('K'))
-        this.#subscriptions.deliver('channel', Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]), name);
-      if (this.#flags.has('E'))
-        this.#subscriptions.deliver('channel', Buffer.from(`__keyevent@${database}__:${event}`), key);
+      const { name, keyspace, channel } = this.#textsOf(database, event);
+      if (this.#flags.has('K')) this.#subscriptions.deliver('channel', Buffer.concat([keyspace, key]), name);
+      if (this.#flags.has('E')) this.#subscriptions.deliver('channel', channel, key);
     }
+  }
+
+  #textsOf(database: number, event: string): EventTexts {
+    const known = this.#texts.get(event);
+    if (known?.database === database) return known;
+    const [keyspace, channel] = [
+      Buffer.from(`__keyspace@${database}__:`),
+      Buffer.from(`__keyevent@${database}__:${event}`),
+    ];
+    const texts = { database, name: Buffer.from(event), keyspace, channel };
+    this.#texts.set(event, texts);
+    return texts;
   }
 }
 

@@ -35,6 +35,7 @@ const messageSteps = 30_000_000;
 const turnSteps = 120_000_000;
 /** The cost of each pattern, in addition to its bytes. */
 const patternSteps = 64;
+const maxRecent = 32;
 
 /** Throws a `RespError` for a name that is too long. */
 export function checkChannel(name: Uint8Array): void {
@@ -50,6 +51,8 @@ export class Subscriptions {
     shard: new Map(),
   };
   readonly #patterns = new PatternIndex();
+  /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
+  readonly #recentBytes = new Map<string, Uint8Array>();
   /** The part of `turnSteps` that is used. */
   #usedSteps = 0;
   /** A pending change of a name, for which later subscribers wait, too. */
@@ -129,7 +132,7 @@ export class Subscriptions {
     const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
     const work: Work = { left: steps };
     const candidates = this.#patterns.candidates(name, work);
-    const first = matchInTime(candidates, channel, work);
+    const first = this.#matchInTime(candidates, channel, work);
     this.#use(steps - work.left - own);
     if (first.untested.length === 0) return first;
     const bytes = new Map<Subscriber, number>();
@@ -141,7 +144,28 @@ export class Subscriptions {
       weight: clientsOf(pattern).reduce((least, client) => Math.min(least, bytes.get(client)!), Infinity),
     }));
     const sorted = weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern);
-    return matchInTime(sorted, channel, { left: steps });
+    return this.#matchInTime(sorted, channel, { left: steps });
+  }
+
+  #matchInTime(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
+    const matching: string[] = [];
+    for (const [at, pattern] of patterns.entries()) {
+      work.left -= patternSteps + (pattern.length >> 2);
+      const bytes = patterns.length > maxRecent ? briefBytesOf(pattern) : this.#bytesOf(pattern);
+      const isMatch = matches(bytes, channel, work);
+      if (work.left < 0) return { matching, untested: patterns.slice(at) };
+      if (isMatch) matching.push(pattern);
+    }
+    return { matching, untested: [] };
+  }
+
+  #bytesOf(pattern: string): Uint8Array {
+    const known = this.#recentBytes.get(pattern);
+    if (known) return known;
+    if (this.#recentBytes.size === maxRecent) this.#recentBytes.clear();
+    const bytes = Buffer.from(pattern, 'latin1');
+    this.#recentBytes.set(pattern, bytes);
+    return bytes;
   }
 
   #use(steps: number): void {
@@ -165,7 +189,7 @@ export class Subscriptions {
     if (!clients) return 0;
     const push =
       kind === 'pattern'
-        ? new RespPush(['pmessage', Buffer.from(name, 'latin1'), channel, message])
+        ? new RespPush(['pmessage', this.#bytesOf(name), channel, message])
         : new RespPush([kind === 'shard' ? 'smessage' : 'message', channel, message]);
     let count = 0;
     for (const client of clients) if (role === undefined || client.role === role) count += Number(client.push(push));
@@ -200,13 +224,10 @@ interface Matched {
   readonly untested: readonly string[];
 }
 
-function matchInTime(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
-  const matching: string[] = [];
-  for (const [at, pattern] of patterns.entries()) {
-    work.left -= patternSteps + (pattern.length >> 2);
-    const isMatch = matches(Buffer.from(pattern, 'latin1'), channel, work);
-    if (work.left < 0) return { matching, untested: patterns.slice(at) };
-    if (isMatch) matching.push(pattern);
-  }
-  return { matching, untested: [] };
+let scratch = Buffer.alloc(0);
+
+/** The result is valid until the next call. New memory for each of many patterns would take longer than matching them. */
+function briefBytesOf(pattern: string): Uint8Array {
+  if (scratch.length < pattern.length) scratch = Buffer.alloc(pattern.length);
+  return scratch.subarray(0, scratch.write(pattern, 'latin1'));
 }
