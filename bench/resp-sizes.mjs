@@ -2,7 +2,7 @@
 // Prints medians: Redis in microseconds, then the ratio of one node, or of the leader and its slower follower. Each size has keys
 // of 64 MB in all, and the lengths of the values differ. Needs Linux.
 // Options: --rows SET,GET   --sizes 10000,100000,1000000   --nodes 1,3   --rounds 5   --seconds 0.5   --connections 8
-//          --other BIN (another version in the same run)   --profile FOLDER
+//          --warm-ups 6 (rounds that do not count)   --other BIN (another version in the same run)   --profile FOLDER
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
@@ -20,6 +20,7 @@ const { values } = parseArgs({
     rounds: text('5'),
     seconds: text('0.5'),
     connections: text('8'),
+    'warm-ups': text('6'),
     other: text(),
     profile: text(),
   },
@@ -27,7 +28,8 @@ const { values } = parseArgs({
 const numbers = (list) => list.split(',').map(Number);
 const [rounds, seconds, connections] = [values.rounds, values.seconds, values.connections].map(Number);
 const sizes = numbers(values.sizes);
-const warmUps = 2;
+/** V8 needs some seconds to compile a path, and more on a busy machine. */
+const warmUps = Number(values['warm-ups']);
 const filler = Buffer.alloc(Math.max(...sizes) * 1.1, 'value');
 
 const set = (key, bytes) => [
