@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -41,6 +41,19 @@ test('a fixed port moves with the node to the next user of its folder', async (t
   for (const port of [-1, 65_536, 1.5, Number.NaN]) await assert.rejects(embedRedis({ port }), /^\w+: port is /);
   await first.stop();
   assert.equal(await second.client.get('job'), '1');
+});
+
+test('beside a process of version 0.3.0, the owner of a folder is announced in the file of that version', async (t) => {
+  const dataDir = join(folders, 'old');
+  const first = await start(t, { dataDir });
+  renameSync(join(dataDir, 'owner'), join(dataDir, 'owner.json'));
+  const second = await start(t, { dataDir });
+  await first.stop();
+  await second.client.set('job', '1');
+  assert.deepEqual(
+    readdirSync(dataDir).filter((name) => name.startsWith('owner')),
+    ['owner.json'],
+  );
 });
 
 test('each user of a folder gets the status and the metrics of the node, until it stops', async (t) => {

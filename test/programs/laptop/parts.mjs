@@ -1,0 +1,64 @@
+// Uses each part of the installed package. systems.test.mjs runs it on other systems and runtimes.
+// With `crash`, it writes to a node with a folder, and is killed. Without, it expects that data.
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { createCache } from 'dcache/bcache';
+import { embedRedis } from 'dcache/embedded';
+import { startRedis } from 'dcache/testing';
+import { Redis } from 'ioredis';
+import { freePort } from './program.mjs';
+
+const dataDir = './data of Zoë';
+/** Together more than a segment of the log. */
+const values = Array.from({ length: 5 }, (_, at) => Buffer.alloc(4_000_000, at));
+
+async function use(redis, work) {
+  const client = new Redis(redis.url, { maxRetriesPerRequest: null }).on('error', () => {});
+  await work(client);
+  await client.quit();
+  await redis.stop();
+}
+
+async function until(look) {
+  while (!(await look())) await pause(50);
+}
+
+if (process.argv[2] === 'crash')
+  await use(await embedRedis({ dataDir }), async (client) => {
+    for (const value of values) await client.rpush('jobs', value);
+    writeFileSync('written', 'all');
+    process.kill(process.pid, 'SIGKILL');
+  });
+
+// The second user of the folder takes the node over.
+const [first, second] = [await embedRedis({ dataDir }), await embedRedis({ dataDir })];
+await use(first, async (client) => {
+  assert.equal(readFileSync('written', 'utf8'), 'all');
+  assert.ok(Buffer.concat(await client.lrangeBuffer('jobs', 0, -1)).equals(Buffer.concat(values)));
+  await until(async () => (await second.status()).entries === 1);
+});
+await use(second, async (client) => assert.equal(await client.llen('jobs'), values.length));
+
+const inMemory = await embedRedis({ http: true, secret: process.env.SECRET });
+const handler = inMemory.fetchHandler('/redis');
+const headers = { authorization: `Bearer ${inMemory.password}` };
+await use(inMemory, async (client) => {
+  assert.equal(await client.eval("return redis.call('incr', KEYS[1])", 1, 'n'), 1);
+  for (const [path, text] of Object.entries({ ui: '<title>dcache', 'page.js': 'import ', metrics: 'verb="eval"' }))
+    assert.ok(
+      (await (await handler(new Request(`http://localhost/redis/${path}`, { headers }))).text()).includes(text),
+      path,
+    );
+});
+
+await use(await startRedis(), async (client) => assert.equal(await client.eval('return 7', 0), 7));
+
+const listen = `127.0.0.1:${await freePort()}`;
+const a = await createCache({ listen });
+const b = await createCache({ listen: '127.0.0.1:0', peers: [listen] });
+a.set('greeting', 'hello');
+await until(() => b.get('greeting') === 'hello');
+await Promise.all([a.close(), b.close()]);
+
+console.log('all parts work');

@@ -1,0 +1,64 @@
+// Runs a tool or a runtime as a terminal does: in a process group of its own.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+
+const limitMs = 180_000;
+const withoutTelemetry = {
+  ...{ DO_NOT_TRACK: '1', NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' },
+  ...{ NO_UPDATE_NOTIFIER: '1', DENO_NO_UPDATE_CHECK: '1', npm_config_update_notifier: 'false' },
+};
+
+export class Program {
+  output = '';
+  /** Its exit code or signal. Undefined until all processes that share its output have ended. */
+  end;
+  #child;
+
+  constructor(t, [command, ...args], { cwd, env } = {}) {
+    const { PATH, HOME } = process.env;
+    const all = { PATH, HOME, NO_COLOR: '1', SECRET: 'the-secret-of-the-application', ...withoutTelemetry, ...env };
+    this.#child = spawn(command, args, { cwd, env: all, detached: true });
+    for (const stream of [this.#child.stdout, this.#child.stderr]) stream.on('data', (text) => (this.output += text));
+    this.#child.stdin.on('error', () => {});
+    this.#child.on('error', (error) => (this.output += error.message));
+    this.#child.on('close', (code, signal) => (this.end = signal ?? code));
+    t.after(() => this.signal('SIGKILL'));
+  }
+
+  type(text) {
+    this.#child.stdin.write(text);
+  }
+
+  signal(name) {
+    try {
+      if (this.end === undefined) process.kill(-this.#child.pid, name);
+    } catch {
+      // It has just ended.
+    }
+  }
+
+  /** Resolves with the first truthy result. Rejects with the output if the program ends before, or after a long time. */
+  async until(what, look) {
+    for (const untilMs = Date.now() + limitMs; ; await pause(100)) {
+      const hasEnded = this.end !== undefined;
+      const result = await look();
+      if (result) return result;
+      if (hasEnded || Date.now() > untilMs) throw new Error(`expected that ${what}; the output:\n${this.output}`);
+    }
+  }
+
+  async ended() {
+    await this.until('it ends', () => this.end !== undefined);
+    return this.end;
+  }
+}
+
+export async function freePort() {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address();
+  await new Promise((resolve) => server.close(resolve));
+  return port;
+}
