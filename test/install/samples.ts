@@ -24,16 +24,7 @@ async function pagesIn(folder: string): Promise<string[]> {
 async function samplesOf(...languages: readonly string[]): Promise<readonly Sample[]> {
   const docs = (await Promise.all(['docs', 'docs/bcache'].map(pagesIn)))
     .flat()
-    .filter(
-      (page) =>
-        ![
-          'docs/backup.md',
-          'docs/recipes.md',
-          'docs/testing-with-redis.md',
-          'docs/embedded.md',
-          'docs/rest.md',
-        ].includes(page),
-    );
+    .filter((page) => !/^docs\/(backup|recipes|testing-with-redis|embedded|embedded-operations|rest)\.md$/.test(page));
   const found: Sample[] = [];
   for (const page of [
     'README.md',

@@ -35,7 +35,7 @@ export interface EmbeddedOptions {
   readonly secret?: string | readonly (string | undefined)[] | undefined;
   /** TCP port on which the instances replicate, for firewalls. Default 0: a free port. */
   readonly streamPort?: number | undefined;
-  /** Memory limit of all keys, in bytes or as text such as `'64mb'`. That of the first cluster counts. Default 1 GiB. */
+  /** Memory limit of all keys, in bytes or as text such as `'64mb'`. Only a new cluster uses it. Default 1 GiB. */
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
   readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;

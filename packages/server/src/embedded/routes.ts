@@ -1,4 +1,4 @@
-import { type IncomingMessage, request as requestOf, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline, Readable } from 'node:stream';
 import { ArgumentError, show } from '@dcache/base';
 import type { FetchHandler, NodeHandler } from './options.js';
@@ -89,10 +89,14 @@ export class Routes {
       headers: Object.fromEntries(given),
     };
     return new Promise((resolve, reject) => {
-      const request = requestOf(target, (body) => {
-        const headers = Object.entries(body.headers).filter(([name]) => !connectionHeaders.has(name));
-        resolve({ status: body.statusCode!, headers: Object.fromEntries(headers) as Answer['headers'], body });
-      }).on('error', reject);
+      // An import would also load the WebSocket client of Node.js, which costs each application 15 MB.
+      const http = process.getBuiltinModule('node:http');
+      const request = http
+        .request(target, (body) => {
+          const headers = Object.entries(body.headers).filter(([name]) => !connectionHeaders.has(name));
+          resolve({ status: body.statusCode!, headers: Object.fromEntries(headers) as Answer['headers'], body });
+        })
+        .on('error', reject);
       if (method !== 'POST' && method !== 'PUT') return void request.end();
       // Not `pipeline`: it would close the connection of the visitor if the node refuses the request before its end.
       asked
