@@ -229,13 +229,13 @@ function showSlowest(slowest) {
   by('slow').replaceChildren(...rows);
 }
 
-/** `path` is that of the node. It is resolved beside this file, which an application may serve under its own path. */
+/** The node's own paths are resolved beside this file, which an application may serve under another path. */
 function ask(path, options = {}) {
   const token = sessionStorage.getItem(tokenName);
   const headers = { ...options.headers, ...(token ? { authorization: `Bearer ${token}` } : {}) };
   // With the policy of the page, `no-referrer`, a browser may send `Origin: null` with a POST.
   const referrerPolicy = 'same-origin';
-  return fetch(new URL(path.slice('/-/'.length), import.meta.url), {
+  return fetch(path.startsWith('/-/') ? new URL(path.slice('/-/'.length), import.meta.url) : path, {
     signal: AbortSignal.timeout(patienceMs),
     cache: 'no-store',
     referrerPolicy,
