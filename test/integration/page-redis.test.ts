@@ -119,6 +119,50 @@ test('keys are found by database and pattern, and collections are tables in page
   assert.deepEqual(faults, []);
 });
 
+test(
+  'a link leads to the keys, which have a filter by type and formatted JSON, and are not counted',
+  options,
+  async (context) => {
+    const json = '{"id":12345678901234567890,"tags":["a, \\"b\\": {c}",{ }],"__proto__":null}';
+    await redis.set('typed:json', json);
+    await redis.hset('typed:hash', 'field', 'value');
+    const { rpcPort } = cluster.nodes[0]!;
+    const counts = async (): Promise<unknown> => {
+      const { totals, hits, misses } = JSON.parse((await http(rpcPort, 'GET', '/-/overview')).text);
+      return [totals.reads, totals.writes, hits + misses];
+    };
+    const before = await counts();
+    const { page, faults } = await visit(context);
+    await page.click('#sections a[href="#keys"]');
+    await holds(page, `document.activeElement.id === 'pattern'`);
+    await enter(page, '#pattern', 'typed:');
+    await shows(page, '#keys [role=status]', /^2 keys$/);
+    await page.selectOption('#type', 'string');
+    await shows(page, '#keys [role=status]', /^1 key$/);
+    await page.click('#keys li button');
+    await shows(page, '#keys .value', /JSON, formatted/);
+    const lines = [
+      '{',
+      '  "id": 12345678901234567890,',
+      '  "tags": [',
+      '    "a, \\"b\\": {c}",',
+      '    {}',
+      '  ],',
+      '  "__proto__": null',
+      '}',
+    ];
+    assert.equal(await page.locator('#keys pre').textContent(), lines.join('\n'));
+    assert.deepEqual(await counts(), before);
+    await run(page, 'GET typed:json', /tags/);
+    assert.notDeepEqual(await counts(), before);
+    await page.goto('about:blank');
+    await page.goto(`http://127.0.0.1:${rpcPort}/-/#keys`);
+    await holds(page, `document.activeElement.id === 'pattern'`);
+    if (shots) await page.screenshot({ path: join(shots, 'keys.png'), fullPage: true });
+    assert.deepEqual(faults, []);
+  },
+);
+
 test('the page shows the clients of other nodes, what they wait for, and the errors', options, async (context) => {
   const worker = new Redis(cluster.nodes[1]!.rpcPort, '127.0.0.1', { connectionName: '<b>worker' });
   context.after(() => worker.disconnect());

@@ -92,7 +92,7 @@ export class Console {
   async #run(words) {
     const loss = lossOf(words, this.#redis.database);
     if (loss && !confirm(`This deletes ${loss}, on every node. Continue?`)) throw new Error('Not sent.');
-    if (words.length !== 2 || words[0].toUpperCase() !== 'SELECT') return this.#redis.run(...words);
+    if (words.length !== 2 || words[0].toUpperCase() !== 'SELECT') return this.#redis.runAsUser(words);
     this.#redis.select(words[1]);
     return 'OK';
   }

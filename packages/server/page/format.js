@@ -60,3 +60,27 @@ export function readable(binary, isWhole) {
   const toLine = (line) => [...line].map(toHex).join(' ');
   return toText(binary, isWhole) ?? (binary.slice(0, 1_024).match(/.{1,16}/gs) ?? []).map(toLine).join('\n');
 }
+
+/** Deeper levels of JSON are not indented further. */
+const maxDepth = 20;
+
+/** A JSON object or array on several lines, or undefined for other text. Only its spaces change, so large numbers keep their digits. */
+export function indented(text) {
+  try {
+    if (!/^\s*[[{]/.test(text) || !JSON.parse(text)) return undefined;
+  } catch {
+    return undefined;
+  }
+  let depth = 0;
+  const line = (change) => {
+    depth += change;
+    return `\n${'  '.repeat(Math.min(depth, maxDepth))}`;
+  };
+  return text.replace(/"(?:[^"\\]|\\.)*"|[[{]\s*[\]}]|[[\]{},:]|\s+/g, (token) => {
+    if (token === '[' || token === '{') return token + line(1);
+    if (token === ']' || token === '}') return line(-1) + token;
+    if (token === ',') return token + line(0);
+    if (token === ':') return ': ';
+    return token.startsWith('"') ? token : token.replace(/\s+/, '');
+  });
+}

@@ -1,5 +1,5 @@
 import { button, element, onVisible } from './dom.js';
-import { bytes, count, counted, fromText, readable, shown, span } from './format.js';
+import { bytes, count, counted, fromText, indented, readable, shown, span } from './format.js';
 
 /** Only the beginning of a large value is read, in bytes. */
 export const shownBytes = 16_384;
@@ -10,7 +10,10 @@ const [pageKeys, maxRounds] = [100, 50];
 export function stringView(start, length, type) {
   const about = [type, bytes(length)];
   if (length > start.length) about.push(`the first ${bytes(start.length)} are shown`);
-  return [element('p', 'quiet', about.join(' · ')), element('pre', '', readable(start, length <= start.length))];
+  const text = readable(start, length <= start.length);
+  const json = length <= start.length ? indented(text) : undefined;
+  if (json !== undefined) about.push('JSON, formatted');
+  return [element('p', 'quiet', about.join(' · ')), element('pre', '', json ?? text)];
 }
 
 /**

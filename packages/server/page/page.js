@@ -292,10 +292,21 @@ for (const button of by('spans').children)
 
 let hasTools = false;
 
+/** The sections are hidden while the page loads, so the browser cannot follow the fragment of its address by itself. */
+function goTo(fragment) {
+  const section = /^#(keys|clients|console)$/.test(fragment) ? by(fragment.slice(1)) : undefined;
+  section?.scrollIntoView();
+  section?.querySelector('input')?.focus({ preventScroll: true });
+}
+
+for (const link of by('sections').children) link.addEventListener('click', () => setTimeout(goTo, 0, link.hash));
+
 /** The first answer tells whether the page can send Redis commands. Without them, it lists keys by plain HTTP. */
 function openTools({ servesRedis }) {
   if (hasTools) return;
   hasTools = true;
+  by('sections').hidden = false;
+  setTimeout(goTo, 0, location.hash);
   // Without a token, the node takes commands only from a page at an address, because anybody can point a name to it.
   const isTrusted = sessionStorage.getItem(tokenName) || /^(localhost|[\d.]+|\[.*\])$/.test(location.hostname);
   if (!servesRedis || !isTrusted) {
@@ -304,9 +315,9 @@ function openTools({ servesRedis }) {
     new KeySearch(by('keys'), new PlainKeys(ask));
     return;
   }
-  for (const id of ['database', 'clients', 'console']) by(id).hidden = false;
+  for (const id of ['database', 'type', 'clients', 'console', 'clients-link', 'console-link']) by(id).hidden = false;
   const redis = new Redis(ask, by('database'));
-  new KeySearch(by('keys'), new RedisKeys(redis));
+  new KeySearch(by('keys'), new RedisKeys(redis, by('type')));
   new Clients(by('clients'), redis);
   new Console(by('console'), redis);
 }

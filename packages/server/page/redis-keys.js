@@ -100,19 +100,24 @@ async function paged(columns, read) {
 /** The keys of the chosen database, by Redis commands. See `KeySearch`. */
 export class RedisKeys {
   #redis;
+  #type;
 
-  constructor(redis) {
+  /** `type` is the element that selects the type of the keys. */
+  constructor(redis, type) {
     this.#redis = redis;
+    this.#type = type;
   }
 
   onChange(listener) {
     this.#redis.addEventListener('select', listener);
+    this.#type.addEventListener('change', listener);
   }
 
   async scan(pattern, cursor) {
     // The search reports a failure of the node.
     if (cursor === undefined) this.#redis.countKeys().catch(() => {});
-    const [next, keys] = await this.#redis.run('SCAN', cursor ?? '0', 'MATCH', pattern, 'COUNT', 500);
+    const type = this.#type.value ? ['TYPE', this.#type.value] : [];
+    const [next, keys] = await this.#redis.run('SCAN', cursor ?? '0', 'MATCH', pattern, 'COUNT', 500, ...type);
     return { keys: keys.map((key) => ({ key })), cursor: next === '0' ? undefined : next };
   }
 

@@ -62,15 +62,27 @@ export class Redis extends EventTarget {
     }
   }
 
-  /** Returns the result of each command, or its `Error`. One request runs at a time, because CLIENT LIST would show the others. */
-  pipeline(commands, database = this.database) {
+  /** Returns the result of each command, or its `Error`. The reads count neither in the charts nor for eviction. */
+  async pipeline(commands, database = this.database) {
+    if (commands.length === 0) return [];
+    return (await this.#inTurn([['CLIENT', 'NO-TOUCH', 'ON'], ...commands], database)).slice(1);
+  }
+
+  /** Runs a command of the user, which counts like that of any client. */
+  async runAsUser(words) {
+    const [result] = await this.#inTurn([words], this.database);
+    if (result instanceof Error) throw result;
+    return result;
+  }
+
+  /** One request runs at a time, because CLIENT LIST would show the others. */
+  #inTurn(commands, database) {
     const results = this.#last.then(() => this.#send(commands, database));
     this.#last = results.catch(() => {});
     return results;
   }
 
   async #send(commands, database) {
-    if (commands.length === 0) return [];
     // The node keeps bytes that are not UTF-8, unless it sees what looks like the escape of such a character.
     const body = toBytes(JSON.stringify(commands).replaceAll('\\\\', '\\u005c'));
     const response = await this.#ask(`/-/redis/${database === 0 ? '' : `${database}/`}pipeline`, {

@@ -54,6 +54,7 @@ export class Store extends CollectionStore {
   #pastLost = 0;
   /** How many times the engine was replaced. */
   #engines = 0;
+  #notesReads = true;
   readonly #copies = new Copies();
   readonly #view: { -readonly [Field in keyof StoredValue]: StoredValue[Field] } = {
     bytes: new Uint8Array(),
@@ -280,6 +281,17 @@ export class Store extends CollectionStore {
     if (id !== 0) this.engine.touch(id);
   }
 
+  /** Runs reads that do not count for `takeTouched`. */
+  withoutTouches<Result>(read: () => Result): Result {
+    const before = this.#notesReads;
+    this.#notesReads = false;
+    try {
+      return read();
+    } finally {
+      this.#notesReads = before;
+    }
+  }
+
   /** Notes the result of `SharedReader.takeReads`, so that these reads count for `takeTouched`. */
   noteReads(hashes: Uint32Array): void {
     noteReads(this.engine, hashes);
@@ -416,7 +428,7 @@ export class Store extends CollectionStore {
   #read(key: Uint8Array): number {
     const engine = this.engine;
     const id = engine.find(key);
-    if (id !== 0 && engine.entries.touches(id) < engine.eviction.maxTouches) engine.sample.note(id);
+    if (id !== 0 && this.#notesReads && engine.entries.touches(id) < engine.eviction.maxTouches) engine.sample.note(id);
     return id;
   }
 

@@ -59,6 +59,7 @@ export function client(args: Arguments, self: RespClient): RespReply | Promise<R
     case 'NO-EVICT':
     case 'NO-TOUCH':
       if (!['ON', 'OFF'].includes(word(value))) throw syntaxError();
+      if (word(args[1]) === 'NO-TOUCH') self.isNoTouch = word(value) === 'ON';
       return ok;
     case 'REPLY':
       return setReplies(self, word(value));

@@ -60,7 +60,9 @@ export function describe(client: RespClient, node: Node): string {
           ? 'x'
           : client.isSubscribed
             ? 'P'
-            : 'N',
+            : client.isNoTouch
+              ? 'T'
+              : 'N',
     db: client.database,
     sub: client.subscriptions.channel.size,
     psub: client.subscriptions.pattern.size,

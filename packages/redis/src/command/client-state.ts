@@ -42,6 +42,8 @@ export class ClientState {
   revision = 0;
   /** It has published a message since its last write. Its next write waits until the other nodes have that message. */
   hasPublished = false;
+  /** `CLIENT NO-TOUCH`: its reads count neither for eviction nor in the metrics. */
+  isNoTouch = false;
   /** `CLIENT REPLY`. */
   replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 

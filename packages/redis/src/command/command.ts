@@ -313,6 +313,7 @@ export class RespClient extends ClientState implements TrackedClient {
     this.debugger = undefined;
     this.name = '';
     this.database = 0;
+    this.isNoTouch = false;
     this.replies = 'on';
     this.writer.version = 2;
   }

@@ -444,8 +444,9 @@ export class RespConnection implements QuickConnection {
   #ended({ asked, args, kind, startMs, reply, error, bytes }: Step): void {
     if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
     const endMs = this.#endMs;
+    const isCounted = asked.kind !== 'read' || !this.client.isNoTouch;
     // The time in which a client has waited for data says nothing about the server.
-    this.client.server.accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs);
+    if (isCounted) this.client.server.accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs);
     // The log has a copy of the arguments.
     if (bytes > maxEagerBytes && kind === 'write' && asked.group === 'string' && error === undefined)
       args.forEach(returnTied);

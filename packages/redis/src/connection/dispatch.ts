@@ -49,7 +49,7 @@ export function dispatch(
   } catch (error) {
     throw refusedIn(client, command, error);
   }
-  server.accounting.usesKeys(known, stored);
+  if (!client.isNoTouch) server.accounting.usesKeys(known, stored);
   if (transaction && !(known.kind === 'session' && known.isImmediate)) {
     addToTransaction(transaction, { command: known, args: stored, given: args, database }, server);
     return queued;

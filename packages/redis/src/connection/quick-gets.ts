@@ -124,6 +124,7 @@ export function isPlain(client: RespClient): boolean {
     !transaction &&
     !tracking &&
     !client.debugger &&
+    !client.isNoTouch &&
     replies === 'on' &&
     !(writer.version === 2 && isSubscribed)
   );

@@ -14,6 +14,8 @@ export interface Call {
   readonly args: Arguments;
   readonly database: number;
   readonly remember?: Remember | undefined;
+  /** See `ClientState.isNoTouch`. */
+  readonly isNoTouch?: boolean;
 }
 
 /** The entries for a command that only reads. */
@@ -41,8 +43,9 @@ export function runRead<Result>(
     call.remember?.(keyNamesOf(command, call.args));
     entries.noteRead?.();
   }
-  const seen = command.runsScript ? forScript(call, entries) : counting(entries);
-  return allowance.run(() => form(command, call, seen));
+  const seen = command.runsScript ? forScript(call, entries) : call.isNoTouch ? entries : counting(entries);
+  const run = (): Result => form(command, call, seen);
+  return allowance.run(call.isNoTouch ? () => entries.server.cache.store.withoutTouches(run) : run);
 }
 
 /** Runs a command of a job or script on the given entries, without waiting. Throws a `RespError`. */

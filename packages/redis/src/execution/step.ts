@@ -105,6 +105,10 @@ export class Step {
     this.remember = remember;
   }
 
+  get isNoTouch(): boolean {
+    return this.owner.client.isNoTouch;
+  }
+
   /** The memory for the reply. */
   openRoom(): ReplyRoom {
     this.room ??= this.owner.openRoom();

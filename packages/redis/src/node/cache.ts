@@ -57,6 +57,7 @@ export interface RespCache extends RespData {
     | 'scanFrom'
     | 'scanOrder'
     | 'attempt'
+    | 'withoutTouches'
     | 'newDraft'
     | 'combining'
     | 'parting'
