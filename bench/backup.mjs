@@ -65,7 +65,7 @@ async function writes() {
     const [without, withIt] = [0, 1].map((at) => median(rounds.map((times) => times[at])).toFixed(1));
     console.log(`| ${name} | ${without} | ${withIt} | ${median(rounds.map(([a, b]) => b / a)).toFixed(2)} |`);
   }
-  for (const { child } of nodes) child.kill('SIGKILL');
+  await Promise.all(nodes.map(({ child }) => child.kill('SIGKILL') && once(child, 'exit')));
 }
 
 function memoryMiB({ child }, field) {

@@ -2,7 +2,9 @@ import { ByteWriter } from '@dcache/base';
 import { stampOfEntry } from '@dcache/protocol/commands';
 import { entriesIn, frameBytes, type Position } from './record.js';
 
-const blockBytes = 65_536;
+/** The buffer has this many blocks, and keeps some empty ones: a new block costs much more than the copy into it. */
+const blockCount = 32;
+const maxSpare = 6;
 
 /** An applied entry, or a snapshot. Only a snapshot has a hash. */
 type Place = Pick<Position, 'index' | 'stampMs'> & Partial<Pick<Position, 'hash'>>;
@@ -12,6 +14,10 @@ interface Block {
   readonly writer: ByteWriter;
   /** The bytes that can still be added. */
   room: number;
+  /** False for the block of one large entry. */
+  readonly isUsual: boolean;
+  /** An upload may still read it. */
+  isLent: boolean;
   lastIndex: number;
   lastStampMs: number;
 }
@@ -22,6 +28,8 @@ interface Block {
  */
 export class EntryBuffer {
   readonly #maxBytes: number;
+  readonly #blockBytes: number;
+  readonly #spare: ByteWriter[] = [];
   /** Invariant: they have all entries after `#start`. */
   #blocks: Block[] = [];
   #start: Place = { index: 0, stampMs: 0 };
@@ -29,6 +37,7 @@ export class EntryBuffer {
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
+    this.#blockBytes = Math.ceil(maxBytes / blockCount);
   }
 
   get bytes(): number {
@@ -50,9 +59,10 @@ export class EntryBuffer {
     const bytes = frameBytes + data.length;
     let block = this.#blocks.at(-1);
     if (!block || block.room < bytes) {
-      // With several entries in a block, little of it stays unused.
-      const room = bytes > 4 * blockBytes ? bytes : Math.max(blockBytes, 8 * bytes);
-      block = { writer: new ByteWriter(room), room, lastIndex: 0, lastStampMs: 0 };
+      const isUsual = bytes <= this.#blockBytes;
+      const room = isUsual ? this.#blockBytes : bytes;
+      const writer = (isUsual && this.#spare.pop()) || new ByteWriter(room);
+      block = { writer, room, isUsual, isLent: false, lastIndex: 0, lastStampMs: 0 };
       this.#blocks.push(block);
     }
     block.writer.u64(index).u32(data.length).raw(data);
@@ -71,7 +81,7 @@ export class EntryBuffer {
   }
 
   /**
-   * The entries that follow a position of this cluster, as views that stay valid. Undefined if some are dropped, or if the position is not
+   * The entries that follow a position of this cluster, as views that stay valid until `dropThrough`. Undefined if some are dropped, or if the position is not
    * in the history of this node. A snapshot can have a higher index than its last entry, because Raft has entries of its own.
    */
   after(position: Position): Uint8Array[] | undefined {
@@ -79,11 +89,13 @@ export class EntryBuffer {
     if (position.index < start.index && position.hash !== start.hash) return undefined;
     let { stampMs } = start;
     const chunks: Uint8Array[] = [];
-    for (const { writer, lastIndex, lastStampMs } of this.#blocks) {
+    for (const block of this.#blocks) {
+      const { writer, lastIndex, lastStampMs } = block;
       if (lastIndex <= position.index) {
         stampMs = lastStampMs;
         continue;
       }
+      block.isLent = true;
       const bytes = writer.finish();
       let from = 0;
       if (chunks.length === 0)
@@ -96,8 +108,9 @@ export class EntryBuffer {
     return stampMs === position.stampMs ? chunks : undefined;
   }
 
-  /** Drops entries up to this index. Some may stay. */
+  /** Call it when the entries up to this index are in the backup, and no upload runs. Some of them may stay. */
   dropThrough(index: number): void {
+    for (const block of this.#blocks) block.isLent = false;
     while (this.#blocks[0] && this.#blocks[0].lastIndex <= index) this.#dropFirst();
   }
 
@@ -107,8 +120,12 @@ export class EntryBuffer {
   }
 
   #dropFirst(): void {
-    const { writer, lastIndex, lastStampMs } = this.#blocks.shift()!;
+    const { writer, isUsual, isLent, lastIndex, lastStampMs } = this.#blocks.shift()!;
     this.#bytes -= writer.length;
+    if (isUsual && !isLent && this.#spare.length < maxSpare) {
+      writer.reset();
+      this.#spare.push(writer);
+    }
     this.#start = { index: lastIndex, stampMs: lastStampMs };
   }
 }

@@ -213,7 +213,10 @@ test('the buffer gives exactly the entries after a position of its history, and 
   buffer.dropThrough(later.index);
   writer.write(1);
   assert.deepEqual([buffer.after(position), buffer.after(later)?.length], [undefined, 1]);
+  const [uploading] = buffer.after(later)!;
+  const before = uploading!.slice();
   writer.write(30_000);
+  assert.deepEqual(uploading, before);
   assert.deepEqual([buffer.after(later), buffer.bytes <= 1_000_000], [undefined, true]);
   // Entries of Raft itself lie between the last write and a snapshot.
   buffer.restart({ ...later, index: later.index + 2 });

@@ -83,7 +83,12 @@ export class Server implements CommandHandler {
     const hasThreads = settings.ioThreads > 0;
     const storeOptions = { maxBytes, eviction, ...((hasThreads || application) && { sharing }) };
     const takePeer = hasThreads ? (socket: Socket) => this.#apiServer.takePeer(socket) : undefined;
-    const onCluster = (cluster: string): void => this.#group.stateMachine.reseed(keySeedOf(cluster));
+    let seeded: string | undefined;
+    // A new seed copies all entries, which may have come from a backup by then.
+    const onCluster = (cluster: string): void => {
+      if (cluster !== seeded) this.#group.stateMachine.reseed(keySeedOf(cluster));
+      seeded = cluster;
+    };
     const localNode = new LocalNode({
       ...basis,
       onFatal: (error) => (error instanceof SupersededError ? void this.#yield(error) : onFatal(error)),
@@ -307,8 +312,12 @@ export class Server implements CommandHandler {
     const founds = await localNode.settle(
       backup &&
         (async (cluster) => {
+          // The backup reports its own progress.
+          this.#readiness.stop();
           this.#isRestoring = true;
           this.#isRestoring = await backup.restore(cluster);
+          lifecycle.checkStarting();
+          this.#readiness.start();
         }),
     );
     lifecycle.checkStarting();

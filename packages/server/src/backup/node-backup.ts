@@ -177,9 +177,11 @@ export class NodeBackup implements RespBackup {
   save(): void {
     this.#group.requests.check();
     if (this.#handover.isSealed) throw new DcacheError('not-ready', 'this cluster hands its data over to a new one');
-    this.#saving ??= this.#attempt('upload', async () => {
+    this.#saving ??= this.#attempt('snapshot', async () => {
       await this.#catchUp();
-      if (await this.#uploader.upload({ isForced: true, isCheckpoint: true })) this.#report();
+      if (!(await this.#uploader.upload({ isForced: true, isCheckpoint: true })))
+        throw new Error('BGSAVE has saved nothing, because this follower lacks earlier entries; ask the leader');
+      this.#report();
     }).finally(() => {
       this.#saving = undefined;
     });

@@ -102,7 +102,7 @@ export class Uploader {
       if (term === undefined || term !== this.#headTerm)
         this.head = ownHead(this.#archive, await this.#archive.head(), this.#node.cluster());
       this.#headTerm = term;
-      if (term !== undefined && !this.#entries()) await this.#node.catchUp();
+      if ((term !== undefined || upload.isCheckpoint) && !this.#entries()) await this.#node.catchUp();
       if (!this.#machine.isIntact) return false;
       const entries = this.#entries();
       if (entries ? !this.#isNeeded(entries, upload) : this.#node.leaderTerm() === undefined) return false;
