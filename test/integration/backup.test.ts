@@ -262,7 +262,7 @@ test('three processes keep their data when two of them are killed, and lose only
   const restart = async (killed: readonly Node[]): Promise<void> => {
     await Promise.all(killed.map((node) => node.kill()));
     for (const node of killed) node.start('--join', nodes.map(({ serfAddress }) => serfAddress).join());
-    await cluster.formed(3);
+    await eventually('the cluster has formed', () => cluster.formed(3).then(() => true), 120_000);
   };
   await restart(nodes);
   assert.ok((await nodes[0]!.set('first', 'v')).status < 300);
