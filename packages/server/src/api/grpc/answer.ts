@@ -2,7 +2,7 @@ import { type Logger, utf8 } from '@dcache/base';
 import { type Answer, ResponsePostponed, type UnaryCall } from '@dcache/grpc';
 import { type DcacheError, errorMetadata, type GrpcMethod, type Reply, toDcacheError } from '@dcache/protocol';
 import type { WriteReceiver } from '@dcache/protocol/commands';
-import type { handleUnaryCall, Metadata, ServiceError, UntypedServiceImplementation } from '@grpc/grpc-js';
+import { type handleUnaryCall, Metadata, type ServiceError, type UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { RequestDetails, RequestMetrics, RequestSeries } from '../../observe/metrics-requests.js';
 import { WriteCall } from './write-call.js';
 
@@ -157,7 +157,7 @@ export function toServiceError(
 ): Pick<ServiceError, 'code' | 'details' | 'metadata'> & Error {
   const error = toDcacheError(thrown);
   if (error.code === 'internal') logger.error({ err: thrown }, 'a call failed');
-  // Our server only calls this method. The class would bring all of grpc-js into the bundle of an embedded node.
-  const metadata = { getMap: () => ({ [errorMetadata]: error.code }) } as unknown as Metadata;
+  const metadata = new Metadata();
+  metadata.set(errorMetadata, error.code);
   return Object.assign(new Error(error.message), { code: error.grpcStatus, details: error.message, metadata });
 }
