@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { eventually, freePort } from '@dcache/testing';
 
 const ownBin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
@@ -118,3 +119,14 @@ export async function byRole(nodes) {
   }
   throw new Error('there is no leader');
 }
+
+/** Reads the options of the command line as text. `defaults` names all of them. */
+export function optionsOf(defaults) {
+  const options = Object.entries(defaults).map(([name, text]) => [
+    name,
+    { type: 'string', ...(text && { default: text }) },
+  ]);
+  return parseArgs({ options: Object.fromEntries(options) }).values;
+}
+
+export const numbers = (list) => list.split(',').map(Number);

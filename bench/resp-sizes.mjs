@@ -7,25 +7,13 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
-import { Bench, byRole, median, processorUs } from './cluster.mjs';
+import { Bench, byRole, median, numbers, optionsOf, processorUs } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 
-const text = (fallback) => ({ type: 'string', ...(fallback && { default: fallback }) });
-const { values } = parseArgs({
-  options: {
-    rows: text(),
-    sizes: text('100,10000,100000,1000000'),
-    nodes: text('1,3'),
-    rounds: text('5'),
-    seconds: text('0.5'),
-    connections: text('8'),
-    'warm-ups': text('6'),
-    other: text(),
-    profile: text(),
-  },
+const values = optionsOf({
+  ...{ rows: '', sizes: '100,10000,100000,1000000', nodes: '1,3', rounds: '5', seconds: '0.5', connections: '8' },
+  ...{ 'warm-ups': '6', other: '', profile: '' },
 });
-const numbers = (list) => list.split(',').map(Number);
 const [rounds, seconds, connections] = [values.rounds, values.seconds, values.connections].map(Number);
 const sizes = numbers(values.sizes);
 /** V8 needs some seconds to compile a path, and more on a busy machine. */

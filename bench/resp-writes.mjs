@@ -7,25 +7,13 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
-import { Bench, byRole, processorUs } from './cluster.mjs';
+import { Bench, byRole, numbers, optionsOf, processorUs } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 
-const text = (fallback) => ({ type: 'string', ...(fallback && { default: fallback }) });
-const { values } = parseArgs({
-  options: {
-    nodes: text('3'),
-    pipelines: text('16,1'),
-    rows: text(),
-    rounds: text('3'),
-    seconds: text('1'),
-    connections: text('50'),
-    via: text('leader'),
-    other: text(),
-    profile: text(),
-  },
+const values = optionsOf({
+  ...{ nodes: '3', pipelines: '16,1', rows: '', rounds: '3', seconds: '1', connections: '50' },
+  ...{ via: 'leader', other: '', profile: '' },
 });
-const numbers = (list) => list.split(',').map(Number);
 const [rounds, seconds, connections] = [values.rounds, values.seconds, values.connections].map(Number);
 /** A window ends after so many commands, even if its time is not over. So lists and streams stay bounded. */
 const maxCommands = 200_000;

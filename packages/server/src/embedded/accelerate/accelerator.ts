@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '@dcache/base';
 import { type ApplicationRead, applicationReads } from '@dcache/redis/thread';
-import type { ToApplication, ToNode } from '../../io/application-messages.js';
+import type { ToApplication, ToNode } from '../../lease/application-messages.js';
 import type { Acceleration } from './accelerated-client.js';
 import { ApplicationCache } from './application-cache.js';
 import { accelerateIoredis, isIoredis } from './ioredis.js';

@@ -5,7 +5,7 @@ import type { ApplicationRead } from '@dcache/redis/thread';
 import { type Find, foundOf } from '@dcache/state';
 import { SharedReader, type SharingMessage } from '@dcache/store';
 import { MemoryReturn } from '../../group/memory-return.js';
-import { type ApplicationReport, type ApplicationStart, Shared } from '../../io/application-messages.js';
+import { type ApplicationReport, type ApplicationStart, Shared } from '../../lease/application-messages.js';
 import { LeaseView } from '../../lease/lease-view.js';
 import { KeyFrequencies } from '../../observe/key-frequencies.js';
 

@@ -2,8 +2,8 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { RespApi } from '@dcache/redis';
 import type { StoreSharing } from '@dcache/store';
 import type { Group } from '../group/group.js';
+import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
 import type { NodeBasis } from '../node-basis.js';
-import { type ApplicationReport, Shared, type ToApplication, type ToNode } from './application-messages.js';
 
 /** Time from a read of the application to the request for its report, in milliseconds. */
 const reportMs = 50;
