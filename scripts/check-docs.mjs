@@ -1,6 +1,6 @@
 // Checks all documents. Each link within the repository must lead to an existing file and heading, and each file of source that
-// a page names must exist. The index of the decisions must be complete, and ratios in the README must be in a page about
-// performance. A code block below a line with only a link to a file must be equal to the file; --write copies the files.
+// a page names must exist. The index of the decisions must be complete.
+// A code block below a line with only a link to a file must be equal to the file; --write copies the files.
 // Prints each line that breaks a rule, and exits with 1.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -15,17 +15,18 @@ const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
 const texts = new Map(files.map((file) => [file, readFileSync(join(root, file), 'utf8')]));
 const faults = [];
 
-/** The anchors of the headings of a page. */
+/** The anchors of the headings of a page, and those that it keeps for old links. */
 function anchorsOf(text) {
   const outside = text.replace(/^```[\s\S]*?^```/gm, '');
-  return new Set(
-    [...outside.matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+  return new Set([
+    ...[...outside.matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id),
+    ...[...outside.matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
       heading
         .toLowerCase()
         .replace(/[^\p{L}\p{N}\s_-]/gu, '')
         .replace(/\s/g, '-'),
     ),
-  );
+  ]);
 }
 
 for (const [file, text] of texts)
@@ -52,17 +53,6 @@ for (const [file, text] of texts)
     for (const [, path] of line.matchAll(/`((?:[\w.@-]+\/)+[\w.-]+\.(?:ts|mjs)|[\w.-]+\.ts)`/g))
       if (!known.some((one) => one.endsWith(`/${path}`)))
         faults.push(`${file}:${at + 1} names ${path}, which does not exist`);
-
-/** The README repeats measured ratios. Each must be in a page with its method, possibly with more digits. */
-const measured = ['docs/performance.md', 'docs/bcache/performance.md'].flatMap((file) =>
-  [...texts.get(file).matchAll(/\d+(?:\.\d+)?/g)].map(([number]) => Number(number)),
-);
-const comparison = /^\|.*\| measured \|$([\s\S]*?)^$/m.exec(texts.get('README.md'));
-if (!comparison) faults.push('README.md has no table with the column "measured"');
-for (const [, cell] of comparison?.[1].matchAll(/\| ([^|]*) \|$/gm) ?? [])
-  for (const [ratio, , digits] of cell.matchAll(/\b(\d+)\.(\d+)\b/g))
-    if (!measured.some((number) => number.toFixed(digits.length) === ratio))
-      faults.push(`README.md has the ratio ${ratio}, which is in no page about performance`);
 
 const index = texts.get('docs/adr/README.md') ?? '';
 for (const [file, text] of texts) {

@@ -6,7 +6,7 @@ import { fillCommands } from './generator.js';
 import { payloads } from './payloads.js';
 import type { Words } from './words.js';
 
-/** The errors for the limits in docs/redis.md, and for keys that the server keeps for itself. */
+/** The errors for the limits in docs/redis-errors.md, and for keys that the server keeps for itself. */
 const refusals =
   /at most \d+|more than \d+|exceeds (maximum allowed size|proto-max-bulk-len)|the key begins|would be too long|script takes too much memory|SWAPDB .*(transaction|script)/;
 

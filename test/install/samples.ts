@@ -20,11 +20,14 @@ async function pagesIn(folder: string): Promise<string[]> {
   return (await readdir(join(root, folder))).filter((file) => file.endsWith('.md')).map((file) => `${folder}/${file}`);
 }
 
-/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients and the backup have tests of their own. */
+/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients, the backup and the samples with BullMQ have tests of their own. */
 async function samplesOf(...languages: readonly string[]): Promise<readonly Sample[]> {
   const docs = (await Promise.all(['docs', 'docs/bcache'].map(pagesIn)))
     .flat()
-    .filter((page) => !/^docs\/(backup|recipes|testing-with-redis|embedded|embedded-operations|rest)\.md$/.test(page));
+    .filter(
+      (page) =>
+        !/^docs\/(backup|recipes|testing-with-redis|embedded|embedded-operations|rest|tutorial)\.md$/.test(page),
+    );
   const found: Sample[] = [];
   for (const page of [
     'README.md',
@@ -34,7 +37,7 @@ async function samplesOf(...languages: readonly string[]): Promise<readonly Samp
     for (const [, language = '', code = ''] of (await readFile(join(root, page), 'utf8')).matchAll(
       /^```(\w+)\n([\s\S]*?)^```/gm,
     ))
-      if (languages.includes(language)) found.push({ page, language, code });
+      if (languages.includes(language) && !code.includes("from 'bullmq'")) found.push({ page, language, code });
   return found;
 }
 

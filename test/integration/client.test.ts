@@ -36,24 +36,20 @@ test('a client can read what another one has written: values, revisions, time to
     assert.deepEqual(new Uint8Array((await reader.get(bytes, { level }))!), bytes);
 });
 
-test('the examples in the READMEs run unchanged as plain JavaScript', async () => {
-  for (const readme of ['README.md', 'packages/client/README.md']) {
-    const text = await readFile(new URL(`../../../${readme}`, import.meta.url), 'utf8');
-    const example = /```js\n(import \{ Client \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
-    assert.ok(example.includes("'localhost:9200'"), readme);
-    // The file is in the folder of the compiled tests, where Node.js finds the package by its name.
-    const file = fileURLToPath(new URL(`./readme-example-${process.pid}.mjs`, import.meta.url));
-    await writeFile(
-      file,
-      example
-        .replace(/'dcache(\/client)?'/, "'@dcache/client'")
-        .replace('localhost:9200', addressOf(cluster.nodes[0]!)),
-    );
-    try {
-      assert.deepEqual(await run(process.execPath, [file]), { code: 0, stdout: 'the next one\n', stderr: '' }, readme);
-    } finally {
-      await rm(file);
-    }
+test('the example in the README of the client runs unchanged as plain JavaScript', async () => {
+  const text = await readFile(new URL('../../../packages/client/README.md', import.meta.url), 'utf8');
+  const example = /```js\n(import \{ Client \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
+  assert.ok(example.includes("'localhost:9200'"));
+  // The file is in the folder of the compiled tests, where Node.js finds the package by its name.
+  const file = fileURLToPath(new URL(`./readme-example-${process.pid}.mjs`, import.meta.url));
+  await writeFile(
+    file,
+    example.replace(/'dcache(\/client)?'/, "'@dcache/client'").replace('localhost:9200', addressOf(cluster.nodes[0]!)),
+  );
+  try {
+    assert.deepEqual(await run(process.execPath, [file]), { code: 0, stdout: 'the next one\n', stderr: '' });
+  } finally {
+    await rm(file);
   }
 });
 

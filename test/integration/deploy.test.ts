@@ -315,7 +315,7 @@ test('all command lines in the documentation have valid flags', () => {
       'docs/operations.md',
       'docs/troubleshooting.md',
       'docs/security.md',
-      'docs/redis.md',
+      ...['redis', 'redis-commands', 'redis-errors', 'redis-scripts'].map((name) => `docs/${name}.md`),
       'docs/http.md',
       'docs/grpc.md',
     ],

@@ -24,7 +24,7 @@ test('the manual of HTTP has the limits of keys', () => {
 });
 
 test('the manual for Redis clients has the first word of each error', () => {
-  const manual = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../docs/redis-errors.md', import.meta.url), 'utf8');
   const [section = ''] = /^## Errors$[\s\S]*?^## /m.exec(manual) ?? [];
   for (const { resp } of Object.values(errorTable)) assert.match(section, new RegExp(`^\\|[^|]*\`${resp}\``, 'm'));
 });

@@ -99,7 +99,7 @@ export function keyCount(args: Arguments, message?: string): number {
   return count;
 }
 
-/** What a script or function with these flags may do. The other flags need nothing: see docs/redis.md. Throws a `RespError`. */
+/** What a script or function with these flags may do. The other flags need nothing: see docs/redis-scripts.md. Throws a `RespError`. */
 export function permissions(flags: readonly FunctionFlag[], mustRead: boolean): Permissions {
   const isReadOnly = flags.includes('no-writes');
   if (mustRead && !isReadOnly) throw new RespError('ERR Can not execute a script with write flag using *_ro command.');
