@@ -1,4 +1,4 @@
-// Runs examples/embedded with the installed package through the life of an application, and tests what only the published
+// Runs examples/embedded and the tutorial with the installed package, and tests what only the published
 // bundles of `dcache/embedded` and `dcache/testing` have. Installs into a temporary folder. Exits with 1 if a test fails.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,6 +18,10 @@ const files = {
   'application.test.mjs': textOf('test/programs/embedded-application.test.mjs'),
   'fake-timers.test.mjs': textOf('test/programs/fake-timers.test.mjs'),
   'accelerate.test.mjs': textOf('test/programs/accelerate.test.mjs'),
+  'tutorial.test.mjs': textOf('test/programs/tutorial.test.mjs'),
+  'tutorial.md': textOf('docs/tutorial.md'),
+  'README.md': textOf('README.md'),
+  'free-port.mjs': textOf('test/programs/free-port.mjs'),
   'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
   'script.mjs': `import { embedRedis } from 'dcache/embedded';
     import { connect } from 'node:net';
@@ -50,7 +54,7 @@ try {
     const reply = run(process.execPath, [outfile], join(folder, 'bundled'));
     if (reply !== ':1\n') throw new Error(`the bundle ${name} has answered ${reply}`);
   }
-  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'application'])
+  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'tutorial', 'application'])
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
 } catch (error) {
   console.error(error.message);

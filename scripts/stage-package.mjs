@@ -1,9 +1,10 @@
 // Runs before and after `npm pack` in the folder of a package, as its `prepack` and `postpack` script. It prepares the
 // folder so that the tarball can be installed on its own: it adds the licence and the workspace packages that it needs,
-// replaces links to files that are not in the tarball, and removes source maps. After packing, it restores the folder.
+// replaces links to files that are not in the tarball, and removes source maps and the script `prepare`.
+// After packing, it restores the folder.
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, normalize } from 'node:path';
+import { dirname, join, posix, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -17,16 +18,23 @@ function restore() {
   for (const name of ['node_modules', 'LICENSE'])
     if (!isRoot) rmSync(join(folder, name), { recursive: true, force: true });
   for (const name of readdirSync(kept)) {
-    rmSync(join(folder, name), { recursive: true, force: true });
-    renameSync(join(kept, name), join(folder, name));
+    const path = join(folder, decodeURIComponent(name));
+    rmSync(path, { recursive: true, force: true });
+    renameSync(join(kept, name), path);
   }
   rmSync(kept, { recursive: true });
 }
 
 function stage() {
   mkdirSync(kept);
-  replaceReadme();
-  if (isRoot) return;
+  replaceLinks();
+  if (isRoot) {
+    // Only an installation from git needs `prepare`. npm warns about it when it installs the tarball.
+    const manifest = manifestOf(folder);
+    delete manifest.scripts.prepare;
+    replace('package.json', `${JSON.stringify(manifest, undefined, 2)}\n`);
+    return;
+  }
   renameSync(join(folder, 'dist'), join(kept, 'dist'));
   copyBuilt(join(kept, 'dist'), join(folder, 'dist'));
   cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
@@ -65,32 +73,37 @@ function copyBuilt(from, to) {
   }
 }
 
-/** Replaces links to files that are not in the tarball with their text. */
-function replaceReadme() {
-  const path = join(folder, 'README.md');
-  if (!existsSync(path)) return;
-  cpSync(path, join(kept, 'README.md'));
-  const { files } = manifestOf(folder);
-  const isPacked = (target) => {
-    const name = normalize(target.split('#')[0]);
-    return (
-      name === '.' ||
-      (!name.startsWith('..') &&
-        existsSync(join(folder, name)) &&
-        files.some((one) => `${name}/`.startsWith(`${one}/`)))
-    );
+/** Gives a file another text until `restore`. */
+function replace(name, text) {
+  renameSync(join(folder, name), join(kept, encodeURIComponent(name)));
+  writeFileSync(join(folder, name), text);
+}
+
+/** In all documents of the tarball, replaces links to files that are not in it with their text. */
+function replaceLinks() {
+  const files = ['README.md', ...manifestOf(folder).files];
+  const isPacked = (name) => {
+    const isIn = (one) => `${name}/`.startsWith(`${one}/`);
+    const isLeftOut = files.some((one) => one.startsWith('!') && isIn(one.slice(1)));
+    return name === '.' || (existsSync(join(folder, name)) && files.some(isIn) && !isLeftOut);
   };
-  const text = readFileSync(path, 'utf8').replace(/\[([^\]]+)\]\((?!https?:|#)([^)\s]+)\)/g, (link, label, target) =>
-    isPacked(target) ? link : label,
-  );
-  writeFileSync(path, text);
+  const manual = isRoot ? readdirSync(join(folder, 'docs'), { recursive: true }).map((name) => `docs/${name}`) : [];
+  for (const name of [...files, ...manual.map((one) => one.replaceAll(sep, '/'))]) {
+    if (!name.endsWith('.md') || !isPacked(name)) continue;
+    const text = readFileSync(join(folder, name), 'utf8');
+    const replaced = text.replace(/\[([^\]]+)\]\((?!https?:|#)([^)\s]+)\)/g, (link, label, target) =>
+      isPacked(posix.join(posix.dirname(name), target.split('#')[0])) ? link : label,
+    );
+    if (replaced !== text) replace(name, replaced);
+  }
 }
 
 restore();
 if (process.argv[2] === 'pre') {
   // Tests set this variable after they have built the workspace.
   if (process.env.PACK_AS_BUILT === undefined) {
-    const build = spawnSync('npm', ['run', '--silent', 'build'], { cwd: root, stdio: ['ignore', 2, 2] });
+    const script = isRoot ? 'prepare' : 'build';
+    const build = spawnSync('npm', ['run', '--silent', script], { cwd: root, stdio: ['ignore', 2, 2] });
     if (build.status !== 0) process.exit(1);
   }
   stage();

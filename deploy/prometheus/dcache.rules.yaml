@@ -75,7 +75,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'One request in a hundred to {{ $labels.instance }} takes {{ $value | humanizeDuration }}. The log and the page /-/ name them.'
+          summary: 'One request in a hundred to {{ $labels.instance }} takes {{ $value | humanizeDuration }}. The log and the web UI at /-/ name them.'
           runbook: docs/performance.md
       - alert: DcacheRefusesWrites
         expr: sum by (instance) (rate(dcache_request_errors_total{code="busy"}[5m])) > 0

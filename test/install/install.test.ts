@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { copyWorkspace, eventually, freePort } from '@dcache/testing';
@@ -127,6 +127,11 @@ test('the tarball contains both commands and the libraries, as ES modules and Co
     ),
   ]);
   assert.equal(told, 'one\n', 'two processes are one cache');
+});
+
+test('the tarball has no script about which npm warns at its installation', async () => {
+  const { scripts } = JSON.parse(await readFile(join(app, 'node_modules', 'dcache', 'package.json'), 'utf8'));
+  for (const name of ['prepare', 'preinstall', 'install', 'postinstall']) assert.equal(scripts[name], undefined, name);
 });
 
 test('the installed command reads configuration files of every format', async () => {
@@ -313,16 +318,20 @@ test('a file that was deleted since the last packing is not packed again', async
 
 test('the contents of the tarball match its manifest for all kinds of imports', async () => {
   const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
-  await checkLinks(join(app, 'node_modules', 'dcache'));
-  const lint = await run(bin('publint'), ['--strict', '--pack', 'false', join(app, 'node_modules', 'dcache')]);
+  const installed = join(app, 'node_modules', 'dcache');
+  const pages = (await readdir(installed, { recursive: true })).filter((file) => /^(?!node_modules).*\.md$/.test(file));
+  assert.ok(pages.includes('docs/tutorial.md'));
+  assert.doesNotMatch(pages.join(), /adr\/|development\/|ARCHITECTURE|CONTRIBUTING/);
+  for (const page of pages) await checkLinks(installed, page);
+  const lint = await run(bin('publint'), ['--strict', '--pack', 'false', installed]);
   assert.equal(lint.code, 0, lint.stdout);
   const types = await run(bin('attw'), [tarball, '--profile', 'node16']);
   assert.equal(types.code, 0, types.stdout);
 });
 
-/** Checks that every link in the README leads to an installed file or to the web. */
-async function checkLinks(installed: string): Promise<void> {
-  const text = await readFile(join(installed, 'README.md'), 'utf8');
+/** Checks that every link in a page leads to an installed file or to the web. */
+async function checkLinks(installed: string, page = 'README.md'): Promise<void> {
+  const text = await readFile(join(installed, page), 'utf8');
   for (const [, target] of text.matchAll(/\]\((?!https?:|#)([^)\s#]+)/g))
-    assert.ok(existsSync(join(installed, target!)), `${installed}: README.md links to ${target}`);
+    assert.ok(existsSync(join(installed, dirname(page), target!)), `${installed}: ${page} links to ${target}`);
 }

@@ -211,6 +211,7 @@ test('the Kubernetes manifests are consistent, and start dcache with valid flags
         stdout,
       );
       assert.match(stdout, /^in-memory = false /m);
+      assert.match(stdout, /^resp = true /m);
       assert.ok(!stdout.includes(key), 'a secret is not printed');
     }
   } finally {
@@ -235,6 +236,7 @@ test('the nodes of the Compose file have valid settings and know each other', ()
       const args = command.replace('/etc/dcache/dcache.toml', settings).split(' ');
       const out = execFileSync(process.execPath, [dcacheBin, 'config', ...args], { encoding: 'utf8' });
       assert.match(out, new RegExp(`^id = ${name} `, 'm'));
+      assert.match(out, /^resp = true /m);
       const others = names.filter((other) => other !== name).map((other) => `${other}:9000`);
       assert.match(out, new RegExp(`^join = ${others.join(',')} `, 'm'));
     }
@@ -284,6 +286,7 @@ test('dcache accepts the command line and the configuration file of the systemd 
     const { code, stdout, stderr } = await run(process.execPath, [dcacheBin, 'config', ...args]);
     assert.equal(code, 0, stderr);
     assert.match(stdout, /^bootstrap-expect = 3 +# file /m);
+    assert.match(stdout, /^resp = true /m);
     const files = [...stdout.matchAll(/^(\S+)-file = (.*?) +# (?:file|flag)/gm)].filter(
       ([, name]) => !name!.endsWith('-ca'),
     );

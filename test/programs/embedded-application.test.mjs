@@ -3,25 +3,14 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { io } from 'socket.io-client';
+import { freePort } from './free-port.mjs';
 
 const skip = process.platform !== 'linux' && 'only Linux has all of 127.0.0.0/8';
 const hosts = ['127.59.0.1', '127.59.0.2', '127.59.0.3'];
-
-/** Below the ports that the system gives to connections, so that it stays free while an instance restarts. */
-async function freePort() {
-  for (;;) {
-    const port = 10_000 + Math.floor(Math.random() * 10_000);
-    const server = createServer().listen(port);
-    const isFree = await once(server, 'listening').catch(() => false);
-    await new Promise((done) => server.close(done));
-    if (isFree) return port;
-  }
-}
 
 class Deployment {
   folder = mkdtempSync(resolve('run-'));

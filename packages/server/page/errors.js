@@ -9,7 +9,7 @@ const meanings = {
   'unknown-command': 'A client sent a command that this server lacks. The log names it.',
   unauthenticated: 'The token was missing or unknown.',
   forbidden: 'The token may only read, or a foreign web page sent the request.',
-  'not-found': 'The key or the page did not exist.',
+  'not-found': 'The key or the path did not exist.',
   'method-not-allowed': 'The path does not take this method.',
   'precondition-failed': 'The condition of a write was false. Nothing was written.',
   'wrong-type': 'The key has another type.',

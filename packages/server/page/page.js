@@ -199,7 +199,7 @@ function showBackup({ backup }) {
   if (!backup) return;
   const { ageMs, error, isHandedOver } = backup;
   if (isHandedOver) say('backup-age', 'another cluster has taken over');
-  else if (ageMs === undefined) say('backup-age', 'the page of the leader shows its age');
+  else if (ageMs === undefined) say('backup-age', 'the web UI of the leader shows its age');
   else
     say(
       'backup-age',
@@ -278,7 +278,7 @@ async function step() {
     tell('bad', 'No answer');
     by('main').classList.add('stale');
     by('notice').hidden = false;
-    say('notice', 'This node does not answer. The page shows its last answer and tries again every second.');
+    say('notice', 'This node does not answer. The web UI shows its last answer and tries again every second.');
   }
   setTimeout(step, intervalMs);
 }
@@ -310,7 +310,7 @@ function openTools({ servesRedis }) {
   // Without a token, the node takes commands only from a page at an address, because anybody can point a name to it.
   const isTrusted = sessionStorage.getItem(tokenName) || /^(localhost|[\d.]+|\[.*\])$/.test(location.hostname);
   if (!servesRedis || !isTrusted) {
-    const remedy = servesRedis ? 'open this page by an IP address, or use tokens' : 'start the node with --resp';
+    const remedy = servesRedis ? 'open the web UI by an IP address, or use tokens' : 'start the node with --resp';
     say('plain', `For databases, tables, clients and a console, ${remedy}.`);
     new KeySearch(by('keys'), new PlainKeys(ask));
     return;

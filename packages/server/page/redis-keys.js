@@ -142,7 +142,7 @@ export class RedisKeys {
     if (type === 'string')
       return stringView(await run('GETRANGE', key, 0, shownBytes - 1), await run('STRLEN', key), type);
     if (!Object.hasOwn(types, type))
-      throw new Error(type === 'none' ? 'This key has gone.' : `The page cannot show the type ${type}.`);
+      throw new Error(type === 'none' ? 'This key has gone.' : `The web UI cannot show the type ${type}.`);
     const { length, names, columns, page } = types[type];
     const groups = type === 'stream' ? await run('XINFO', 'GROUPS', key) : undefined;
     const about = [

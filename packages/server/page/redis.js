@@ -92,7 +92,7 @@ export class Redis extends EventTarget {
       signal: AbortSignal.timeout(patienceMs),
     });
     const start = await readStart(response, maxAnswerBytes);
-    if (start.size === maxAnswerBytes) throw new Error('The reply is too large for this page.');
+    if (start.size === maxAnswerBytes) throw new Error('The reply is too large for the web UI.');
     const answer = JSON.parse(await start.text(), exact);
     if (!response.ok) throw new Error(answer.error);
     return answer.map((one) => (one.result === 'OK' ? 'OK' : decoded('error' in one ? one : one.result)));

@@ -80,7 +80,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
   if (key.length === 0 && method === 'GET')
     throw new DcacheError(
       'bad-argument',
-      'the path names no key: GET /KEY reads one, and /-/ is a page about this node',
+      'the path names no key: GET /KEY reads one, and /-/ is the web UI of this node',
     );
   checkKey(key, limits);
   switch (method) {

@@ -1,0 +1,111 @@
+// Runs the first example of the README and the steps of docs/tutorial.md, with the code of these pages. Run by scripts/interop-embedded.mjs.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { freePort } from './free-port.mjs';
+
+const samplesOf = (page) => [...readFileSync(page, 'utf8').matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
+
+/** The folder of a reader. Its processes end with the test. */
+class Reader {
+  folder = mkdtempSync(resolve('reader-'));
+  output = '';
+  #started = [];
+
+  constructor(t) {
+    t.after(async () => {
+      await Promise.all(this.#started.map((one) => one.end('SIGKILL')));
+      rmSync(this.folder, { recursive: true });
+    });
+  }
+
+  save(name, code) {
+    writeFileSync(join(this.folder, name), code);
+  }
+
+  start(env = {}) {
+    const child = spawn(process.execPath, ['app.mjs'], { cwd: this.folder, env });
+    for (const stream of [child.stdout, child.stderr])
+      stream.on('data', (text) => {
+        this.output += text;
+      });
+    const exit = once(child, 'exit');
+    const instance = {
+      ask: (method, path) =>
+        fetch(`http://127.0.0.1:${env.PORT}${path}`, { method, signal: AbortSignal.timeout(20_000) }).then(
+          async (response) => response.ok && response.text(),
+        ),
+      end(signal) {
+        child.kill(signal);
+        return exit;
+      },
+    };
+    this.#started.push(instance);
+    return instance;
+  }
+
+  async until(what, holds) {
+    const endMs = Date.now() + 90_000;
+    while (!(await holds().catch(() => false))) {
+      assert.ok(Date.now() < endMs, `timed out until ${what}\n${this.output}`);
+      await sleep(50);
+    }
+  }
+
+  signsUp(instance, name) {
+    return this.until(`${name} has signed up`, () => instance.ask('POST', `/${name}`));
+  }
+
+  sees(instance, text) {
+    return this.until(`the answer is ${text}`, async () => (await instance.ask('GET', '/')) === `${text}\n`);
+  }
+}
+
+test('the application in the README runs its job', async (t) => {
+  const reader = new Reader(t);
+  reader.save('app.mjs', samplesOf('README.md')[0]);
+  reader.start();
+  await reader.until('it greets', async () => reader.output.includes('Hello Ada\n'));
+});
+
+test('the tutorial keeps its data from a laptop to a backup and to three instances', async (t) => {
+  const reader = new Reader(t);
+  const [application, laptop, withBackup, three] = samplesOf('tutorial.md');
+  const stop = async (instance) => assert.deepEqual(await instance.end('SIGINT'), [0, null], reader.output);
+  const start = async (env) => reader.start({ PORT: await freePort(), ...env });
+  reader.save('app.mjs', application);
+
+  reader.save('redis.mjs', laptop);
+  let single = await start();
+  await reader.signsUp(single, 'ada');
+  await reader.sees(single, '1 sent');
+  await stop(single);
+
+  reader.save('redis.mjs', withBackup);
+  const shared = { SECRET: '0123456789abcdef'.repeat(2), BACKUP: pathToFileURL(join(reader.folder, 'backup')).href };
+  single = await start(shared);
+  await reader.sees(single, '1 sent');
+  await stop(single);
+  rmSync(join(reader.folder, 'data'), { recursive: true });
+  single = await start(shared);
+  await reader.sees(single, '1 sent');
+  await stop(single);
+
+  const ports = [await freePort(), await freePort(), await freePort()];
+  reader.save(
+    'redis.mjs',
+    three.replace(/:700([123])/g, (_, number) => `:${ports[number - 1]}`),
+  );
+  const instances = [];
+  for (const [at, port] of ports.entries())
+    instances.push(await start({ ...shared, LISTEN: `127.0.0.1:${port}`, ...(at > 0 && { DATA: `./data${at + 1}` }) }));
+  for (const instance of instances) await reader.sees(instance, '1 sent');
+  await instances[0].end('SIGKILL');
+  await reader.signsUp(instances[1], 'grace');
+  await reader.sees(instances[2], '2 sent');
+});
