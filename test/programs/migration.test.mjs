@@ -25,7 +25,7 @@ function documented(pattern) {
   const local = line
     .replace('old-host:6379', `127.0.0.1:${oldPort}`)
     .replaceAll(/node(\d):6379/g, (_, number) => `127.0.0.1:${nodes[number - 1].redis}`);
-  return local.split(' ').slice(1);
+  return local.replace(/^dcache-client /, '').split(' ');
 }
 
 async function eventually(what, look) {
@@ -124,7 +124,7 @@ test('an application moves from Redis to a cluster, and loses no job and no sess
   // 2. Start the cluster
   for (const [at, { redis: port, rpc, serf }] of nodes.entries()) {
     const place = ['--id', `node${at}`, '--rpc-port', rpc, '--serf-addr', serf, '--bootstrap-expect', '3', '--http'];
-    const flags = documented(/^dcache --/).map((flag) => (flag === '6379' ? port : flag));
+    const flags = documented(/^--redis-port /).map((flag) => (flag === '6379' ? port : flag));
     start(process.execPath, [
       join(ROOT, 'packages/server/bin/dcache.js'),
       ...flags,

@@ -197,7 +197,7 @@ export function ownClients(protocols: ClientProtocols, maxKeyBytes: number): (so
   return (socket) => mux.route(socket, routes);
 }
 
-/** Creates the one port, which selects a protocol for each connection. With TLS the selection happens inside TLS. */
+/** Creates the RPC port, which selects a protocol for each connection. With TLS the selection happens inside TLS. */
 export function makePort(options: PortOptions): Mux {
   let mux: Mux;
   const peer = (socket: Socket): void => options.peers(socket, () => mux.settle(socket));

@@ -89,7 +89,7 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
       'Lines of this log that were dropped because the output was too slow.',
       droppedLogLines,
     ),
-    gauge('mux_connections', 'Connections that are open on the one port.', mux.open),
+    gauge('mux_connections', 'Connections that are open on the RPC port.', mux.open),
     counter(
       'mux_connections_accepted_total',
       'Connections by the protocol that their first bytes named.',
