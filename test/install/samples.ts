@@ -99,8 +99,6 @@ export async function runSamples(app: string, compiled: ReadonlyMap<Sample, stri
     await eventually('the node is ready', async () => (await http(rpc, 'GET', '/-/ready')).status === 200);
     for (const [{ page }, file] of compiled) {
       const code = await readFile(file, 'utf8');
-      // A Redis Cluster is tested elsewhere.
-      if (code.includes('rootNodes')) continue;
       const [own, other] = [await freePort(), await freePort()];
       const local = code
         .replaceAll(/(?:localhost|[\d.]+):9200|(?<=Redis\()9200/g, (address) =>
