@@ -263,10 +263,13 @@ function readInSteps(step: Step): Promise<RespReply> {
     let current: Find = () => undefined;
     const entries = entriesOf(server, (key) => current(key));
     const steps = runRead(step, entries, inSteps, allowance);
+    let next: IteratorResult<undefined, RespReply> | undefined;
     const runSome = (): IteratorResult<undefined, RespReply> => {
+      // A look is repeated if it has found an entry that is about to expire. A generator returns its result only once.
+      if (next?.done) return next;
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {
-        const next = steps.next();
+        next = steps.next();
         if (next.done || count === maxSteps || performance.now() >= untilMs) return next;
       }
     };
