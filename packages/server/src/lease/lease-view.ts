@@ -35,7 +35,8 @@ export class LeaseView {
     const isBarred = Atomics.load(this.#counts, Count.barring) > 0;
     // On some systems, the monotonic clock stops while the machine is suspended.
     const isValid = nowMs < times[Time.until]! && this.#clock.wallMs() < times[Time.untilWall]!;
-    if ((!isValid || nowMs >= times[Time.renew]!) && nowMs - this.#askedMs >= askAgainMs) {
+    // The clock of a thread goes back when it learns that of the node more exactly.
+    if ((!isValid || nowMs >= times[Time.renew]!) && Math.abs(nowMs - this.#askedMs) >= askAgainMs) {
       this.#askedMs = nowMs;
       this.#renew();
     }
