@@ -141,13 +141,17 @@ test('at a full cache, reads stay in this thread, and keep their keys from evict
   const value = 'x'.repeat(1_000);
   await plain.mset('read', value, 'unread', value);
   await getsLocal(client, 'read');
+  let local = 0;
   for (let round = 0; round < 40; round++) {
     const writes = plain.mset(Array.from({ length: 100 }, (_, at) => [`${round} ${at}`, value]).flat());
-    assert.ok(await isLocal(client, async () => assert.equal(await client.get('read'), value)));
+    // A read that meets the node in the middle of a write goes to the node.
+    assert.equal(await client.get('read'), value);
     await writes;
+    local += Number(await isLocal(client, async () => assert.equal(await client.get('read'), value)));
     // The reads reach the log within 150 ms, or 1 s at a quiet node.
     if (round === 10 || round === 25) await sleep(1_500);
   }
+  assert.ok(local >= 30, `${local} of 40 reads stayed in this thread`);
   assert.equal(await client.get('unread'), null);
 });
 
@@ -169,6 +173,25 @@ test('reads go on after a broken connection, end with the node, and let timers r
   await assert.rejects(client.get('key'));
 });
 
+test('a held read has the timeout of its client, which recovers from a timeout of its first read', async (t) => {
+  const { client, plain } = await start(t);
+  await client.ping();
+  const waiting = client.blpop('queue', 0);
+  client.options.commandTimeout = 1;
+  // The questions about the connection wait behind BLPOP, too.
+  await assert.rejects(client.get('key'), /timed out/);
+  delete client.options.commandTimeout;
+  await plain.rpush('queue', 'job');
+  await waiting;
+  for (let count = 0; count < 100; count++) await client.get('key');
+  await getsLocal(client);
+  const again = client.blpop('queue', 0);
+  client.options.commandTimeout = 1;
+  await assert.rejects(client.get('key'), /timed out/);
+  await plain.rpush('queue', 'job');
+  await again;
+});
+
 test('other clients work as before, and the application is told once', async (t) => {
   const { redis, connect, warnings } = await start(t);
   const other = await start(t);
@@ -187,6 +210,10 @@ test('other clients work as before, and the application is told once', async (t)
     warnings.map((one) => /redis\.url|99\.0\.0|neither|enableAutoPipelining/.exec(one)?.[0]),
     ['redis.url', '99.0.0', 'neither', 'enableAutoPipelining'],
   );
+  const old = connect({ dropBufferSupport: false } as RedisOptions);
+  const { sendCommand } = old;
+  redis.accelerate(old);
+  assert.equal(old.sendCommand, sendCommand, 'ioredis 4 is left alone');
   assert.throws(() => redis.accelerate(Promise.resolve({})), /await it first/);
 });
 

@@ -32,6 +32,8 @@ export interface Connection extends Pick<ReplyShape, 'nestsPairs' | 'mapPrototyp
 /** After these commands, the node is asked for the state of the connection again. */
 const changingState = /^(select|client|hello|auth|reset|monitor|[ps]?(un)?subscribe|quit)$/i;
 const endingTransaction = /^(exec|discard|reset)$/i;
+/** The question can fail for a passing reason, such as a timeout of the client. It is repeated after this many reads. */
+const readsUntilRetry = 100;
 
 /**
  * What the accelerated clients of all libraries have in common. The node is the authority on the state of a connection. The first
@@ -42,8 +44,9 @@ export class AcceleratedClient {
   readonly lane: Lane = new Lane();
   readonly #shared: Acceleration;
   readonly #library: Library;
-  /** `unfit` if only the node can answer on this connection. A promise while the node is asked. */
-  #state: Connection | Promise<unknown> | 'unknown' | 'unfit' = 'unknown';
+  /** `unfit` if only the node can answer on this connection, `failed` if it has not told. A promise while the node is asked. */
+  #state: Connection | Promise<unknown> | 'unknown' | 'unfit' | 'failed' = 'unknown';
+  #readsSinceAsked = 0;
   #isInTransaction = false;
 
   constructor(shared: Acceleration, library: Library) {
@@ -56,8 +59,9 @@ export class AcceleratedClient {
     const { cache, reads } = this.#shared;
     const read = reads.get(name);
     if (!read || !cache || this.#isInTransaction) return undefined;
-    if (this.#state === 'unknown') this.#ask();
-    if (this.#state !== 'unfit') return read;
+    if (this.#state === 'unknown' || (this.#state === 'failed' && ++this.#readsSinceAsked > readsUntilRetry))
+      this.#ask();
+    if (typeof this.#state !== 'string') return read;
     cache.countSent();
     return undefined;
   }
@@ -107,12 +111,13 @@ export class AcceleratedClient {
     this.lane.flush();
     const asking = Promise.all([library.ask(['HELLO']), library.ask(['CLIENT', 'INFO'])]).then(
       ([hello, info]) => end(this.#connectionOf(hello, String(info))),
-      () => end('unfit'),
+      () => end('failed'),
     );
-    const end = (state: Connection | 'unfit'): void => {
+    const end = (state: Connection | 'unfit' | 'failed'): void => {
       if (this.#state === asking) this.#state = state;
     };
     this.#state = asking;
+    this.#readsSinceAsked = 0;
     this.lane.track(asking);
   }
 

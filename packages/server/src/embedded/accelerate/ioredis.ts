@@ -12,6 +12,8 @@ interface Command {
   /** Converts buffers to strings if the method returns text, and applies the reply transformers. */
   resolve(reply: unknown): void;
   reject(error: Error): void;
+  /** Only the first call has an effect. */
+  setTimeout(ms: number): void;
   /** Whether an argument is a buffer. */
   readonly bufferMode?: boolean;
   /** Since version 6, the transformers depend on the protocol. */
@@ -25,7 +27,12 @@ interface Ioredis extends EventEmitter {
   readonly condition: unknown;
   /** The commands that wait for their replies, also those that have timed out. */
   readonly commandQueue: { readonly length: number };
-  readonly options: { readonly stringNumbers?: boolean; readonly enableAutoPipelining?: boolean };
+  readonly options: {
+    readonly stringNumbers?: boolean;
+    readonly enableAutoPipelining?: boolean;
+    readonly commandTimeout?: number;
+    readonly dropBufferSupport?: boolean;
+  };
   /** Pipelines and transactions pass their `stream`. */
   sendCommand(command: Command, stream?: unknown, ...rest: unknown[]): unknown;
   call(...args: readonly string[]): Promise<unknown>;
@@ -35,7 +42,9 @@ interface Ioredis extends EventEmitter {
 export function isIoredis(client: object): client is Ioredis {
   const { sendCommand, call, duplicate, commandQueue, options } = client as Partial<Ioredis>;
   const hasMethods = [sendCommand, call, duplicate].every((one) => typeof one === 'function');
-  return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined;
+  // Version 4 does not tell the node its version. It is the last one with this option.
+  const isOld = options?.dropBufferSupport !== undefined;
+  return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined && !isOld;
 }
 
 export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
@@ -79,7 +88,7 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
     }
     // The read may be held, and the application may use its buffer again.
     if (command.bufferMode) command.args = command.args.map((one) => (Buffer.isBuffer(one) ? Buffer.from(one) : one));
-    lane.take({
+    const isHeld = lane.take({
       answer: () => {
         if (!isReady() || client.commandQueue.length > 0) return false;
         const reply = accelerated.answer(read, command.args, 0, shapeOf);
@@ -94,6 +103,8 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
         sendCommand.call(client, command);
       },
     });
+    const { commandTimeout } = client.options;
+    if (isHeld && typeof commandTimeout === 'number') command.setTimeout(commandTimeout);
     return command.promise;
   };
   client.on('close', () => accelerated.reset());

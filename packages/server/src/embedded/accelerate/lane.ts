@@ -24,9 +24,12 @@ export class Lane {
   #done = 0;
   #answers = 0;
 
-  take(read: LaneRead): void {
-    if (this.#pending.count > 0 || this.#yields()) this.#held.push(read);
+  /** Returns whether the read is held. */
+  take(read: LaneRead): boolean {
+    const isHeld = this.#pending.count > 0 || this.#yields();
+    if (isHeld) this.#held.push(read);
     else if (!read.answer()) read.send();
+    return isHeld;
   }
 
   /** Sends the held reads. Call it before any other command is sent. */
@@ -64,11 +67,18 @@ export class Lane {
 
   #release(): void {
     while (this.#done < this.#held.length) {
-      if (this.#yields()) return;
+      if (this.#yields()) return this.#dropAnswered();
       if (!this.#held[this.#done]!.answer()) return this.flush();
       this.#done++;
     }
     this.#held.length = 0;
+    this.#done = 0;
+  }
+
+  /** With more callers than one turn answers, reads are held all the time. */
+  #dropAnswered(): void {
+    if (2 * this.#done < this.#held.length) return;
+    this.#held = this.#held.slice(this.#done);
     this.#done = 0;
   }
 
