@@ -39,7 +39,7 @@ export function startMessage(
   if (http) {
     lines.push(['write', `curl -X PUT -d 'a value'${token} ${url}/greeting`]);
     lines.push(['read', `curl${token} ${url}/greeting`]);
-    lines.push(['page', `${url}/-/`]);
+    lines.push(['web UI', `${url}/-/`]);
   }
   if (grpc) lines.push(['client', `dcache-client --addr ${rpcAddr}${serverTlsCertFile ? ' --tls' : ''} servers`]);
   const flags = redisPorts.flatMap(({ role, flag }) => (ports[role] ? `--${flag} ${ports[role]}` : []));
