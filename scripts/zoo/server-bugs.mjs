@@ -40,7 +40,7 @@ export const serverBugs = [
   },
   {
     name: 'forgets-the-leases-of-followers',
-    story: 'a leader that steps down votes, or hands over, while a follower has a read lease',
+    story: 'a leader that steps down votes while a follower has a read lease',
     file: 'raft/dist/lease-grants.js',
     simulation: 'elections',
     edits: [['promise.lend(leaseMargin * askedMs);', '']],

@@ -34,9 +34,14 @@ export class LeaseReaders {
     const { scheduler, isOver } = this.#world;
     scheduler.after(scheduler.between(200, 3_000), () => {
       if (isOver()) return;
-      this.#read(scheduler.pick([...this.#world.members()]), scheduler.nowMs + scheduler.between(100, 2_000));
+      this.readAt(scheduler.pick([...this.#world.members()]), scheduler.between(100, 2_000));
       this.start();
     });
+  }
+
+  /** Reads at a node from now on, for this time. */
+  readAt(member: Member, ms: number): void {
+    this.#read(member, this.#world.scheduler.nowMs + ms);
   }
 
   /** Call it for each change that the node `id` applies. */

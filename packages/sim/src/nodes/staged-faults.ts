@@ -104,7 +104,15 @@ export class StagedFaults {
     this.#cluster.quietUntilMs = scheduler.nowMs + quietMs;
     this.#later(300, () => connections.partition([usurper.id], [leader.id, rest[0]!.id]));
     this.#later(400, () => usurper.hearOfLaterTerm(rest[0]!.id));
-    this.#later(scheduler.between(1_000, 2_500), () => connections.heal());
+    const backMs = scheduler.between(1_000, 2_500);
+    const readers = scheduler.chance(0.5) ? this.#cluster.leaseReaders : undefined;
+    // The third node has a read lease, and is cut off when the usurper returns. So it does not learn of the election.
+    readers?.readAt(rest[0]!, backMs);
+    this.#later(backMs, () => {
+      connections.heal();
+      if (readers) connections.partition([rest[0]!.id], [leader.id, usurper.id]);
+    });
+    this.#later(backMs + 500, () => connections.heal());
     return true;
   }
 
