@@ -13,6 +13,7 @@ test('the reads of a client with NO-TOUCH do not keep their keys from eviction',
   };
   await touched();
   assert.deepEqual(await touched('CLIENT NO-TOUCH ON'), []);
+  assert.deepEqual(await touched('TOUCH hash'), ['hash']);
   assert.deepEqual((await touched('CLIENT NO-TOUCH OFF')).sort(), ['hash', 'text']);
   assert.equal((await touched('CLIENT NO-TOUCH ON', 'RESET')).length, 2);
 });

@@ -105,8 +105,9 @@ export class Step {
     this.remember = remember;
   }
 
+  /** As in Redis, `TOUCH` is an exception. */
   get isNoTouch(): boolean {
-    return this.owner.client.isNoTouch;
+    return this.owner.client.isNoTouch && this.command.name !== 'touch';
   }
 
   /** The memory for the reply. */
