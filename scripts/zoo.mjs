@@ -31,7 +31,7 @@ const quick = new Set([
   ...['follows-an-old-leader', 'counts-old-terms', 'leader-counts-itself-at-once'],
   ...['snapshot-forgets-the-sessions', 'snapshot-forgets-the-keys', 'overtakes-a-failed-write'],
   ...['run-without-the-one-before', 'message-overtakes-a-write', 'write-overtakes-a-message'],
-  ...['takes-the-leaders-word', 'log-time-goes-back'],
+  ...['takes-the-leaders-word', 'waits-for-a-forgotten-job', 'log-time-goes-back'],
   ...['commits-without-a-holder', 'counts-no-keys'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */

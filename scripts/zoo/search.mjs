@@ -1,5 +1,5 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|elections FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
@@ -8,7 +8,9 @@ const { pipelineRuns, simulate, simulateDriver, stallRuns } = await import(pathT
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 /** Three nodes with right clocks, which elect leaders in unusual ways. */
 const elections = { ...short, size: 3, hasRightClocks: true, faults: ['usurper', 'usurper', 'pause', 'transfer'] };
-const runs = { driver: short, long: {}, pipelines: pipelineRuns, stalls: stallRuns, elections };
+/** Only disks hang. A broken connection or a new leader would end a wait that has no end by itself. */
+const calm = { ...stallRuns, size: 3, faults: ['stalled disks'], isRestless: false };
+const runs = { driver: short, long: {}, pipelines: pipelineRuns, stalls: stallRuns, calm, elections };
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));

@@ -62,7 +62,7 @@ export const serverBugs = [
     name: 'waits-for-a-forgotten-job',
     story: 'a follower waits for the result of a job that its leader has given up',
     file: 'redis/dist/execution/sent-jobs.js',
-    simulation: 'stalls',
+    simulation: 'calm',
     edits: [
       [
         "this.#doubt(request, this.#take(request, payload) ? 'ended' : 'doubted');",
