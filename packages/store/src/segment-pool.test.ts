@@ -57,6 +57,8 @@ test('the buffer of a large value is freed without a garbage collection, unless 
   store.set(key, value, { revision: 2 });
   const { buffer } = store.view(key)!.bytes;
   store.delete(key);
+  // The first call keeps it for further writes.
+  store.tidy();
   store.tidy();
   assert.equal(buffer.byteLength, 0);
   assert.equal(Buffer.compare([...frozen][0]!.value, value), 0);

@@ -49,11 +49,13 @@ test('anything but a plain read of a small value takes the general path', async 
   cache.values.set('large', entry);
   cache.values.set('due', { ...entry, value: Buffer.from('x'), expiresAtMs: -1 });
   await client.send(get('k')).answers(1);
+  reads.length = 0;
+  await client.send(get('k?consistency=lease')).answers(2);
+  assert.deepEqual([client.statuses.at(-1), reads.length], [200, 0]);
   for (const [target, status] of [
     ['large', 200],
     ['due', 200],
     ['%6b', 200],
-    ['k?consistency=lease', 200],
     ['k?consistency=none', 400],
     ['-/live', 200],
     ['', 400],
