@@ -1,5 +1,6 @@
 import { databaseOf, itemsEvents, keyWithoutDatabase, RespError } from '@dcache/protocol/commands';
 import type { Change } from '@dcache/state';
+import { PacedQueue } from './paced-queue.js';
 import type { Subscriptions } from './subscriptions.js';
 
 /** The classes of events that `A` includes, and all letters, in the order of Redis. */
@@ -28,12 +29,23 @@ interface EventTexts {
   readonly keyspace: Uint8Array;
 }
 
+interface Notification {
+  readonly key: Uint8Array;
+  readonly texts: EventTexts;
+}
+
+/** One write can change 50,000 keys, and each notification can have many subscribers. Those beyond this number wait for later turns. */
+const maxInTurn = 5_000;
+const maxWaitingBytes = 32 * 1_048_576;
+const waitingOverheadBytes = 160;
+
 /** Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and `__keyevent@DATABASE__:EVENT`. */
 export class Notifications {
   readonly #subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>;
   readonly #listen: (listener: (change: Change) => void) => () => void;
   /** Those of the last notification of each event. One write can cause thousands. */
   readonly #texts = new Map<string, EventTexts>();
+  readonly #deliveries = new PacedQueue<Notification>((one) => this.#deliver(one), maxInTurn, maxWaitingBytes);
   #flags: ReadonlySet<string> = new Set();
   #stop: () => void = () => {};
 
@@ -72,10 +84,13 @@ export class Notifications {
       if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;
       // Copied, because the message is sent after the memory of the change was reused.
       const key = Buffer.from(keyWithoutDatabase(change.key));
-      const { name, keyspace, channel } = this.#textsOf(database, event);
-      if (this.#flags.has('K')) this.#subscriptions.deliver('channel', Buffer.concat([keyspace, key]), name);
-      if (this.#flags.has('E')) this.#subscriptions.deliver('channel', channel, key);
+      this.#deliveries.add({ key, texts: this.#textsOf(database, event) }, key.length + waitingOverheadBytes);
     }
+  }
+
+  #deliver({ key, texts: { name, keyspace, channel } }: Notification): void {
+    if (this.#flags.has('K')) this.#subscriptions.deliver('channel', Buffer.concat([keyspace, key]), name);
+    if (this.#flags.has('E')) this.#subscriptions.deliver('channel', channel, key);
   }
 
   #textsOf(database: number, event: string): EventTexts {

@@ -1,0 +1,48 @@
+/**
+ * Handles items in their order, at once as long as there are few in one turn of the event loop. Further ones wait for the next turns. If
+ * too many wait, the oldest are handled at once, so none is lost.
+ */
+export class PacedQueue<Item> {
+  readonly #handle: (item: Item) => void;
+  readonly #maxInTurn: number;
+  readonly #maxBytes: number;
+  /** The first `#done` are handled. Invariant: items only wait if `#inTurn` has reached its limit. */
+  #waiting: { readonly item: Item; readonly bytes: number }[] = [];
+  #done = 0;
+  #bytes = 0;
+  #inTurn = 0;
+
+  constructor(handle: (item: Item) => void, maxInTurn: number, maxBytes: number) {
+    this.#handle = handle;
+    this.#maxInTurn = maxInTurn;
+    this.#maxBytes = maxBytes;
+  }
+
+  /** `bytes` is the memory of the item while it waits. */
+  add(item: Item, bytes: number): void {
+    if (this.#inTurn < this.#maxInTurn) return this.#run(item);
+    this.#waiting.push({ item, bytes });
+    this.#bytes += bytes;
+    while (this.#bytes > this.#maxBytes) this.#runOldest();
+  }
+
+  #run(item: Item): void {
+    if (this.#inTurn++ === 0) setImmediate(() => this.#nextTurn());
+    this.#handle(item);
+  }
+
+  #runOldest(): void {
+    const { item, bytes } = this.#waiting[this.#done++]!;
+    this.#bytes -= bytes;
+    if (2 * this.#done >= this.#waiting.length) {
+      this.#waiting = this.#waiting.slice(this.#done);
+      this.#done = 0;
+    }
+    this.#run(item);
+  }
+
+  #nextTurn(): void {
+    this.#inTurn = 0;
+    while (this.#inTurn < this.#maxInTurn && this.#done < this.#waiting.length) this.#runOldest();
+  }
+}
