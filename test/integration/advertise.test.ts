@@ -26,8 +26,9 @@ async function start(name: string, ...flags: string[]) {
   return { rpcPort, serfPort, servers, kill };
 }
 
-test('a node that listens on all addresses advertises a reachable one, or that of --advertise', async () => {
+test('a node that listens on all addresses advertises a reachable one, or that of --advertise', async (t) => {
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+  if (own.every(({ internal }) => internal)) return t.skip('this machine has only a loopback interface');
   const addresses = own.map(({ address, family }) => (family === 'IPv6' ? `[${address}]` : address));
   const first = await start('first', '--bootstrap', '--advertise', '127.0.0.1');
   const second = await start('second', '--join', `127.0.0.1:${first.serfPort}`);
