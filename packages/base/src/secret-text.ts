@@ -32,9 +32,14 @@ export function tokenMistake(word: string): string | undefined {
   return nearMisses.find(([pattern]) => pattern.test(word))?.[1];
 }
 
+/** Messages show the form of a URL with these words. */
+const exampleLogin = 'user:password@host';
+
 /** Removes the logins of URLs and the values of unknown flags from a message, because errors repeat arguments and end up in logs. */
 export function withoutSecrets(message: string): string {
   return message
-    .replace(/\b((?:redis|valkey|http)s?:\/+)\S*@/gi, '$1(secret)@')
+    .replace(/\b((?:redis|valkey|http)s?:\/+)(\S*)@(\w*)/gi, (url, scheme, login, host) =>
+      `${login}@${host}` === exampleLogin ? url : `${scheme}(secret)@${host}`,
+    )
     .replace(/(unknown option '--[^=']*)=.*?'(?=\s|$)/s, "$1'");
 }

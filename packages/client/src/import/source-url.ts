@@ -30,7 +30,7 @@ export function parseSourceUrl(text: string): SourceUrl {
     };
   } catch {
     throw new TypeError(
-      'the source is not a valid URL; it takes redis://[[user]:password@]host[:port][/database], or rediss:// for TLS, with percent-encoding in the password',
+      'the source is not a valid URL; it takes redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password',
     );
   }
 }
