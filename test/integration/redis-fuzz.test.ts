@@ -42,6 +42,7 @@ const boundaryCommands = [
   'LTRIM list1 0 9223372036854775807; LSET list1 -9223372036854775808 a',
   'ZRANGESTORE z sorted-set1 -inf inf BYSCORE LIMIT 0 9223372036854775807; ZRANGE z 0 1 REV REV',
   'DUMP hash1; GEOPOS geo1 a b; ZADD geo1 inf a -1 b 1.5 c; GEOPOS geo1 a b c; GEOHASH geo1 c',
+  'ZADD geo1 -2.25 a; GEOHASH geo1 a',
   'LPUSH list1 1; SORT list1 STORE l FOO; SORT list1 BY nosort DESC STORE l; SORT list1 BY nosort DESC',
   'SET w1 5; INCRBY w2 -9; SORT list1 BY w* GET w*; SET w1 -20; SORT list1 BY w*',
   'SSCAN set1 -1; SCAN +0; MEMORY USAGE set1 SAMPLES x; HRANDFIELD hash1 4611686018427387904 WITHVALUES',

@@ -64,8 +64,9 @@ export function placeOf(score: number): Place {
 }
 
 /** The usual text of a place, with 11 characters. The last one has no information. */
-export function geohashOf(place: Place): string {
-  const hash = hashOf(place, 90);
+export function geohashOf({ longitude, latitude }: Place): string {
+  // 180 and -180 are the same meridian, and Redis writes it as -180.
+  const hash = hashOf({ longitude: longitude === 180 ? -180 : longitude, latitude }, 90);
   let text = '';
   for (let bits = 47; bits > 0; bits -= 5) text += alphabet[Math.floor(hash / 2 ** bits) % 32];
   return `${text}0`;
