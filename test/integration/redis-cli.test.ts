@@ -22,7 +22,8 @@ async function contentOf(client: Redis): Promise<Record<string, unknown>> {
     list: (key) => client.lrange(key, 0, -1),
     hash: (key) => client.hgetall(key),
     set: async (key) => (await client.smembers(key)).sort(),
-    zset: (key) => client.zrange(key, 0, -1, 'WITHSCORES'),
+    // Redis 7.0 prints 17 digits of a score. Later versions and this server print the fewest that give the same number.
+    zset: async (key) => (await client.zrange(key, 0, -1, 'WITHSCORES')).map((one, at) => (at % 2 ? Number(one) : one)),
     stream: (key) => Promise.all([client.xrange(key, '-', '+'), client.xpending(key, 'group')]),
   };
   const content: Record<string, unknown> = {};

@@ -74,7 +74,7 @@ describe('pipelined scripts', ofCluster, () => {
     'does not compile': [(key) => script('return return', key), /^-ERR Error compiling/, ['a', 'b']],
     'never ends': [(key) => pushAnd(key, 'while true do end'), /nothing was done/, ['a', 'b']],
     'reads too much': [
-      (key) => pushAnd(key, "for i = 1, 200 do redis.call('STRLEN', 'big') end"),
+      (key) => pushAnd(key, "for i = 1, 200 do redis.call('GET', 'big') end"),
       /take more than|nothing was done/,
       ['a', 'b'],
     ],
