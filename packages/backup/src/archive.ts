@@ -156,7 +156,7 @@ export class Archive {
     return { id, bytes, parts };
   }
 
-  /** Tells readers that the snapshot has the state after this record. That stays true whoever writes next, so it needs no condition. */
+  /** Tells readers that the snapshot has the state after this record. A later writer cannot make that false, so it needs no condition. */
   async announce(head: Head, snapshot: Snapshot): Promise<void> {
     const name = `snapshots/${padded(head.sequence)}-${padded(head.timeMs)}-${snapshot.id}`;
     await this.storage.put(name, await encodeObject({ ...head, snapshot }));

@@ -16,7 +16,7 @@ const lent = new WeakSet<Uint8Array>();
 const tied = new WeakMap<Uint8Array, Uint8Array>();
 
 /**
- * Returns an array with any content. Whoever has it last may call `returnBuffer`. That is optional, because the garbage collector
+ * Returns an array with any content. Its last owner may call `returnBuffer`. That is optional, because the garbage collector
  * frees it otherwise. So a mistake can only be to use it after it was passed on to code that returns it.
  */
 export function lendBuffer(length: number): Buffer {

@@ -61,7 +61,7 @@ export interface DiskFile {
 const reserve = new FileReserve();
 
 const isWindows = process.platform === 'win32';
-/** What is read may have to be synced, and Windows only syncs what is open for writing. */
+/** A reader may have to sync its file. Windows only syncs files that are open for writing. */
 const readFlags = isWindows ? 'r+' : 'r';
 /** In Deno, a file descriptor is only valid in the thread that has opened it. */
 const sharesDescriptors = process.versions['deno'] === undefined;

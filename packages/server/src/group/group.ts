@@ -313,7 +313,7 @@ export class Group {
     membership.start();
   }
 
-  /** Lets a founder fill the state machine before `start`. `fill` returns whether it has. Nobody watches these changes. */
+  /** Lets a founder fill the state machine before `start`. `fill` returns whether it did. Watchers get no events. */
   async replaceState(fill: () => Promise<boolean>): Promise<boolean> {
     const { stateMachine, changes } = this;
     stateMachine.onChange = undefined;
