@@ -22,3 +22,32 @@ export function idText(id: StreamId): string {
   const [ms, sequence] = [msOf(id), sequenceOf(id)];
   return ms <= maxExact && sequence <= maxExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
 }
+
+/**
+ * Use it instead of a `Map` or `Set` of ids. V8 hashes only the lowest 64 bits of a big integer. These are the sequence number, which
+ * is 0 in most ids, so n ids would take n² steps.
+ */
+export class IdMap<Value> {
+  readonly #values = new Map<string, Value>();
+
+  get size(): number {
+    return this.#values.size;
+  }
+
+  get(id: StreamId): Value | undefined {
+    return this.#values.get(id.toString(32));
+  }
+
+  set(id: StreamId, value: Value): void {
+    this.#values.set(id.toString(32), value);
+  }
+
+  delete(id: StreamId): void {
+    this.#values.delete(id.toString(32));
+  }
+
+  /** In the order in which their ids were first set. */
+  values(): Iterable<Value> {
+    return this.#values.values();
+  }
+}

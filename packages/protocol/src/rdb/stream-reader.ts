@@ -1,5 +1,5 @@
 import { fromLatin1 } from '@dcache/base';
-import { idOf, msOf, type StreamId, sequenceOf } from '../stream-id.js';
+import { IdMap, idOf, msOf, type StreamId, sequenceOf } from '../stream-id.js';
 import { listpack } from './packed-lists.js';
 import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './payload-reader.js';
 
@@ -168,9 +168,8 @@ function readConsumers(
   type: number,
   faults: string[],
 ): Pick<DumpedGroup, 'pending' | 'consumers'> {
-  const times = new Map(
-    reader.many(() => [readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }] as const),
-  );
+  const times = new IdMap<Pick<Pending, 'deliveredMs' | 'deliveries'>>();
+  reader.many(() => times.set(readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }));
   const pending: Pending[] = [];
   const readOwned = (consumer: Uint8Array): number =>
     reader.many(() => {

@@ -1,8 +1,8 @@
 import { copyBytes } from '@dcache/base';
-import { idOf, lastSequence, msOf, RespError, type StreamId } from '@dcache/protocol/commands';
+import { IdMap, idOf, lastSequence, msOf, RespError, type StreamId } from '@dcache/protocol/commands';
 import { stringOf, textOf } from '../syntax/arguments.js';
 
-export { idOf, idText, lastSequence, msOf, type StreamId, sequenceOf } from '@dcache/protocol/commands';
+export { IdMap, idOf, idText, lastSequence, msOf, type StreamId, sequenceOf } from '@dcache/protocol/commands';
 
 /** The highest id. */
 export const lastId: StreamId = 2n ** 128n - 1n;
@@ -20,6 +20,13 @@ export function parseId(argument: Uint8Array, missingSequence = 0n): StreamId {
   const [high, low] = [BigInt(ms), sequence === undefined ? missingSequence : BigInt(sequence)];
   if (high > lastSequence || low > lastSequence) throw invalidId();
   return idOf(high, low);
+}
+
+/** The ids in some arguments, each once. Throws a `RespError`. */
+export function distinctIds(args: readonly Uint8Array[]): readonly StreamId[] {
+  const ids = new IdMap<StreamId>();
+  for (const id of args.map((one) => parseId(one))) ids.set(id, id);
+  return [...ids.values()];
 }
 
 /** Ids are converted here, because a view of a small array costs a microsecond. */
