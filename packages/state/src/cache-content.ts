@@ -32,7 +32,8 @@ import {
 } from '@dcache/store';
 import { applyWrite, failedCondition, type KeyWrite, writtenBy } from './apply.js';
 import type { Change, ChangeKind, ChangeListener } from './changes.js';
-import { Preparations, type Prepared } from './collections/preparations.js';
+import type { Prepared } from './collections/items.js';
+import { Preparations } from './collections/preparations.js';
 import { lostCollectionMessage, type WarningListener } from './damage.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
 import { type Find, foundOf } from './found.js';
@@ -203,7 +204,7 @@ export class CacheContent implements Keyspace {
         this.tell('replaced', noKey, this.revision);
         return ok(this.revision);
       case CommandType.prepare:
-        this.preparations.begin(this.store, command.key, command.update);
+        this.preparations.begin(this.store, command.key, command.update, this.stampMs);
         return ok(this.revision);
     }
   }
@@ -222,7 +223,7 @@ export class CacheContent implements Keyspace {
   }
 
   prepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined {
-    return this.preparations.take(this.store, key, update);
+    return this.preparations.take(this.store, key, update, this.stampMs);
   }
 
   #transact(command: TransactionCommand): Reply {

@@ -19,6 +19,7 @@ export { changedKeysOf, usedKeysOf } from './changed-keys.js';
 export type { Change, ChangeKind, ChangeListener } from './changes.js';
 export { asValue, maxJsonBytes } from './collections/collection-json.js';
 export { partOf, selectedRanks } from './collections/derived-items.js';
+export { fieldTtlMs, withFixedTime } from './collections/fields.js';
 export { ranksOf } from './collections/items.js';
 export { fewItems, movedItems } from './collections/moved-items.js';
 export { Preparations } from './collections/preparations.js';

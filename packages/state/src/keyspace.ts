@@ -2,7 +2,7 @@ import type { Collection, WithValue } from '@dcache/base';
 import type { EntryWrite, ItemsUpdate, Reply } from '@dcache/protocol/commands';
 import type { Entry, EntryMeta, SetResult, Store } from '@dcache/store';
 import type { Change, ChangeKind } from './changes.js';
-import type { Prepared } from './collections/preparations.js';
+import type { Prepared } from './collections/items.js';
 
 /**
  * What `applyWrite` reads and changes. There are two implementations: `CacheContent` has the entries of the store, and `Overlay` those of a
@@ -37,7 +37,8 @@ export interface EntryTable
 
 /** Evicts entries before a write. Each method returns the reply if the write does not fit. It can evict the entries of the write. */
 export interface Room {
-  forItems(key: Uint8Array, update: ItemsUpdate): Reply | undefined;
+  /** `timed` is the result of `timedFields`, if it is known. */
+  forItems(key: Uint8Array, update: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined;
   /** For a collection that replaces the entry of a key. */
   forCollection(key: Uint8Array, collection: Collection): Reply | undefined;
   forMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined;

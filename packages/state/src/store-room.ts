@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, type Item, item, noBytes } from '@dcache/base';
+import { type Collection, CollectionType, finish, type Item, item, noBytes } from '@dcache/base';
 import {
   type EntryWrite,
   type ItemsOperation,
@@ -11,8 +11,7 @@ import {
   ReplyType,
 } from '@dcache/protocol/commands';
 import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, type Store } from '@dcache/store';
-import { effectOf, timesFields } from './collections/fields.js';
-import type { FieldsOperation } from './collections/items.js';
+import { timedFields, timesFields } from './collections/fields.js';
 import { isFilledByLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
 import type { Room, Written } from './keyspace.js';
@@ -63,11 +62,12 @@ export class StoreRoom implements Room {
     return store.set(key, written.value, { revision, expiresAtMs, flags });
   }
 
-  forItems(key: Uint8Array, { collection, operation }: ItemsUpdate): Reply | undefined {
+  forItems(key: Uint8Array, { collection, operation }: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined {
     const { store, stampMs } = this.#host;
     const added = addedBy(store, key, operation);
     const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
-    const timesBytes = timesFields(operation) ? store.growthOfTimes(key, timedBy(store, key, operation, stampMs)) : 0;
+    if (timesFields(operation)) timed ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
+    const timesBytes = timed ? store.growthOfTimes(key, timed) : 0;
     const bytes = timesBytes + (added.length === 0 ? 0 : store.growthOf(target, collection, added));
     return bytes === 0 ? undefined : this.#make(bytes);
   }
@@ -166,14 +166,6 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
     case ItemsOperationType.sort:
       return [];
   }
-}
-
-/** The fields to which an operation can give an expiry time. */
-function timedBy(store: Store, key: Uint8Array, operation: FieldsOperation, stampMs: number): readonly Uint8Array[] {
-  if (effectOf(operation, stampMs) !== 'hexpire') return [];
-  if (operation.type === ItemsOperationType.putTimed) return operation.items.map(({ member }) => member);
-  const hash = store.get(key)?.collection;
-  return operation.members.filter((member) => hash?.has(member));
 }
 
 /** Stands for a decimal integer of 64 bits, which has at most this length. */

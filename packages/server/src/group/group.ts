@@ -222,6 +222,10 @@ export class Group {
     const longWrites = new LongWrites({
       state: stateMachine,
       append: (command) => this.groupCommit.append(command),
+      logTimeMs: async () => {
+        await log.settled();
+        return time.nowMs();
+      },
       announceBusy: () => log.announceBusy(),
       defer: options.deferWork ?? options.raft?.defer ?? setImmediate,
       clock,

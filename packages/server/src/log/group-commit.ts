@@ -16,7 +16,7 @@ import {
 } from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from './batches.js';
 import type { LogTime } from './log-time.js';
-import { replyOf, type WaitingWrite } from './write-receiver.js';
+import { replyOf, type WaitingWrite, withCommand } from './write-receiver.js';
 
 /** Appends an entry. Resolves with the replies of its commands when it is applied. */
 export type Propose = (data: Uint8Array) => Promise<readonly Reply[]>;
@@ -57,8 +57,8 @@ export interface GroupCommitParts {
   readonly isLeader?: () => boolean;
   /** Throws a `DcacheError` if a member cannot read a command, or the log is sealed. */
   readonly checkReadable?: (command: Command) => void;
-  /** Returns a promise if a write must wait for a long update, or is one. */
-  readonly delay?: (command: Command) => Promise<void> | undefined;
+  /** Returns a promise if a write must wait for a long update, or is one. It resolves with the command to try then. */
+  readonly delay?: (command: Command) => Promise<Command> | undefined;
   /** Returns a promise if a computed write must wait for a long update. */
   readonly conflict?: (command: Command) => Promise<void> | undefined;
   /** Returns the limit for an entry with these commands. */
@@ -133,7 +133,7 @@ export class GroupCommit {
       checkCommand(command, maxLimits);
       const delay = this.#parts.delay(command);
       if (delay) {
-        void delay.then(() => this.add(waiting));
+        void delay.then((next) => this.add(next === command ? waiting : withCommand(waiting, next)));
         return;
       }
       admission = this.#parts.admit(command);

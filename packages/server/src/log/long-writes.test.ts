@@ -4,13 +4,14 @@ import { CollectionType, fromUtf8, item, utf8 } from '@dcache/base';
 import {
   type Command,
   CommandType,
+  ExpiryType,
   type ItemsOperation,
   ItemsOperationType,
   manyItems,
   type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol';
-import { Machine, set } from '@dcache/state/testing';
+import { del, Machine, set } from '@dcache/state/testing';
 import { GroupCommit } from './group-commit.js';
 import { LongWrites } from './long-writes.js';
 
@@ -42,6 +43,7 @@ function leader(): {
   const longWrites: LongWrites = new LongWrites({
     state: machine.inner,
     append: (command) => groupCommit.append(command),
+    logTimeMs: async () => machine.nowMs,
     announceBusy: () => log.push('busy'),
     defer: setImmediate,
     clock: { monotonicMs: () => performance.now(), after },
@@ -110,5 +112,46 @@ test('a write of many small items is announced before it enters the log', async 
   const { log, write } = leader();
   await write(add('few', 'a', 'b'));
   await write(add('many', ...Array<string>(manyItems).fill('a')));
-  assert.deepEqual(log, ['few', 'busy', 'many']);
+  assert.deepEqual(log, ['few', 'busy', 'prepare many', 'busy', 'many']);
+});
+
+const names = Array.from({ length: 25_000 }, (_, at) => `member ${at}`);
+
+test('a write that names many items is prepared, unless its transaction changes the key before', async () => {
+  const { log, write } = leader();
+  const added = write(add('a', ...names));
+  await write(set('other', 'value'));
+  assert.equal(await added, names.length);
+  assert.deepEqual(log, ['prepare a', 'other', 'a']);
+
+  log.length = 0;
+  const writes = [del('a'), add('a', ...names), add('b', ...names)] as TransactionWrite[];
+  await write({ type: CommandType.transaction, checks: [], writes });
+  assert.deepEqual(
+    log.filter((one) => one !== 'busy'),
+    ['prepare b', 'several'],
+  );
+});
+
+test('a TTL of many fields counts from the start of their preparation, unless it could end before that', async () => {
+  const { machine, log, write } = leader();
+  const items = names.map((name) => item(utf8(name)));
+  const expiring = (key: string, ms: number): Command => {
+    const operation = { type: ItemsOperationType.putTimed, items, rules: 0, expiry: { type: ExpiryType.after, ms } };
+    const update = {
+      type: UpdateType.items,
+      collection: CollectionType.hash,
+      operation,
+      event: 'hset',
+      replaces: false,
+    };
+    return { type: CommandType.update, key: utf8(key), update } as Command;
+  };
+  const startMs = machine.nowMs;
+  const written = write(expiring('long', 60_000));
+  machine.nowMs += 500;
+  await written;
+  assert.equal(machine.inner.read(utf8('long'))!.collection!.expiryOf(items[7]!.member), startMs + 60_000);
+  await write(expiring('short', 1_000));
+  assert.deepEqual(log, ['prepare long', 'long', 'short']);
 });

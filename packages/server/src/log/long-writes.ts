@@ -6,10 +6,11 @@ import {
   manyItems,
   type PrepareCommand,
   type Reply,
+  type TransactionWrite,
   UpdateType,
 } from '@dcache/protocol/commands';
 import type { Preparations } from '@dcache/state';
-import { changedKeysOf, fewItems, movedItems, nameOf, usedKeysOf } from '@dcache/state';
+import { changedKeysOf, fewItems, fieldTtlMs, movedItems, nameOf, usedKeysOf, withFixedTime } from '@dcache/state';
 import type { Store } from '@dcache/store';
 
 /** Time for preparations in one turn of the event loop, in milliseconds. */
@@ -18,11 +19,16 @@ const sliceMs = 2;
 /** The other nodes may be slower than this one by this part of its time. */
 const slowerPart = 0.15;
 
+/** A TTL of fields counts from the start of their preparation. It must last this long for each field, so that it ends after it. */
+const minTtlMsPerField = 0.05;
+
 export interface LongWritesParts {
   /** Do not keep the store: it can be replaced. */
   readonly state: { readonly store: Store; readonly preparations: Preparations };
   /** Appends a command to the log. Resolves when this node has applied it. */
   readonly append: (command: Command) => Promise<Reply>;
+  /** Resolves with the log time, when this node knows it as a leader. */
+  readonly logTimeMs: () => Promise<number>;
   /** Tells the followers that this node may not answer for some seconds. */
   readonly announceBusy: () => void;
   /** Calls a function in the next turn of the event loop. */
@@ -40,7 +46,7 @@ interface Current {
 }
 
 /**
- * Updates that visit many items, such as a union of large sets. If they were simply applied, no node would serve anybody
+ * Updates that visit or name many items, such as a union of large sets or a long `SADD`. If they were simply applied, no node would serve anybody
  * meanwhile. So the leader first appends a `prepare` command, and each node computes the result in steps, between its other
  * work. Then the leader appends the update itself, which takes the result. Until then, only writes of the same keys wait.
  */
@@ -58,10 +64,10 @@ export class LongWrites {
   }
 
   /**
-   * Call it on the leader before a write is appended. Returns a promise for the time when the write may be tried again, or
-   * undefined if it may be appended now.
+   * Call it on the leader before a write is appended. Returns undefined if it may be appended now. Otherwise, the promise
+   * resolves with the command that must be tried in its place.
    */
-  delay(command: Command): Promise<void> | undefined {
+  delay(command: Command): Promise<Command> | undefined {
     // Small items take long although their entry is not large.
     if (itemCount(command) >= manyItems) this.#parts.announceBusy();
     if (this.#prepared.delete(command)) {
@@ -69,10 +75,10 @@ export class LongWrites {
       return undefined;
     }
     const conflict = this.conflict(command);
-    if (conflict) return conflict;
+    if (conflict) return conflict.then(() => command);
     const updates = this.#longUpdates(command);
     if (updates.length === 0) return undefined;
-    return this.#current?.ended ?? this.#prepare(command, updates);
+    return this.#current?.ended.then(() => command) ?? this.#prepare(command, updates);
   }
 
   /** Resolves when the present update is in the log. Undefined unless the command changes one of its keys. */
@@ -89,17 +95,24 @@ export class LongWrites {
     const { store } = this.#parts.state;
     const writes = command.type === CommandType.transaction ? command.writes : [command];
     const long: PrepareCommand[] = [];
+    /** The first write of each key. */
+    let first: ReadonlyMap<string, TransactionWrite> | undefined;
     for (const write of writes) {
       if (write.type !== CommandType.update || write.update.type !== UpdateType.items) continue;
       const { key, update } = write;
-      if (movedItems(store, key, write.update, fewItems) > fewItems)
-        long.push({ type: CommandType.prepare, key, update });
+      const count = movedItems(store, key, update, fewItems);
+      if (count <= fewItems) continue;
+      const ttlMs = fieldTtlMs(update);
+      if (ttlMs !== undefined && (write !== command || ttlMs < count * minTtlMsPerField)) continue;
+      // An earlier write of the transaction would make the result useless.
+      first ??= new Map(writes.toReversed().flatMap((one) => ('key' in one ? [[nameOf(one.key), one]] : [])));
+      if (update.replaces || first.get(nameOf(key)) === write) long.push({ type: CommandType.prepare, key, update });
     }
     return long;
   }
 
-  async #prepare(command: Command, updates: readonly PrepareCommand[]): Promise<void> {
-    const { append, clock } = this.#parts;
+  async #prepare(command: Command, updates: readonly PrepareCommand[]): Promise<Command> {
+    const { append, clock, logTimeMs } = this.#parts;
     const keys = new Set(updates.flatMap(usedKeysOf).map(nameOf));
     let resolve = (): void => {};
     const ended = new Promise<void>((done) => {
@@ -116,6 +129,11 @@ export class LongWrites {
     this.#current = current;
     const startMs = clock.monotonicMs();
     try {
+      const first = updates[0]!;
+      if (command.type === CommandType.update && fieldTtlMs(first.update) !== undefined) {
+        const update = withFixedTime(first.update, await logTimeMs());
+        [command, updates] = [{ ...command, update }, [{ ...first, update }]];
+      }
       await Promise.all(updates.map(append));
       if (this.#isWorking) await new Promise<void>((done) => this.#waiting.push(done));
       const slowerMs = slowerPart * (clock.monotonicMs() - startMs);
@@ -124,6 +142,7 @@ export class LongWrites {
       // The command itself will fail for the same reason.
     }
     this.#prepared.add(command);
+    return command;
   }
 
   #work(): void {

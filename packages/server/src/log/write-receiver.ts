@@ -8,6 +8,12 @@ export interface WaitingWrite extends WriteReceiver {
   readonly session?: SessionStamp | undefined;
 }
 
+/** The same write with another form of its command. */
+export function withCommand(write: WaitingWrite, command: Command): WaitingWrite {
+  const { bytes, session } = write;
+  return { command, bytes, session, resolve: (reply) => write.resolve(reply), reject: (error) => write.reject(error) };
+}
+
 /** Reports the result of a write to its receiver. */
 export function report(written: Promise<Reply>, receiver: WriteReceiver): void {
   written.then(

@@ -1,5 +1,12 @@
 import { BytesError, type Clock } from '@dcache/base';
-import { type Command, DcacheError, maxBatchBytes, NotAppendedError, toDcacheError } from '@dcache/protocol/commands';
+import {
+  type Command,
+  DcacheError,
+  itemCount,
+  maxBatchBytes,
+  NotAppendedError,
+  toDcacheError,
+} from '@dcache/protocol/commands';
 import { cutBatches, totalBytes } from '../log/batches.js';
 import type { Settled } from '../log/group-commit.js';
 import type { WaitingWrite } from '../log/write-receiver.js';
@@ -49,8 +56,9 @@ interface Batch {
   readonly cancelTimer: () => void;
 }
 
-/** A batch gets the timeout once for each part of this size. */
+/** A batch gets the timeout once for each part of this size, or with this many items. */
 const bytesOfTimeout = 4_194_304;
+const itemsOfTimeout = 200_000;
 
 /** A larger frame arrives in several chunks, so it has a buffer of its own. */
 const ownFrameBytes = 65_536;
@@ -134,7 +142,9 @@ export class Forwarder {
     }
     if (sent === 'sent') {
       // The leader needs time for a transaction with very many keys.
-      const timeoutMs = this.#timeoutMs * Math.max(1, Math.ceil(totalBytes(waiting) / bytesOfTimeout));
+      const items = waiting.reduce((sum, { command }) => sum + itemCount(command), 0);
+      const parts = Math.max(1, totalBytes(waiting) / bytesOfTimeout, items / itemsOfTimeout);
+      const timeoutMs = this.#timeoutMs * Math.ceil(parts);
       const batch: Batch = {
         to,
         waiting,

@@ -1,4 +1,5 @@
 import {
+  assert,
   type Collection,
   type CollectionDraft,
   CollectionType,
@@ -18,8 +19,15 @@ import {
 import { type EntryTable, expiresAfter, type Keyspace } from '../keyspace.js';
 import { okWith } from '../ok-with.js';
 import { derivingItems, isDerivation } from './derived-items.js';
-import { applyFields, timesFields } from './fields.js';
-import { applyItems, applyTransfer, type Derivation, type ItemsOutcome, type Transfer } from './items.js';
+import { applyingFields, timesFields } from './fields.js';
+import {
+  applyItems,
+  applyTransfer,
+  type Derivation,
+  type ItemsOutcome,
+  type Prepared,
+  type Transfer,
+} from './items.js';
 
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
 const wrongType: Reply = { type: ReplyType.wrongType, revision: 0 };
@@ -34,16 +42,23 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   if (operation.type === ItemsOperationType.transfer && hasOtherType(entries, operation.to, collection))
     return wrongType;
   if (isDerivation(operation)) return storeDerived(keyspace, key, update, operation);
-  const refusal = keyspace.room?.forItems(key, update);
+  const prepared = keyspace.prepared(key, update);
+  const revision = prepared && entries.peekMeta(key)?.revision;
+  const refusal = keyspace.room?.forItems(key, update, prepared?.timed);
+  // To make room, the store can have evicted the collection.
+  const isUsable = prepared && !refusal && entries.peekMeta(key)?.revision === revision;
+  if (prepared?.collection && !isUsable) entries.discard(prepared.collection);
   if (refusal) return refusal;
   const isGone = replaces && entries.delete(key);
-  const outcome =
-    operation.type === ItemsOperationType.transfer
+  const outcome = isUsable
+    ? applyPrepared(keyspace, key, update, prepared)
+    : operation.type === ItemsOperationType.transfer
       ? transfer(keyspace, key, update, operation)
-      : timesFields(operation)
-        ? edit(keyspace, key, update, (draft) => applyFields(draft, operation, update.event, keyspace.stampMs))
-        : (applyPrepared(keyspace, key, update) ??
-          edit(keyspace, key, update, (draft) => applyItems(draft, operation)));
+      : edit(keyspace, key, update, (draft) =>
+          timesFields(operation)
+            ? finish(applyingFields(draft, operation, update.event, keyspace.stampMs))
+            : applyItems(draft, operation),
+        );
   if ('refusal' in outcome) return outcome.refusal;
   const { isChanged, isTargetChanged, said, events } = outcome;
   if (isChanged && events) tellItems(keyspace, key, ++keyspace.revision, ...events);
@@ -58,11 +73,10 @@ function hasOtherType(entries: EntryTable, key: Uint8Array, type: CollectionType
   return meta !== undefined && collectionTypeOf(meta.flags) !== type;
 }
 
-/** Stores the result of an update if it was computed before. */
-function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate): ItemsOutcome | undefined {
-  const prepared = keyspace.prepared(key, update);
-  if (!prepared?.collection || !prepared.outcome) return undefined;
+/** Stores the result of an update that was computed before. */
+function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, prepared: Prepared): ItemsOutcome {
   const { collection, outcome } = prepared;
+  assert(collection !== undefined && outcome !== undefined, 'a prepared change has a collection and an outcome');
   if (!('isChanged' in outcome && outcome.isChanged)) {
     keyspace.entries.discard(collection);
     return outcome;

@@ -1,18 +1,20 @@
 /** The operations on expiry times of the fields of a hash. */
-import type { CollectionDraft, Item } from '@dcache/base';
+import { ByteWriter, type Collection, type CollectionDraft, type Steps, writeItem } from '@dcache/base';
 import {
+  atTime,
   ExpiryType,
   FieldOutcome,
   type ItemsEvent,
   type ItemsOperation,
   ItemsOperationType,
-  itemsValue,
+  type ItemsUpdate,
   PutRule,
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
 import { nameOf } from '../key-name.js';
+import { expiresAfter } from '../keyspace.js';
 import { expiresAt, mayExpire } from '../updates.js';
-import type { FieldsOperation, ItemsOutcome } from './items.js';
+import { type FieldsOperation, type ItemsOutcome, partItems } from './items.js';
 
 type Expire = Extract<FieldsOperation, { readonly type: typeof ItemsOperationType.expire }>;
 type PutTimed = Exclude<FieldsOperation, Expire>;
@@ -22,16 +24,16 @@ export function timesFields(operation: ItemsOperation): operation is FieldsOpera
 }
 
 /** `event` is that of the update. The result depends only on the arguments. */
-export function applyFields(
+export function* applyingFields(
   draft: CollectionDraft,
   operation: FieldsOperation,
   event: ItemsEvent,
   stampMs: number,
-): ItemsOutcome {
-  if (operation.type === ItemsOperationType.expire) return expire(draft, operation, stampMs);
+): Steps<ItemsOutcome> {
+  if (operation.type === ItemsOperationType.expire) return yield* expire(draft, operation, stampMs);
   const effect = effectOf(operation, stampMs);
   const events = operation.expiry && effect !== 'hpersist' ? [event, effect] : [event];
-  const isSet = putTimed(draft, operation, stampMs);
+  const isSet = yield* putTimed(draft, operation, stampMs);
   return { isChanged: isSet && operation.items.length > 0, said: { count: Number(isSet) }, events };
 }
 
@@ -42,34 +44,91 @@ export function effectOf({ expiry }: FieldsOperation, stampMs: number): 'hexpire
   return atMs === 0 ? 'hpersist' : hasExpired(atMs, stampMs) ? 'hdel' : 'hexpire';
 }
 
-function expire(draft: CollectionDraft, operation: Expire, stampMs: number): ItemsOutcome {
+/** The TTL that an update gives to fields. Undefined unless it counts from the stamp of the log entry. */
+export function fieldTtlMs({ operation }: ItemsUpdate): number | undefined {
+  return timesFields(operation) && operation.expiry?.type === ExpiryType.after ? operation.expiry.ms : undefined;
+}
+
+/** The same update with a TTL that counts from `stampMs`, although the log applies it later. */
+export function withFixedTime(update: ItemsUpdate, stampMs: number): ItemsUpdate {
+  const ttlMs = fieldTtlMs(update);
+  if (ttlMs === undefined) return update;
+  const operation = { ...(update.operation as FieldsOperation), expiry: atTime(expiresAfter(stampMs, ttlMs)) };
+  return { ...update, operation };
+}
+
+/** The first log time after `stampMs` at which the operation may have another result. Infinite if there is none. */
+export function nextEffectMs(operation: FieldsOperation, stampMs: number): number {
+  const later = (atMs: number): number => (atMs > stampMs ? atMs : Number.POSITIVE_INFINITY);
+  const { expiry } = operation;
+  if (expiry) return expiry.type === ExpiryType.after ? stampMs + 1 : later(expiresAt(expiry, 0, stampMs));
+  return (operation as PutTimed).items.reduce((minMs, one) => Math.min(minMs, later(one.score)), later(0));
+}
+
+/** The fields to which an operation can give an expiry time. */
+export function* timedFields(
+  hash: Collection | undefined,
+  operation: FieldsOperation,
+  stampMs: number,
+): Steps<readonly Uint8Array[]> {
+  if (effectOf(operation, stampMs) !== 'hexpire') return [];
+  if (operation.type === ItemsOperationType.putTimed) return operation.items.map(({ member }) => member);
+  const fields: Uint8Array[] = [];
+  yield* visiting(operation.members, (member) => hash?.has(member) && fields.push(member));
+  return fields;
+}
+
+function* visiting<One>(all: readonly One[], visit: (one: One, at: number) => unknown): Steps<void> {
+  for (let at = 0; at < all.length; at++) {
+    if (at > 0 && at % partItems === 0) yield;
+    visit(all[at]!, at);
+  }
+}
+
+function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): Steps<ItemsOutcome> {
   const { members, expiry, only, isReturned } = operation;
-  const found: readonly Item[] = isReturned
-    ? [...new Map(members.map((member) => [nameOf(member), member])).values()].flatMap((one) => draft.find(one) ?? [])
-    : [];
-  const outcomes = Uint8Array.from(members, (member): FieldOutcome => {
+  const found = isReturned ? yield* reading(draft, members) : undefined;
+  const outcomeOf = (member: Uint8Array): FieldOutcome => {
     if (!draft.has(member)) return FieldOutcome.missing;
     const oldMs = draft.expiryOf(member);
     const atMs = expiresAt(expiry, oldMs, stampMs);
     if (!mayExpire(only, oldMs, atMs)) return FieldOutcome.unchanged;
     return setTime(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
-  });
+  };
+  const outcomes = new Uint8Array(members.length);
+  yield* visiting(members, (member, at) => (outcomes[at] = outcomeOf(member)));
   return {
     isChanged: outcomes.includes(FieldOutcome.changed) || outcomes.includes(FieldOutcome.deleted),
-    said: { value: isReturned ? itemsValue(found, draft.type) : outcomes },
+    said: { value: found ?? outcomes },
     events: [effectOf(operation, stampMs)],
   };
 }
 
+/** The encoded items of the fields that exist, each once. */
+function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8Array> {
+  const writer = new ByteWriter(64);
+  const seen = new Set<string>();
+  yield* visiting(fields, (field) => {
+    const name = nameOf(field);
+    const found = seen.has(name) ? undefined : hash.find(field);
+    seen.add(name);
+    if (found) writeItem(writer, hash.type, found);
+  });
+  return writer.copy();
+}
+
 /** Returns whether the rules hold. */
-function putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, stampMs: number): boolean {
-  if (rules !== 0 && items.some(({ member }) => draft.has(member) !== (rules === PutRule.present))) return false;
-  for (const one of items) {
+function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, stampMs: number): Steps<boolean> {
+  let holds = true;
+  if (rules !== 0)
+    yield* visiting(items, ({ member }) => (holds &&= draft.has(member) === (rules === PutRule.present)));
+  if (!holds) return false;
+  yield* visiting(items, (one) => {
     const oldMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(one.member) : 0;
     const atMs = expiry ? expiresAt(expiry, oldMs, stampMs) : one.score;
     draft.put(one);
     if (atMs !== 0) setTime(draft, one.member, atMs, stampMs);
-  }
+  });
   return true;
 }
 

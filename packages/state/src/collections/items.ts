@@ -48,14 +48,16 @@ export type Derivation = Extract<
 >;
 export type Transfer = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.transfer }>;
 type Put = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.put }>;
+type Remove = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.remove }>;
+type Insert = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.insert }>;
 type Drop = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.drop }>;
 export type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
 type Beside = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.beside }>;
-/** The operations that can visit all items of a large collection. */
-export type GradualOperation = Cut | Drop | Beside;
+/** The operations that can visit all items of a large collection, or name many. */
+export type GradualOperation = Cut | Drop | Beside | Put | Remove | Insert;
 
-/** Number of removed items that are read in one step, and of elements that are compared. */
-const partItems = 512;
+/** Number of items that are read or written in one step, and of elements that are compared. */
+export const partItems = 512;
 const comparedItems = 4_096;
 
 export interface Refusal {
@@ -74,6 +76,16 @@ interface Applied {
   readonly events?: readonly ItemsEvent[];
 }
 
+/** The result of an update that was computed before: see `preparations.ts`. */
+export type Prepared =
+  /** The collection belongs to no key yet. An update that stores a new one needs no `outcome`. `timed` is the result of `timedFields`. */
+  | {
+      readonly collection: CollectionDraft;
+      readonly outcome?: ItemsOutcome;
+      readonly timed?: readonly Uint8Array[] | undefined;
+    }
+  | { readonly collection?: undefined; readonly outcome: Refusal; readonly timed?: undefined };
+
 const notInteger: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0 } };
 /** `count` distinguishes an overflow of 64 bits, and a score that is not a number, from a value that is no integer. */
 const overflow: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0, count: 1 } };
@@ -84,17 +96,11 @@ export function applyItems(draft: CollectionDraft, operation: OwnOperation): Ite
   switch (operation.type) {
     case ItemsOperationType.put:
       return (operation.rules & PutRule.add) === 0 ? put(draft, operation) : add(draft, operation);
-    case ItemsOperationType.remove: {
-      let count = 0;
-      for (const member of operation.members) if (draft.remove(member)) count++;
-      return { isChanged: count > 0, said: { count } };
-    }
-    case ItemsOperationType.insert: {
-      const { at, elements } = operation;
-      const rank = Math.min(Math.max(0, at < 0 ? draft.size + 1 + at : at), draft.size);
-      draft.insertAll(rank, elements);
-      return { isChanged: elements.length > 0, said: { count: draft.size } };
-    }
+    case ItemsOperationType.remove:
+      return remove(draft, operation.members);
+    case ItemsOperationType.insert:
+      draft.insertAll(placeOf(draft, operation), operation.elements);
+      return { isChanged: operation.elements.length > 0, said: { count: draft.size } };
     case ItemsOperationType.cut:
       return cutOne(draft, operation) ?? finish(cut(draft, operation));
     case ItemsOperationType.drop:
@@ -111,9 +117,21 @@ export function applyItems(draft: CollectionDraft, operation: OwnOperation): Ite
   }
 }
 
+export function isGradual(operation: ItemsOperation): operation is GradualOperation {
+  const { cut, drop, beside, put, remove, insert } = ItemsOperationType;
+  if (operation.type === put) return (operation.rules & PutRule.add) === 0;
+  return [cut, drop, beside, remove, insert].some((type) => type === operation.type);
+}
+
 /** The same in steps. The draft cannot be used until they have ended. */
 export function applyingItems(draft: CollectionDraft, operation: GradualOperation): Steps<ItemsOutcome> {
   switch (operation.type) {
+    case ItemsOperationType.put:
+      return inParts(operation.items, (items) => put(draft, { ...operation, items }));
+    case ItemsOperationType.remove:
+      return inParts(operation.members, (members) => remove(draft, members));
+    case ItemsOperationType.insert:
+      return inserting(draft, operation);
     case ItemsOperationType.cut:
       return cut(draft, operation);
     case ItemsOperationType.drop:
@@ -165,7 +183,40 @@ export function ranksOf(
   }
 }
 
-function put(draft: CollectionDraft, { items, rules }: Put): ItemsOutcome {
+/** Applies an operation that treats each item alone, and adds up the counts. */
+function* inParts<One>(all: readonly One[], apply: (part: readonly One[]) => Applied): Steps<ItemsOutcome> {
+  let [isChanged, count] = [false, 0];
+  for (let at = 0; at < all.length; at += partItems) {
+    const part = apply(all.slice(at, at + partItems));
+    isChanged ||= part.isChanged;
+    count += part.said.count!;
+    yield;
+  }
+  return { isChanged, said: { count } };
+}
+
+/** The rank of the first inserted element. */
+function placeOf({ size }: Collection, { at }: Insert): number {
+  return Math.min(Math.max(0, at < 0 ? size + 1 + at : at), size);
+}
+
+function* inserting(draft: CollectionDraft, operation: Insert): Steps<ItemsOutcome> {
+  const { elements } = operation;
+  const rank = placeOf(draft, operation);
+  for (let at = 0; at < elements.length; at += partItems) {
+    draft.insertAll(rank + at, elements.slice(at, at + partItems));
+    yield;
+  }
+  return { isChanged: elements.length > 0, said: { count: draft.size } };
+}
+
+function remove(draft: CollectionDraft, members: readonly Uint8Array[]): Applied {
+  let count = 0;
+  for (const member of members) if (draft.remove(member)) count++;
+  return { isChanged: count > 0, said: { count } };
+}
+
+function put(draft: CollectionDraft, { items, rules }: Put): Applied {
   const isSorted = draft.type === CollectionType.sortedSet;
   const isSet = draft.type === CollectionType.set;
   let added = 0;

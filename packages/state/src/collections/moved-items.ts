@@ -5,10 +5,16 @@ import { ranksOf } from './items.js';
 
 /** The leader prepares updates that move more items. This number takes a few milliseconds. */
 export const fewItems = 4_000;
+/** Items that an update names count from this number on, because its preparation puts them into the log a second time. */
+const manyNamed = 25_000;
+/** The same for the elements of a list, which need no search. */
+const manyElements = 200_000;
 /** Moving an item costs as much as comparing this number of elements. */
 const comparisonsPerMove = 16;
 /** Sorting an element costs as much as moving this number of items. */
 const movesPerSorted = 4;
+
+const named = ({ length }: readonly unknown[], min: number): number => (length < min ? 0 : length);
 
 /**
  * Estimates how many items an update of collections moves. Returns 0 if the operation alone shows that there are at most
@@ -20,7 +26,9 @@ export function movedItems(
   { operation }: ItemsUpdate,
   few: number,
 ): number {
-  if (operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert) return 0;
+  if ('items' in operation) return named(operation.items, manyNamed);
+  if ('members' in operation) return named(operation.members, manyNamed);
+  if ('elements' in operation) return named(operation.elements, manyElements);
   const find = (one: Uint8Array): Collection | undefined => {
     const meta = store.peekMeta(one);
     return meta && collectionTypeOf(meta.flags) !== undefined ? store.get(one)?.collection : undefined;

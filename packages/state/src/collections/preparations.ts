@@ -9,7 +9,7 @@ import {
 } from '@dcache/base';
 import {
   CommandType,
-  ItemsOperationType,
+  commandBytes,
   type ItemsUpdate,
   type PrepareCommand,
   readCommand,
@@ -17,7 +17,8 @@ import {
 } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 import { derivingItems, isDerivation } from './derived-items.js';
-import { applyingItems, type GradualOperation, type ItemsOutcome, type Refusal } from './items.js';
+import { applyingFields, nextEffectMs, timedFields, timesFields } from './fields.js';
+import { applyingItems, isGradual, type Prepared } from './items.js';
 
 /** More announced updates are not prepared. */
 const maxPrepared = 8;
@@ -25,37 +26,37 @@ const maxPrepared = 8;
 /** A result that no update has used is deleted after so many calls of `tidy`. */
 const maxTidied = 300;
 
-/** The result of an update. */
-export type Prepared =
-  /** The collection belongs to no key yet. An update that stores a new one needs no `outcome`. */
-  | { readonly collection: CollectionDraft; readonly outcome?: ItemsOutcome }
-  | { readonly collection?: undefined; readonly outcome: Refusal };
-
-function isGradual(operation: ItemsUpdate['operation']): operation is GradualOperation {
-  const { type } = operation;
-  return type === ItemsOperationType.cut || type === ItemsOperationType.drop || type === ItemsOperationType.beside;
-}
-
 /** The result of one update, computed from the collections as they were at the first step. */
 class Preparation {
+  readonly key: Uint8Array;
+  /** The encoded command. */
   readonly name: Uint8Array;
   readonly #store: Store;
   /** The keys that were read, and their revisions then. */
   readonly #seen: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
   readonly #kept: KeptCollection[] = [];
   readonly #steps: Steps<Prepared | undefined>;
+  /** The collection that the steps change. */
+  #draft: CollectionDraft | undefined;
+  /** From this log time on, the result is outdated, because a field has expired. */
+  #endMs = Number.POSITIVE_INFINITY;
   #result: Prepared | undefined;
+  /** `isCurrent` needs the first step. */
+  hasBegun = false;
   isDone = false;
   isUseless = false;
   tidied = 0;
 
-  constructor(name: Uint8Array, store: Store, { key, update }: PrepareCommand) {
-    this.name = name;
+  constructor(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number) {
+    // The command is a view of its log entry, so the steps use a copy.
+    this.key = Uint8Array.from(key);
+    this.name = nameOf(key, update).slice();
     this.#store = store;
-    this.#steps = this.#prepare(key, update);
+    this.#steps = this.#prepare(stampMs);
   }
 
   step(): void {
+    this.hasBegun = true;
     try {
       const { done, value } = this.#steps.next();
       if (done) this.#end(value);
@@ -66,9 +67,11 @@ class Preparation {
   }
 
   /** Whether the update would have the same result now. */
-  isCurrent(store: Store): boolean {
+  isCurrent(store: Store, stampMs: number): boolean {
     return (
       this.#store === store &&
+      stampMs < this.#endMs &&
+      !(this.#draft && store.hasLost(this.#draft)) &&
       this.#seen.every(([key, revision]) => store.peekMeta(key)?.revision === revision) &&
       !this.#kept.some((one) => store.hasLost(one))
     );
@@ -89,16 +92,25 @@ class Preparation {
     for (const one of this.#kept) one.release();
   }
 
-  *#prepare(key: Uint8Array, { collection: type, operation }: ItemsUpdate): Steps<Prepared | undefined> {
+  *#prepare(stampMs: number): Steps<Prepared | undefined> {
+    const { key, update } = readCommand(new ByteReader(this.name)) as PrepareCommand;
+    const { collection: type, operation, replaces } = update;
     const keep = (one: Uint8Array): KeptCollection | null | undefined => this.#keep(one);
     if (isDerivation(operation)) {
       const derived = yield* derivingItems(this.#store, type, operation, keep);
       return 'refusal' in derived ? { outcome: derived } : { collection: derived };
     }
-    const source = this.#keep(key);
-    if (source?.type !== type || !isGradual(operation)) return undefined;
-    const collection = this.#store.twin(source);
-    return { collection, outcome: yield* applyingItems(collection, operation) };
+    const source = replaces ? undefined : this.#keep(key);
+    if (source !== undefined && source?.type !== type) return undefined;
+    if (!isGradual(operation) && !timesFields(operation)) return undefined;
+    const collection = this.#store.twin(source ?? this.#store.newDraft(type));
+    this.#draft = collection;
+    if (source?.expiring) this.#endMs = source.firstExpiryMs;
+    if (!timesFields(operation)) return { collection, outcome: yield* applyingItems(collection, operation) };
+    this.#endMs = Math.min(this.#endMs, nextEffectMs(operation, stampMs));
+    // `Room.forItems` asks the entry before it is replaced.
+    const timed = replaces ? undefined : yield* timedFields(collection, operation, stampMs);
+    return { collection, timed, outcome: yield* applyingFields(collection, operation, update.event, stampMs) };
   }
 
   #keep(key: Uint8Array): KeptCollection | null | undefined {
@@ -121,11 +133,9 @@ export class Preparations {
   /** Called when there is something to do. */
   onBegin: () => void = () => {};
 
-  begin(store: Store, key: Uint8Array, update: ItemsUpdate): void {
+  begin(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): void {
     if (this.#all.length >= maxPrepared) return;
-    // The command is a view of its log entry, so the steps use a copy.
-    const name = nameOf(key, update).slice();
-    this.#all.push(new Preparation(name, store, readCommand(new ByteReader(name)) as PrepareCommand));
+    this.#all.push(new Preparation(store, key, update, stampMs));
     this.onBegin();
   }
 
@@ -139,12 +149,13 @@ export class Preparations {
   }
 
   /** The result of an update that is applied now. Undefined if there is none, or if it is outdated. */
-  take(store: Store, key: Uint8Array, update: ItemsUpdate): Prepared | undefined {
-    if (this.#all.length === 0 || !(isDerivation(update.operation) || isGradual(update.operation))) return undefined;
+  take(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): Prepared | undefined {
+    if (this.#all.length === 0 || !this.#all.some((one) => equalBytes(one.key, key))) return undefined;
     const name = nameOf(key, update);
     const one = this.#all.find((other) => !other.isUseless && equalBytes(other.name, name));
     if (!one) return undefined;
-    if (one.isCurrent(store)) {
+    if (!one.hasBegun) one.step();
+    if (one.isCurrent(store, stampMs)) {
       this.#all.splice(this.#all.indexOf(one), 1);
       return one.finish();
     }
@@ -166,7 +177,8 @@ export class Preparations {
 }
 
 function nameOf(key: Uint8Array, update: ItemsUpdate): Uint8Array {
-  const writer = new ByteWriter(64);
-  writeCommand(writer, { type: CommandType.prepare, key, update });
+  const command = { type: CommandType.prepare, key, update } as const;
+  const writer = new ByteWriter(commandBytes(command));
+  writeCommand(writer, command);
   return writer.finish();
 }

@@ -1,11 +1,9 @@
 import {
-  atTime,
   type Check,
   type Command,
   CommandType,
   databaseCount,
   databaseOf,
-  ExpiryType,
   ItemsOperationType,
   type ItemsUpdate,
   type Reply,
@@ -19,10 +17,10 @@ import {
 import type { ScanEntry } from '@dcache/store';
 import { applyWrite, eventOf, type KeyWrite } from '../apply.js';
 import { usedKeysOf } from '../changed-keys.js';
-import { timesFields } from '../collections/fields.js';
+import { withFixedTime } from '../collections/fields.js';
 import { type Find, foundOf } from '../found.js';
 import { nameOf } from '../key-name.js';
-import { type Drafts, expiresAfter, type Keyspace, type Written } from '../keyspace.js';
+import type { Drafts, Keyspace, Written } from '../keyspace.js';
 import { popAndPush } from './merged-list-ends.js';
 import { type KeyState, OverlayEntries, type OverlayMeter } from './overlay-entries.js';
 import { PendingWrites } from './pending-writes.js';
@@ -211,11 +209,4 @@ function withChosenItems(update: ItemsUpdate, { value }: Reply): ItemsUpdate {
   if (operation.type !== ItemsOperationType.cut || operation.range.by !== 'random' || !value) return update;
   const members = readItems(value, collection).map(({ member }) => member);
   return { ...update, operation: { type: ItemsOperationType.remove, members } };
-}
-
-/** The log applies the update at a later time. */
-function withFixedTime(update: ItemsUpdate, stampMs: number): ItemsUpdate {
-  const { operation } = update;
-  if (!timesFields(operation) || operation.expiry?.type !== ExpiryType.after) return update;
-  return { ...update, operation: { ...operation, expiry: atTime(expiresAfter(stampMs, operation.expiry.ms)) } };
 }
