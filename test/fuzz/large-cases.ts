@@ -69,7 +69,7 @@ export function largeCaseOf(seed: number): LargeCase {
     const draft = isObserved ? observed() : generator.draft();
     if (!isHarmless(draft) || (!isObserved && sizesOf(draft).length === 0)) continue;
     const command = table.get(`${draft[0]}`.toLowerCase())!;
-    const isAtomic = command.kind === 'change' || (command.kind === 'write' && !command.isDivisible);
+    const isAtomic = (command.kind === 'change' || command.kind === 'write') && !command.divide;
     const large = enlarged(draft, isAtomic && random.below(10) > 0 ? maxWriteWords : maxWords, pick);
     const door = pick(['RESP', 'RESP', 'RESP', 'JSON', 'JSON with escapes', 'path']);
     requests.push({ door, draft: large.draft, isBulkWrite: isAtomic && large.words > maxWriteWords });

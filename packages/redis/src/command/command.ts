@@ -111,13 +111,30 @@ export interface ReadCommand extends CommandSpec {
    */
   readonly list?: (args: Arguments, entries: Pick<Entries, 'find'>) => Listing | undefined;
   /** The same for commands that read several collections, or need much work for their reply. */
-  readonly combine?: (args: Arguments, entries: Pick<Entries, 'find' | 'server'>) => Combination | undefined;
+  readonly combine?: (args: Arguments, entries: Pick<Entries, 'find' | 'server' | 'nowMs'>) => Combination | undefined;
 }
 
 /** How a command reads. */
 export interface Reading extends Pick<ReadCommand, 'list' | 'combine'> {
   readonly read: ReadCommand['run'];
 }
+
+/** A list of arguments, each of which has its effect without the others. The reply is a count, or has an element for each. */
+export interface Division {
+  /** The position of the first argument, and that after the last one. */
+  readonly from: number;
+  readonly to: number;
+  /** Whether the argument before the list is its length. */
+  readonly isCounted?: boolean;
+  /** Throws a `RespError` for an invalid argument. */
+  readonly check?: (argument: Uint8Array) => unknown;
+}
+
+/**
+ * Outside of transactions, a command with a very long list runs in parts, which other clients can see. Returns undefined if it must
+ * not with these arguments.
+ */
+export type Divide = (args: Arguments) => Division | undefined;
 
 /** A write that is one command of the log, whatever its keys contain. */
 export interface WriteCommand extends CommandSpec {
@@ -129,8 +146,7 @@ export interface WriteCommand extends CommandSpec {
     entries: Pick<Entries, 'nowMs' | 'maxValueBytes'>,
     database: number,
   ) => Command | undefined;
-  /** With many keys, the command can become several entries of the log. Then `toReply` receives a count for each. */
-  readonly isDivisible?: boolean;
+  readonly divide?: Divide;
   /** `reply` is undefined if nothing had to be written. */
   readonly toReply: (reply: Reply | undefined, args: Arguments) => RespReply;
   /**
@@ -159,6 +175,7 @@ export interface ChangeCommand extends CommandSpec {
    * the sum of the counts. So other clients can see some of the parts.
    */
   readonly runPart?: (args: Arguments, entries: Entries) => PartResult;
+  readonly divide?: Divide;
   /** Whether `runPart` applies to these arguments. Default: to all. */
   readonly hasParts?: (args: Arguments) => boolean;
   /** How the command runs with arguments with which it changes nothing. Undefined for all others. */

@@ -6,7 +6,7 @@ import {
   type RespReply,
   type WriteOrder,
 } from '@dcache/protocol/commands';
-import type { Arguments, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
+import type { Arguments, Division, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { checkWrite } from '../syntax/sizes.js';
@@ -15,6 +15,10 @@ import { isShareable } from './single-write.js';
 
 /** A write with more arguments runs alone. */
 export const maxAtOnce = 10_000;
+/** A change with more bytes that becomes a write runs alone, too. */
+export const largeChangeBytes = 65_536;
+/** From this size on, it can take a second to turn a change into a write. */
+const announcedBytes = 2_097_152;
 
 /** The readings of the clocks. They take as long as a simple command, so the commands that arrive together share them. */
 export class Moment {
@@ -80,6 +84,8 @@ export class Step {
   /** For a step that runs alone or on an engine. Default: as the kind of its command demands. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
   write: Command | undefined = undefined;
+  /** The list of a command that runs in parts. */
+  division: Division | undefined = undefined;
   /** The commands of a transaction. */
   members: readonly Step[] | undefined = undefined;
   watched: readonly Check[] = noChecks;
@@ -133,8 +139,13 @@ export class Step {
 export function classify(step: Step): Step {
   const { asked, args, database, owner } = step;
   for (const one of args) step.bytes += one.length;
+  const { server } = owner.client;
+  if (step.bytes >= announcedBytes && asked.kind === 'change' && asked.asWrite && server.hasCache)
+    server.cache.announceBusy?.();
   const command = asked.kind === 'change' ? plainForm(asked, args) : asked;
   step.command = command;
+  step.division = args.length > maxAtOnce ? divisionOf(command, args) : undefined;
+  if (step.division || (step.bytes > largeChangeBytes && command !== asked && command.kind === 'write')) return step;
   if (command.kind === 'session' || (command.kind !== 'write' && command.toPlan?.(args))) return step;
   if (command.kind !== 'write' || command.insteadFor?.(args)) {
     step.kind = command.kind === 'read' ? 'read' : 'job';
@@ -150,6 +161,11 @@ export function classify(step: Step): Step {
   return step;
 }
 
+function divisionOf(command: RespCommand, args: Arguments): Division | undefined {
+  const division = command.kind === 'write' || command.kind === 'change' ? command.divide?.(args) : undefined;
+  return division && division.to - division.from > maxAtOnce ? division : undefined;
+}
+
 /** Some options of SET need a second write if the key has a collection. Nothing may come between the two. */
 export function mayNeedJob({ write, command }: Step): boolean {
   return write?.type === CommandType.update && command.kind === 'write' && command.replaceCollection !== undefined;
@@ -163,10 +179,15 @@ function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): 
   return written ? { ...command, ...written, kind: 'write', right: 'write' } : command;
 }
 
+/** The owner of steps whose replies become a part of another reply. */
+export function insideOf({ client, openRoom, moment }: StepOwner): StepOwner {
+  return { client, openRoom, moment, ended: ignore };
+}
+
 /** Makes `step` the transaction of these commands. The caller runs the session commands among them. */
 export function classifyTransaction(step: Step, queue: readonly Queued[], watched: readonly Check[]): Step {
   const { owner, remember } = step;
-  const inside: StepOwner = { client: owner.client, openRoom: owner.openRoom, moment: owner.moment, ended: ignore };
+  const inside = insideOf(owner);
   const members = queue.map(({ command, args, database }) => new Step(inside, command, args, database, remember));
   step.members = members;
   step.watched = watched;

@@ -18,7 +18,7 @@ import {
 } from '@dcache/protocol/commands';
 import { hasNoRoom } from '@dcache/state';
 import { canBeFull } from '@dcache/store';
-import type { Arguments, WriteCommand } from '../command/command.js';
+import type { WriteCommand } from '../command/command.js';
 import { Allowance, metered } from '../node/allowance.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { revisionsOf } from '../shared/tracking.js';
@@ -185,19 +185,11 @@ function endWrite(step: Step, reply: Reply): void {
 }
 
 /** Runs a write that has very many arguments, returns many items, or concerns a whole database. */
-export async function writeAlone(step: Step, args: Arguments = step.args): Promise<RespReply> {
+export async function writeAlone(step: Step): Promise<RespReply> {
+  const { args } = step;
   const { client } = step.owner;
-  const { cache, limits, resources, tracking } = client.server;
+  const { cache, limits, tracking } = client.server;
   const command = step.command as WriteCommand;
-  if (args.length > maxAtOnce && command.isDivisible) {
-    let count = 0;
-    for (let at = 1; at < args.length; at += maxAtOnce - 1) {
-      count += Number(await writeAlone(step, [args[0]!, ...args.slice(at, at + maxAtOnce - 1)]));
-      // Continues even if the client disconnects, so that the command is applied completely.
-      await resources.slices.next();
-    }
-    return count;
-  }
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
   if (args.length > maxAtOnce && step.bytes > maxBytes)
     throw new RespError(

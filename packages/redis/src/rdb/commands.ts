@@ -1,26 +1,32 @@
-import { finish } from '@dcache/base';
+import { CollectionType, finish } from '@dcache/base';
 import {
+  atomically,
   atTime,
   CommandType,
   type Dumped,
   ExpireOnly,
   type Expiry,
   ExpiryType,
+  ifAbsent,
   ok,
   PayloadError,
+  ReplyType,
   RespError,
   type RespReply,
   readDump,
   restoring,
   type SetCommand,
+  type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
-import { changeOf } from '../command/collections.js';
-import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import { changeOf, put } from '../command/collections.js';
+import type { Arguments, Entries, RespCommand, WriteCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import { largeChangeBytes } from '../execution/step.js';
+import { Allowance } from '../node/allowance.js';
 import { hasShortSizes } from '../shared/encodings.js';
-import { checkRefused, integer, syntaxError, word } from '../syntax/arguments.js';
+import { checkRefused, ifValid, integer, syntaxError, word } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { Stream } from '../types/stream-data.js';
 import { setCommand, updateCommand } from '../types/strings.js';
@@ -31,7 +37,11 @@ interface RestoreOptions {
   readonly replaces: boolean;
   /** In log time; 0 means never. */
   readonly expiresAtMs: number;
+  readonly isTimeOfDay: boolean;
 }
+
+/** The first byte of a dumped string. */
+const stringType = 0;
 
 function optionsOf(args: Arguments, nowMs: number): RestoreOptions {
   const words = new Set<string>();
@@ -50,15 +60,18 @@ function optionsOf(args: Arguments, nowMs: number): RestoreOptions {
   }
   const ttl = integer(args[2]);
   if (ttl < 0n) throw new RespError('ERR Invalid TTL value, must be >= 0');
-  const atMs = ttl === 0n || words.has('ABSTTL') ? Number(ttl) : Number(ttl) + nowMs;
-  return { replaces: words.has('REPLACE'), expiresAtMs: Math.min(atMs, Number.MAX_SAFE_INTEGER) };
+  const isTimeOfDay = words.has('ABSTTL');
+  const atMs = ttl === 0n || isTimeOfDay ? Number(ttl) : Number(ttl) + nowMs;
+  return { replaces: words.has('REPLACE'), expiresAtMs: Math.min(atMs, Number.MAX_SAFE_INTEGER), isTimeOfDay };
 }
+
+const busyKey = (): RespError => new RespError('BUSYKEY Target key name already exists.');
 
 function restore(args: Arguments, entries: Entries): RespReply {
   const [, key, , payload] = args;
   const { replaces, expiresAtMs } = optionsOf(args, entries.nowMs);
   const exists = entries.find(key!) !== undefined;
-  if (exists && !replaces) throw new RespError('BUSYKEY Target key name already exists.');
+  if (exists && !replaces) throw busyKey();
   const dumped = parsed(payload!);
   if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dumped, expiresAtMs);
   else if (exists) entries.apply({ type: CommandType.delete, key: key! });
@@ -84,16 +97,48 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
     checkRefused(entries.apply(updateCommand(key, update)));
     return;
   }
-  if ('stream' in dumped) {
-    const stream = new Stream(undefined);
-    fill(stream, dumped.stream);
-    stream.save(entries, key, 'restore', true);
-  } else {
-    const { collection, items } = dumped;
-    checkRefused(entries.apply(changeOf(key, collection, 'restore', restoring(collection, items), { replaces: true })));
-  }
-  if (expiresAtMs === 0) return;
-  entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always }));
+  checkRefused(entries.apply(filling(key, dumped)));
+  if (expiresAtMs !== 0) entries.apply(expiring(key, atTime(expiresAtMs)));
+}
+
+function filling(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
+  if ('items' in dumped)
+    return changeOf(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), { replaces: true });
+  const stream = new Stream(undefined);
+  fill(stream, dumped.stream);
+  return changeOf(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
+}
+
+function expiring(key: Uint8Array, expiry: Expiry): UpdateCommand {
+  return { type: CommandType.update, key, update: { type: UpdateType.expire, expiry, only: ExpireOnly.always } };
+}
+
+/** A large collection is restored by a write, because the leader prepares those in steps. `restore` reports all faults. */
+function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
+  const [, key, , payload] = args as [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
+  if (payload.length <= largeChangeBytes || payload[0] === stringType) return undefined;
+  const read = (): UpdateCommand | undefined => {
+    const dumped = parsed(payload);
+    return 'value' in dumped ? undefined : filling(key, dumped);
+  };
+  const options = ifValid(() => optionsOf(args, 0));
+  const filled = options && ifValid(() => new Allowance().run(read));
+  if (!filled) return undefined;
+  const { replaces, expiresAtMs: ms, isTimeOfDay } = options;
+  const timed = ms === 0 ? [] : [expiring(key, isTimeOfDay ? atTime(ms) : { type: ExpiryType.after, ms })];
+  return {
+    toCommand: (_, { nowMs }) => ({
+      type: CommandType.transaction,
+      checks: replaces ? [] : [{ key, condition: ifAbsent }],
+      writes: isTimeOfDay && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [filled, ...timed],
+      atomic: atomically,
+    }),
+    toReply: (reply) => {
+      if (reply!.type === ReplyType.preconditionFailed) throw busyKey();
+      checkRefused(reply!.results?.[0] ?? reply!);
+      return ok;
+    },
+  };
 }
 
 /** The expiry that SET would give the key, by `--default-ttl`. */
@@ -127,5 +172,6 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
     categories: ['@dangerous'],
     summary: 'Creates a key from a value that DUMP has returned.',
     change: restore,
+    asWrite,
   },
 ]);

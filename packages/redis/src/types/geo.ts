@@ -10,6 +10,7 @@ import {
 import { changeOf, collectionOf, put } from '../command/collections.js';
 import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { lookingUp } from '../execution/look-ups.js';
 import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
 import {
   type Found,
@@ -143,13 +144,10 @@ function placing(name: string, summary: string, toReply: (place: Place | undefin
   return {
     syntax: `${name} key [member ...]`,
     summary,
-    read: ([, key, ...members], entries) => {
-      const collection = collectionOf(entries, key!, sortedSet);
-      return members.map((member) => {
-        const found = collection?.find(member);
-        return toReply(found && placeOf(found.score));
-      });
-    },
+    ...lookingUp(sortedSet, (collection, member) => {
+      const found = collection?.find(member);
+      return toReply(found && placeOf(found.score));
+    }),
   };
 }
 

@@ -16,6 +16,7 @@ import { nameOf } from '@dcache/state';
 import { accepted, changeOf, collectionsOf, itemsIn } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { lookingUp } from '../execution/look-ups.js';
 import { ifValid } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { expireOptions, type FieldOptions, fieldExpiry, fieldOptions, fieldsOf } from '../syntax/field-arguments.js';
@@ -60,15 +61,15 @@ function telling(name: string, unitMs: number, isTimeOfDay: boolean, summary: st
     syntax: `${name} key ${fieldList}`,
     flags: 'readonly fast',
     summary,
-    read: (args, entries) => {
-      const found = hashOf(entries, args[1]);
-      const fromMs = isTimeOfDay ? 0 : Math.floor(entries.nowMs);
-      return fieldsOf(args).map((field) => {
+    ...lookingUp(
+      hash,
+      (found, field, { nowMs }) => {
         const atMs = found?.expiryOf(field) ?? 0;
         if (atMs === 0) return found?.has(field) ? lasting : missing;
-        return Math.ceil(Math.max(0, atMs - fromMs) / unitMs);
-      });
-    },
+        return Math.ceil(Math.max(0, atMs - (isTimeOfDay ? 0 : Math.floor(nowMs))) / unitMs);
+      },
+      fieldsOf,
+    ),
   };
 }
 
@@ -133,6 +134,11 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
       return expire(args[1]!, fields, expiry!, onlyFor(expiry!), true);
     },
     toReply: (reply, args) => valuesOf(reply, validOptions(args)!.fields),
+    divide: (args) => {
+      const fields = validOptions(args)?.fields;
+      const from = fields ? args.indexOf(fields[0]!, 3) : 0;
+      return fields && { from, to: from + fields.length, isCounted: true };
+    },
     // The reply of the log has each value once, so that it is never larger than the hash.
     insteadFor: (args) => {
       const options = validOptions(args);

@@ -14,6 +14,7 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { listed, listing } from '../execution/listing.js';
+import { lookingUp } from '../execution/look-ups.js';
 import { checkRefused, integer, textOf, wrongArity } from '../syntax/arguments.js';
 import { addDecimals, checkDecimal } from '../syntax/decimal.js';
 import { commonCommands } from './common-commands.js';
@@ -77,10 +78,7 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     syntax: 'hmget key field ...',
     flags: 'readonly fast',
     summary: 'Returns the values of several fields.',
-    read: (args, entries) => {
-      const found = hashOf(entries, args[1]);
-      return times(args.length - 2, (at) => found?.find(args[at + 2]!)?.value);
-    },
+    ...lookingUp(hash, (found, field) => found?.find(field)?.value),
   },
   listingAll('hgetall', 'Returns all fields with their values.', 'map', withValue),
   listingAll('hkeys', 'Returns the names of all fields.', 'array', ({ member }) => [member]),

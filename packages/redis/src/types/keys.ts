@@ -41,7 +41,7 @@ function deleting(name: string, flags: string): Definition {
     syntax: `${name} key ...`,
     flags,
     summary: 'Deletes keys.',
-    isDivisible: true,
+    divide: (args) => ({ from: 1, to: args.length }),
     toCommand: ([, ...keys]): Command =>
       keys.length === 1
         ? { type: CommandType.delete, key: keys[0]! }

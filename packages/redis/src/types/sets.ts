@@ -5,6 +5,7 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
 import { listed, listing } from '../execution/listing.js';
+import { lookingUp } from '../execution/look-ups.js';
 import { combined, combining, countingCommon, distinct, neededKeys, plainly } from '../execution/set-algebra.js';
 import { syntaxError } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
@@ -87,10 +88,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     syntax: 'smismember key member ...',
     flags: 'readonly fast',
     summary: 'Tells which of several members a set has.',
-    read: ([, key, ...members], entries) => {
-      const found = setOf(entries, key);
-      return members.map((member) => Number(found?.has(member) ?? false));
-    },
+    ...lookingUp(CollectionType.set, (found, member) => Number(found?.has(member) ?? false)),
   },
   listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
     listed(setOf(entries, key), 'set', ({ member }) => [member]),

@@ -13,6 +13,7 @@ import { ranksOf } from '@dcache/state';
 import { allRanks, changeOf, collectionsOf, countOf, cut, itemsIn, put } from '../command/collections.js';
 import type { Arguments, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { lookingUp } from '../execution/look-ups.js';
 import { syntaxError, word, wrongArity } from '../syntax/arguments.js';
 import { popCount } from '../syntax/pop-arguments.js';
 import { memberRange, scoredReply, scoredShape, scoreOf, scoreRange, scoreText } from '../syntax/scores.js';
@@ -167,10 +168,7 @@ export const sortedSetCommands: readonly RespCommand[] = define('sorted-set', [
     syntax: 'zmscore key member ...',
     flags: 'readonly fast',
     summary: 'Returns the scores of several members.',
-    read: ([, key, ...members], entries) => {
-      const found = sortedSetOf(entries, key);
-      return members.map((member) => scoreReply(found, member));
-    },
+    ...lookingUp(sortedSet, scoreReply),
   },
   ranking('zrank', 'Returns the number of members with a lower score.', (rank) => rank),
   ranking('zrevrank', 'Returns the number of members with a higher score.', (rank, size) => size - 1 - rank),

@@ -7,7 +7,7 @@ import { define } from '../command/define.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import type { Stream } from './stream-data.js';
 import { groupIn } from './stream-groups.js';
-import { idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import { IdMap, idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 import { entryReply } from './streams.js';
 
@@ -46,11 +46,15 @@ function claimOne(
   return claim.isBrief ? utf8(idText(old.id)) : entryReply(entry);
 }
 
+/** The ids of XCLAIM end at the first argument that does not begin like one. */
+function isOption(one: Uint8Array): boolean {
+  return !(one[0]! >= 0x30 && one[0]! <= 0x39) && !/^[\t-\r ]*\+?\d/.test(textOf(one));
+}
+
 function claim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
   const [stream, group] = groupIn(entries, key!, name!);
   const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XCLAIM'));
-  const isOption = (one: Uint8Array): boolean => !/^[\t-\r ]*\+?\d/.test(textOf(one));
   const first = rest.findIndex(isOption);
   const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
   const { nowMs } = entries;
@@ -76,7 +80,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
   const replies: RespReply[] = [];
   // The stream does not show changes before it is saved, and an id can occur twice.
-  const claimed = new Map<StreamId, Pending>();
+  const claimed = new IdMap<Pending>();
   for (const id of ids) {
     const old = claimed.get(id) ?? stream.pendingEntry(group, id);
     if (!old && !how.isForced) continue;
@@ -180,6 +184,10 @@ export const streamClaimCommands: readonly RespCommand[] = define('stream', [
     flags: 'write fast',
     summary: 'Gives pending entries to another consumer.',
     change: claim,
+    divide: (args) => {
+      const to = args.findIndex((one, at) => at >= 5 && isOption(one));
+      return { from: 5, to: to < 0 ? args.length : to, check: parseId };
+    },
   },
   {
     syntax: 'xautoclaim key group consumer min-idle-time start [COUNT count] [JUSTID]',

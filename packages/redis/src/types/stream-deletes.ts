@@ -1,10 +1,10 @@
 /** XDELEX and XACKDEL: they delete entries, and say what happens with the groups that still need them. */
 import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, Entries, RespCommand } from '../command/command.js';
+import type { Arguments, Divide, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { syntaxError, word } from '../syntax/arguments.js';
+import { ifValid, syntaxError, word } from '../syntax/arguments.js';
 import { Stream } from './stream-data.js';
-import { parseId, type StreamId } from './stream-ids.js';
+import { IdMap, parseId, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 import { modeSyntax, modes } from './stream-references.js';
 import { removeEntries } from './streams.js';
@@ -13,9 +13,10 @@ import { removeEntries } from './streams.js';
 const Outcome = { missing: -1, deleted: 1, needed: 2 } as const;
 
 /** Throws a `RespError`. */
-function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments } {
+function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments; readonly idsAt: number } {
   let mode: string | undefined;
   let ids: Arguments | undefined;
+  let idsAt = 0;
   for (let at = 0; at < options.length; at++) {
     const option = word(options[at]);
     if (modes.has(option) && mode === undefined) mode = option;
@@ -24,12 +25,23 @@ function parse(options: Arguments): { readonly mode: string; readonly ids: Argum
       if (count < 1) throw new RespError('ERR Number of IDs must be a positive integer');
       if (count >= options.length - at)
         throw new RespError('ERR The `numids` parameter must match the number of arguments');
-      ids = options.slice(at + 1, at + 1 + count);
+      idsAt = at + 1;
+      ids = options.slice(idsAt, idsAt + count);
       at += count;
     } else throw syntaxError();
   }
   if (!ids) throw new RespError('ERR IDS option is required');
-  return { mode: mode ?? 'KEEPREF', ids };
+  return { mode: mode ?? 'KEEPREF', ids, idsAt };
+}
+
+/** `first` is the position of the first option. */
+function dividing(first: number): Divide {
+  return (args) => {
+    const parsed = ifValid(() => parse(args.slice(first)));
+    if (!parsed) return undefined;
+    const from = first + parsed.idsAt;
+    return { from, to: from + parsed.ids.length, isCounted: true, check: parseId };
+  };
 }
 
 /** With the name of a group, only its pending entries are deleted, and they are acknowledged first. */
@@ -58,13 +70,15 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     return exists || own ? Outcome.deleted : Outcome.missing;
   };
   // The stream does not show changes before it is saved, and an id can occur twice.
-  const first = new Map<StreamId, number>();
+  const first = new IdMap<number>();
   const outcomes = ids
     .map((one) => parseId(one))
     .map((id) => {
-      if (first.has(id)) return !own && first.get(id) === Outcome.needed ? Outcome.needed : Outcome.missing;
-      first.set(id, removeOne(id));
-      return first.get(id)!;
+      const earlier = first.get(id);
+      if (earlier !== undefined) return !own && earlier === Outcome.needed ? Outcome.needed : Outcome.missing;
+      const outcome = removeOne(id);
+      first.set(id, outcome);
+      return outcome;
     });
   removeEntries(stream, deleted);
   stream.save(entries, key, deleted.length > 0 ? 'xdel' : 'quiet');
@@ -79,11 +93,13 @@ export const streamDeleteCommands: readonly RespCommand[] = define('stream', [
     flags: 'write fast',
     summary: 'Deletes entries, depending on the groups that need them.',
     change: ([, key, ...options], entries) => remove(key!, undefined, options, entries),
+    divide: dividing(2),
   },
   {
     syntax: `xackdel key group ${idsSyntax}`,
     flags: 'write fast',
     summary: 'Confirms entries of a consumer group, and deletes them.',
     change: ([, key, group, ...options], entries) => remove(key!, group, options, entries),
+    divide: dividing(3),
   },
 ]);

@@ -4,7 +4,7 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { type PendingFilter, Stream } from './stream-data.js';
-import { idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import { distinctIds, idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 
 const noKey = (): RespError =>
@@ -153,8 +153,7 @@ function acknowledge([, key, name, ...ids]: Arguments, entries: Entries): RespRe
   const stream = Stream.find(entries, key!);
   const group = stream?.group(name!);
   if (!stream || !group) return 0;
-  const wanted = new Set(ids.map((id) => parseId(id)));
-  const found = [...wanted].flatMap((id) => stream.pendingEntry(group, id) ?? []);
+  const found = distinctIds(ids).flatMap((id) => stream.pendingEntry(group, id) ?? []);
   for (const one of found) stream.removePending(group, one);
   if (found.length > 0) stream.save(entries, key!, 'quiet');
   return found.length;
@@ -211,6 +210,7 @@ export const streamGroupCommands: readonly RespCommand[] = define('stream', [
     flags: 'write fast',
     summary: 'Confirms entries of a consumer group.',
     change: acknowledge,
+    divide: (args) => ({ from: 3, to: args.length, check: parseId }),
   },
   {
     syntax: 'xpending key group [[IDLE min-idle-time] start end count [consumer]]',

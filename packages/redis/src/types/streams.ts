@@ -6,7 +6,7 @@ import type { Listing } from '../command/item-replies.js';
 import { listed, replyOf } from '../execution/listing.js';
 import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { Stream } from './stream-data.js';
-import { idOf, idText, lastId, msOf, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import { distinctIds, idOf, idText, lastId, msOf, parseId, rangeOf, type StreamId } from './stream-ids.js';
 import type { StreamEntry } from './stream-items.js';
 import { modeSyntax, modes, removeOldest } from './stream-references.js';
 
@@ -163,8 +163,7 @@ function range(isReverse: boolean): Reading {
 function remove([, key, ...ids]: Arguments, entries: Entries): RespReply {
   const stream = Stream.find(entries, key!);
   if (!stream) return 0;
-  const wanted = new Set(ids.map((id) => parseId(id)));
-  const found = [...wanted].filter((id) => stream.entry(id));
+  const found = distinctIds(ids).filter((id) => stream.entry(id));
   removeEntries(stream, found);
   stream.save(entries, key!, 'xdel');
   return found.length;
@@ -239,6 +238,7 @@ export const streamCommands: readonly RespCommand[] = define('stream', [
     flags: 'write fast',
     summary: 'Deletes entries.',
     change: remove,
+    divide: (args) => ({ from: 2, to: args.length, check: parseId }),
   },
   {
     syntax: 'xsetid key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',

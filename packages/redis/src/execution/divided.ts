@@ -1,0 +1,56 @@
+/** Commands with a very long list of independent keys or ids run as several commands (ADR 139). */
+import { DcacheError, type RespReply } from '@dcache/protocol/commands';
+import { maxReadBytes, tooManyBytes } from '@dcache/state';
+import type { Arguments, Division } from '../command/command.js';
+import { bytesOf } from '../node/reply-bytes.js';
+import { runJob } from './job-run.js';
+import { encodedIfLarge } from './listing.js';
+import { insideOf, maxAtOnce, Step } from './step.js';
+import { writeAlone } from './write-run.js';
+
+/** Runs the parts one after the other. Continues even if the client disconnects, so that the command is applied completely. */
+export async function runDivided(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
+  const { args, owner } = step;
+  const { slices } = owner.client.server.resources;
+  const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxAtOnce));
+  // An invalid argument refuses the whole command.
+  for (let at = from; check && at < to; at += maxAtOnce) {
+    for (const one of listAt(at)) check(one);
+    await slices.next();
+  }
+  const replies: RespReply[] = [];
+  let bytes = 0;
+  for (let at = from; at < to; at += maxAtOnce) {
+    const list = listAt(at);
+    const head = isCounted ? [...args.slice(0, from - 1), Buffer.from(`${list.length}`)] : args.slice(0, from);
+    try {
+      if (bytes > maxReadBytes) throw tooManyBytes();
+      replies.push(await runPart(step, [...head, ...list, ...args.slice(to)]));
+    } catch (error) {
+      throw at > from && error instanceof DcacheError ? partlyApplied(at - from, error) : error;
+    }
+    bytes += bytesOf(replies.at(-1));
+    step.openRoom().hold(bytes);
+    await slices.next();
+  }
+  if (!Array.isArray(replies[0])) return replies.reduce((sum: number, one) => sum + Number(one), 0);
+  return encodedIfLarge(replies.flat(), owner.client.writer.version, () => step.openRoom().nextTurn());
+}
+
+async function runPart({ owner, asked, database, remember }: Step, args: Arguments): Promise<RespReply> {
+  const part = new Step(insideOf(owner), asked, args, database, remember);
+  for (const one of args) part.bytes += one.length;
+  try {
+    if (asked.kind === 'write' && !asked.insteadFor?.(args)) return await writeAlone(part);
+    while (!part.isDone) await runJob([part], { replyBytes: 0 });
+    if (part.error !== undefined) throw part.error;
+    return part.reply;
+  } finally {
+    part.room?.release();
+  }
+}
+
+function partlyApplied(count: number, cause: DcacheError): DcacheError {
+  const message = `the command was applied for the first ${count} keys or items of its list; the next part has failed: ${cause.message}`;
+  return new DcacheError('unknown-outcome', message, { cause });
+}

@@ -1,0 +1,40 @@
+import type { Collection, CollectionType } from '@dcache/base';
+import type { RespReply } from '@dcache/protocol/commands';
+import { collectionOf } from '../command/collections.js';
+import type { Arguments, Entries, Reading } from '../command/command.js';
+import type { Steps } from '../command/item-replies.js';
+
+/** More members are looked up in steps of this size. */
+const stepItems = 1_000;
+
+/** The reply for one member. The collection is undefined if its key is missing. */
+type LookUp = (collection: Collection | undefined, member: Uint8Array, time: Pick<Entries, 'nowMs'>) => RespReply;
+
+/** How a command such as HMGET reads: it has a reply for each member that it names. The default are all arguments after the key. */
+export function lookingUp(
+  type: CollectionType,
+  lookUp: LookUp,
+  membersOf: (args: Arguments) => Arguments = (args) => args.slice(2),
+): Reading {
+  return {
+    read: (args, entries) => {
+      const collection = collectionOf(entries, args[1]!, type);
+      return membersOf(args).map((member) => lookUp(collection, member, entries));
+    },
+    combine: (args, entries) => {
+      if (args.length <= stepItems) return undefined;
+      const collections = [collectionOf(entries, args[1]!, type)];
+      const members = membersOf(args);
+      const time = { nowMs: entries.nowMs };
+      return {
+        collections,
+        size: members.length,
+        *toSteps([collection]): Steps {
+          const replies: RespReply[] = [];
+          for (const member of members) if (replies.push(lookUp(collection, member, time)) % stepItems === 0) yield;
+          return replies;
+        },
+      };
+    },
+  };
+}
