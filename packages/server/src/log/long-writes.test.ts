@@ -12,6 +12,7 @@ import {
   UpdateType,
 } from '@dcache/protocol';
 import { del, Machine, set } from '@dcache/state/testing';
+import { HandClock } from '@dcache/testing';
 import { GroupCommit } from './group-commit.js';
 import { LongWrites } from './long-writes.js';
 
@@ -112,7 +113,28 @@ test('a write of many small items is announced before it enters the log', async 
   const { log, write } = leader();
   await write(add('few', 'a', 'b'));
   await write(add('many', ...Array<string>(manyItems).fill('a')));
-  assert.deepEqual(log, ['few', 'busy', 'prepare many', 'busy', 'many']);
+  assert.deepEqual([...log.slice(0, 3), ...log.slice(-2)], ['few', 'busy', 'prepare many', 'busy', 'many']);
+});
+
+test('the announcement is repeated while such a write is prepared', async () => {
+  const clock = new HandClock();
+  const { machine } = leader();
+  let [announcements, fail] = [0, (): void => {}];
+  const longWrites = new LongWrites({
+    state: machine.inner,
+    append: () => new Promise((_, reject) => (fail = reject)),
+    logTimeMs: async () => machine.nowMs,
+    announceBusy: () => announcements++,
+    defer: setImmediate,
+    clock,
+  });
+  const delay = longWrites.delay(add('many', ...Array<string>(manyItems).fill('a')));
+  clock.pass(3_500);
+  assert.equal(announcements, 4);
+  fail();
+  await delay;
+  clock.pass(3_500);
+  assert.equal(announcements, 4);
 });
 
 const names = Array.from({ length: 25_000 }, (_, at) => `member ${at}`);

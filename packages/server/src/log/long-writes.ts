@@ -22,6 +22,9 @@ const slowerPart = 0.15;
 /** A TTL of fields counts from the start of their preparation. It must last this long for each field, so that it ends after it. */
 const minTtlMsPerField = 0.05;
 
+/** Interval between the announcements during a preparation, in milliseconds. Each lasts for some seconds. */
+const announcementMs = 1_000;
+
 export interface LongWritesParts {
   /** Do not keep the store: it can be replaced. */
   readonly state: { readonly store: Store; readonly preparations: Preparations };
@@ -128,6 +131,7 @@ export class LongWrites {
     };
     this.#current = current;
     const startMs = clock.monotonicMs();
+    const stopAnnouncing = itemCount(command) >= manyItems ? this.#keepAnnouncing() : undefined;
     try {
       const first = updates[0]!;
       if (command.type === CommandType.update && fieldTtlMs(first.update) !== undefined) {
@@ -141,8 +145,20 @@ export class LongWrites {
     } catch {
       // The command itself will fail for the same reason.
     }
+    stopAnnouncing?.();
     this.#prepared.add(command);
     return command;
+  }
+
+  /** While the nodes hold very many items, a collection of garbage can take as long as an election timeout. Returns the function that stops. */
+  #keepAnnouncing(): () => void {
+    const { clock, announceBusy } = this.#parts;
+    const again = (): void => {
+      announceBusy();
+      cancel = clock.after(announcementMs, again);
+    };
+    let cancel = clock.after(announcementMs, again);
+    return () => cancel();
   }
 
   #work(): void {

@@ -151,6 +151,17 @@ test('an outcome is unknown when the connection breaks, the leader does not answ
   assert.equal(clock.pendingTimers, 0);
 });
 
+test('the leader gets more time for a write of very many items', async () => {
+  const { clock, forwarder } = make();
+  const sets = Array.from({ length: 60_000 }, () => ({ key: utf8('k'), value: utf8(''), ttlMs: 0, flags: 0 }));
+  const write = fate(send(forwarder, 2, { type: CommandType.setMany, sets }));
+  await turn();
+  clock.pass(9_999);
+  assert.equal(forwarder.inFlight, 1);
+  clock.pass(1);
+  assert.equal(await write, 'unknown-outcome');
+});
+
 test('only the requested node can answer, only once, and for all commands', async () => {
   const { link, forwarder } = make();
   const writes = [fate(send(forwarder, 2, set('a'))), fate(send(forwarder, 2, set('b')))];

@@ -58,7 +58,7 @@ interface Batch {
 
 /** A batch gets the timeout once for each part of this size, or with this many items. */
 const bytesOfTimeout = 4_194_304;
-const itemsOfTimeout = 200_000;
+const itemsOfTimeout = 50_000;
 
 /** A larger frame arrives in several chunks, so it has a buffer of its own. */
 const ownFrameBytes = 65_536;
@@ -141,7 +141,7 @@ export class Forwarder {
       return;
     }
     if (sent === 'sent') {
-      // The leader needs time for a transaction with very many keys.
+      // The leader needs time for a write with very many keys or items.
       const items = waiting.reduce((sum, { command }) => sum + itemCount(command), 0);
       const parts = Math.max(1, totalBytes(waiting) / bytesOfTimeout, items / itemsOfTimeout);
       const timeoutMs = this.#timeoutMs * Math.ceil(parts);

@@ -116,6 +116,7 @@ test('a result is not used if a field has expired since, although the log has no
   const field = item(utf8('field'), utf8('value'));
   const update = updateOf(hash, { type: put, items: [field], rules: PutRule.absent });
   const machine = new Machine(2 ** 26);
+  machine.one(change(updateOf(hash, { type: put, items: [item(utf8('lasting'))], rules: 0 })));
   // One entry removes fewer keys than these, and no field before them.
   machine.apply(...times(3_000, (at) => set(`other ${at}`, '', { ttlMs: 5 })));
   machine.one(change(updateOf(hash, { type: putTimed, items: [field], rules: 0, expiry: atTime(start + 5) })));
