@@ -77,4 +77,5 @@ export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.j
 export { parseSize } from './size.js';
 export { copiesWrites, SocketWriter, writeAndReturn } from './socket-writer.js';
 export { atOnce, finish, type Steps } from './steps.js';
+export { TextMap, TextSet } from './text-map.js';
 export { untilAborted } from './until-aborted.js';

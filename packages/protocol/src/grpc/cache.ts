@@ -1,4 +1,5 @@
 import { create } from '@bufbuild/protobuf';
+import { TextSet } from '@dcache/base';
 import { checkReply } from '../check-reply.js';
 import {
   type Command,
@@ -91,7 +92,7 @@ export function v1SetCommand(request: SetRequest, limits: Limits): Command {
 export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetManyCommand {
   checkCount(request.sets.length, 'sets');
   let bytes = 0;
-  const seen = new Set<string>();
+  const seen = new TextSet();
   const sets = request.sets.map((set, at) => {
     if (set.session)
       throw new DcacheError('bad-argument', `set ${at} has its own session; give one session for the whole request`);

@@ -1,3 +1,4 @@
+import { TextSet } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -90,11 +91,11 @@ export class JobBatch {
   /** The jobs that may run, in their order. */
   jobs: readonly QueuedJob[];
   /** The keys whose waiting jobs this batch serves. After a failure, they must be served again. */
-  readonly names: Set<string>;
+  readonly names: TextSet;
   /** The jobs that have a result in the last attempt. */
   runs: BatchedJob[] = [];
   /** The keys whose waiting jobs have not all been served. */
-  unserved: Set<string> = new Set();
+  unserved: TextSet = new TextSet();
   /** To be called when the writes are in the log. */
   effects: (() => void)[] = [];
   writes: Overlay['writes'] = [];
@@ -152,7 +153,7 @@ export class JobBatch {
   #attempt(entries: Entries, overlay: Overlay): Command | 'read' | 'nothing' {
     this.release();
     [this.#entries, this.#overlay] = [entries, overlay];
-    [this.runs, this.effects, this.unserved] = [[], [], new Set(this.names)];
+    [this.runs, this.effects, this.unserved] = [[], [], new TextSet(this.names)];
     this.stepCount = 0;
     this.#replyBytes = 0;
     this.#isOver = false;
@@ -237,7 +238,7 @@ export class JobBatch {
     for (const name of this.unserved) {
       const key = Buffer.from(name, 'latin1');
       /** Groups of waiting jobs for which there is nothing. */
-      const empty = new Set<string>();
+      const empty = new TextSet();
       for (const queued of this.#parked.of(name) ?? []) {
         const { type, group, lost, serve } = queued.plan!;
         if (queued.isTaken || (group !== undefined && empty.has(group))) continue;

@@ -1,3 +1,4 @@
+import { TextMap, TextSet } from '@dcache/base';
 import type { DcacheError, JobResult } from '@dcache/protocol/commands';
 import { type Change, nameOf } from '@dcache/state';
 import type { RespServer, WaitPlan } from '../command/command.js';
@@ -22,8 +23,8 @@ export interface QueuedJob {
 export class ParkedJobs {
   readonly #server: () => RespServer;
   readonly #onReady: () => void;
-  readonly #byName = new Map<string, Set<QueuedJob>>();
-  #ready = new Set<string>();
+  readonly #byName = new TextMap<Set<QueuedJob>>();
+  #ready = new TextSet();
   #stopListening: (() => void) | undefined;
 
   /** `onReady` is called when a key has changed for which a job waits. It must not call the cache. */
@@ -80,9 +81,9 @@ export class ParkedJobs {
   }
 
   /** Returns the names of the keys that have changed since the last call. */
-  takeReady(): Set<string> {
+  takeReady(): TextSet {
     const ready = this.#ready;
-    this.#ready = new Set();
+    this.#ready = new TextSet();
     return ready;
   }
 

@@ -1,4 +1,4 @@
-import { CollectionType } from '@dcache/base';
+import { CollectionType, TextSet } from '@dcache/base';
 import { type Command, CommandType, ExpiryType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
 import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
 import { keysIn } from '../syntax/key-places.js';
@@ -48,7 +48,7 @@ export class RunPlan {
   /** The keys for which clients may wait, and that earlier steps have filled. */
   #filled: Uint8Array[] = [];
   /** The same keys by name. They move here only when a step needs them, because most plans do not. */
-  #filledNames: Set<string> | undefined;
+  #filledNames: TextSet | undefined;
 
   /** `valueBytes` is the expected size of the value that a write returns. */
   constructor(valueBytes: number) {
@@ -136,7 +136,7 @@ export class RunPlan {
   }
 
   #hasFilled(keys: readonly Uint8Array[]): boolean {
-    this.#filledNames ??= new Set();
+    this.#filledNames ??= new TextSet();
     const names = this.#filledNames;
     // The first key stays, so that the list is not empty.
     for (const key of [this.#filled[0]!, ...this.#filled.splice(1)]) names.add(nameOf(key));

@@ -6,6 +6,8 @@ import {
   type Item,
   item,
   type KeptCollection,
+  TextMap,
+  TextSet,
 } from '@dcache/base';
 import { parseInteger, RespError, type RespReply, type RespVersion } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
@@ -56,7 +58,7 @@ function* forEach({ items }: Operand, visit: (one: Item) => boolean): Generator<
 }
 
 const unite: Combine = function* (operands, _, aggregate) {
-  const found = new Map<string, Item>();
+  const found = new TextMap<Item>();
   for (const operand of operands)
     yield* forEach(operand, (one) => {
       const name = nameOf(one.member);
@@ -89,7 +91,7 @@ const subtract: Combine = function* ([first, ...others]) {
   // Small sets are read once, and large ones are asked for each member. So the work is at most the number of all items.
   const size = first!.items?.size ?? 0;
   const large = others.filter(({ items }) => items && items.size * smallShare > size);
-  const excluded = new Set<string>();
+  const excluded = new TextSet();
   for (const other of others)
     if (other.items && other.items.size * smallShare <= size)
       yield* forEach(other, ({ member }) => excluded.add(nameOf(member)).size > 0);
@@ -121,7 +123,7 @@ export function plainly(how: Combining['how']): Combining {
 
 /** Each key once, in the order of the first occurrences. Otherwise, the work is the product of repetitions and items. */
 export function distinct(keys: Arguments): Arguments {
-  return [...new Map(keys.map((key) => [nameOf(key), key])).values()];
+  return [...new TextMap(keys.map((key) => [nameOf(key), key])).values()];
 }
 
 /** The keys of a combination, without repetitions that change nothing. A difference is empty if its first key occurs again. */

@@ -1,3 +1,4 @@
+import { TextMap, TextSet } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -51,7 +52,7 @@ export interface ClientTracking extends TrackingOptions {
   held: Held[];
   readonly own: Set<number>;
   /** Changed keys by their prefix. Each prefix gets a message at the end of this turn, as in Redis. */
-  readonly batches: Map<string, Set<string>>;
+  readonly batches: Map<string, TextSet>;
 }
 
 /** A client that can use CLIENT TRACKING. */
@@ -71,7 +72,7 @@ export class Tracking {
   #stopListening: () => void = () => {};
   readonly #trackers = new Set<TrackedClient>();
   /** The ids of the clients that have read a key, by its name. */
-  readonly #readers = new Map<string, Set<number>>();
+  readonly #readers = new TextMap<Set<number>>();
   #bytes = 0;
   #items = 0;
   #maxKeys = 1_000_000;
@@ -230,11 +231,11 @@ export class Tracking {
       if (batches.size === 0) process.nextTick(() => this.#sendBatches(client, batches));
       const batch = batches.get(prefix);
       if (batch) batch.add(name);
-      else batches.set(prefix, new Set([name]));
+      else batches.set(prefix, new TextSet([name]));
     }
   }
 
-  #sendBatches(client: TrackedClient, batches: Map<string, Set<string>>): void {
+  #sendBatches(client: TrackedClient, batches: Map<string, TextSet>): void {
     for (const prefix of [...batches.keys()].sort()) if (client.tracking) this.#send(client, [...batches.get(prefix)!]);
     batches.clear();
   }

@@ -1,3 +1,4 @@
+import { TextSet } from '@dcache/base';
 import { keepExpiry, ok, RespError, type RespReply, UpdateType } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
@@ -36,7 +37,7 @@ function add([, key, ...elements]: Arguments, entries: Entries): RespReply {
 
 function merged(keys: Arguments, entries: Pick<Entries, 'find'>): HyperLogLog {
   const result = new HyperLogLog();
-  const seen = new Set<string>();
+  const seen = new TextSet();
   for (const key of keys) {
     const one = seen.has(nameOf(key)) ? undefined : read(entries, key);
     if (!one) continue;

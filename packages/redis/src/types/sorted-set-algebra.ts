@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, type Combining, compareBytes, type Item } from '@dcache/base';
+import { type Collection, CollectionType, type Combining, compareBytes, type Item, TextMap } from '@dcache/base';
 import { ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { changeOf } from '../command/collections.js';
@@ -38,7 +38,7 @@ const maxRepetitions = 16;
 /** Returns the keys. Throws a `RespError` if one occurs too often. */
 function withFewRepetitions(keys: Arguments): Arguments {
   if (keys.length <= maxRepetitions) return keys;
-  const counts = new Map<string, number>();
+  const counts = new TextMap<number>();
   for (const name of keys.map(nameOf)) {
     counts.set(name, (counts.get(name) ?? 0) + 1);
     if (counts.get(name)! > maxRepetitions)

@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, TextSet } from '@dcache/base';
 import type { DcacheError, NearNews, NearWord } from '@dcache/protocol';
 
 /** The connection to a client. */
@@ -15,7 +15,7 @@ const drift = 1.1;
 export class NearCache {
   readonly id: number;
   /** The keys that the client may have in its cache. */
-  readonly names: Set<string> = new Set();
+  readonly names: TextSet = new TextSet();
   readonly #connection: NearConnection;
   readonly #lend: () => number;
   readonly #clock: Clock;

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { type Clock, pause } from '@dcache/base';
+import { type Clock, pause, TextMap } from '@dcache/base';
 import { type Command, DcacheError, type Found, type ReadOptions } from '@dcache/protocol/commands';
 import type { LookOptions } from '@dcache/redis';
 import { asValue, changedKeysOf, nameOf } from '@dcache/state';
@@ -39,11 +39,11 @@ const retryMs = 500;
 export class NearCaches {
   readonly #leaseHolder: LeaseHolder;
   readonly #caches = new Map<number, NearCache>();
-  readonly #holders = new Map<string, Set<NearCache>>();
+  readonly #holders = new TextMap<Set<NearCache>>();
   /** Keys that were revoked from caches that may still use them, with a promise for the end of that. */
-  readonly #clearing = new Map<string, Promise<void>>();
+  readonly #clearing = new TextMap<Promise<void>>();
   /** The number of pending writes for each key. */
-  readonly #writing = new Map<string, number>();
+  readonly #writing = new TextMap<number>();
   /** The number of pending writes that change all keys. */
   #clears = 0;
   /** Whether `#writing` and `#clears` include every pending write. */

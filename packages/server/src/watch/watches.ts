@@ -1,3 +1,4 @@
+import { TextMap, TextSet } from '@dcache/base';
 import type { Change } from '@dcache/state';
 import { nameOf } from '@dcache/state';
 import { type ChangeRing, positionOf } from './change-ring.js';
@@ -37,9 +38,9 @@ export class Watches {
   readonly #ring: ChangeRing;
   readonly #appliedIndex: () => number;
   readonly #all = new Set<Watch>();
-  readonly #byKey = new Map<string, Set<Watch>>();
+  readonly #byKey = new TextMap<Set<Watch>>();
   /** By length of the prefix, then by prefix. */
-  readonly #byPrefix = new Map<number, Map<string, Set<Watch>>>();
+  readonly #byPrefix = new Map<number, TextMap<Set<Watch>>>();
   /** All changes before this address have been passed to their watches. */
   #head: number;
 
@@ -118,9 +119,9 @@ export class Watches {
   }
 
   #setsOf(filter: WatchFilter): Set<Watch>[] {
-    if ('keys' in filter) return [...new Set(filter.keys.map(nameOf))].map((name) => setIn(this.#byKey, name));
+    if ('keys' in filter) return [...new TextSet(filter.keys.map(nameOf))].map((name) => setIn(this.#byKey, name));
     const { length } = filter.prefix;
-    const prefixes = this.#byPrefix.get(length) ?? new Map<string, Set<Watch>>();
+    const prefixes = this.#byPrefix.get(length) ?? new TextMap<Set<Watch>>();
     this.#byPrefix.set(length, prefixes);
     return [setIn(prefixes, nameOf(filter.prefix))];
   }
@@ -140,7 +141,7 @@ export class Watch {
   readonly onReady: () => void;
   readonly #ring: ChangeRing;
   readonly #watches: Watches;
-  readonly #names: ReadonlySet<string> | undefined;
+  readonly #names: TextSet | undefined;
   #position: Position;
   readonly #queued: number[] = [];
   /**
@@ -155,7 +156,7 @@ export class Watch {
     this.onReady = onReady;
     this.#ring = ring;
     this.#watches = watches;
-    this.#names = 'keys' in filter ? new Set(filter.keys.map(nameOf)) : undefined;
+    this.#names = 'keys' in filter ? new TextSet(filter.keys.map(nameOf)) : undefined;
     this.#position = position;
     this.#from = address === undefined || address >= ring.end ? undefined : address;
     this.#isLost = address === undefined && isBefore(position, watches.position);
@@ -234,7 +235,7 @@ export class Watch {
   }
 }
 
-function setIn(sets: Map<string, Set<Watch>>, name: string): Set<Watch> {
+function setIn(sets: TextMap<Set<Watch>>, name: string): Set<Watch> {
   const set = sets.get(name) ?? new Set<Watch>();
   sets.set(name, set);
   return set;

@@ -1,3 +1,4 @@
+import { TextSet } from '@dcache/base';
 import type { Change } from '@dcache/state';
 import { nameOf } from '@dcache/state';
 import { CopyEnded } from './copy-output.js';
@@ -8,7 +9,7 @@ const overheadBytes = 64;
 
 /** The keys that have changed since a copy got them, oldest first. A key waits once, however often it changes. */
 export class ChangedKeys {
-  readonly #names = new Set<string>();
+  readonly #names = new TextSet();
   /** Continues where the last one was taken. A new iterator would pass all deleted names again. */
   readonly #oldest = this.#names.values();
   #bytes = 0;

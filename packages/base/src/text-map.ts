@@ -1,0 +1,100 @@
+/** V8 takes the length of a longer string as its hash, so a `Map` needs quadratic time for such keys. */
+const maxHashedLength = 16_383;
+
+/** Clients must not be able to choose texts with the same hash. It has no influence on the order of a map. */
+const seed = (Math.random() * 2 ** 32) | 0;
+
+/** One text is often used in several maps in a row. */
+let last = { text: '', hash: seed };
+
+function hashOf(text: string): number {
+  if (text === last.text) return last.hash;
+  let hash = seed;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ (hash >>> 15) ^ text.charCodeAt(at), 0x9e3779b1);
+  last = { text, hash };
+  return hash;
+}
+
+/** Stands for a long text as the key of a `Map`. */
+interface LongText {
+  readonly text: string;
+}
+
+/** Like a `Map`, for keys that clients choose. An access takes time in proportion to the key, however long the keys are. */
+export class TextMap<Value> {
+  readonly #values = new Map<string | LongText, Value>();
+  /** The long keys by their hash. Undefined before the first one. */
+  #long: Map<number, readonly LongText[]> | undefined;
+
+  constructor(entries: Iterable<readonly [string, Value]> = []) {
+    for (const [text, value] of entries) this.set(text, value);
+  }
+
+  get size(): number {
+    return this.#values.size;
+  }
+
+  get(text: string): Value | undefined {
+    return this.#values.get(this.#keyOf(text));
+  }
+
+  has(text: string): boolean {
+    return this.#values.has(this.#keyOf(text));
+  }
+
+  set(text: string, value: Value): this {
+    let key = this.#keyOf(text);
+    if (text.length > maxHashedLength && typeof key === 'string') {
+      key = { text };
+      this.#long ??= new Map();
+      this.#long.set(hashOf(text), [...(this.#long.get(hashOf(text)) ?? []), key]);
+    }
+    this.#values.set(key, value);
+    return this;
+  }
+
+  delete(text: string): boolean {
+    const key = this.#keyOf(text);
+    if (typeof key !== 'string') {
+      const others = this.#long!.get(hashOf(text))!.filter((one) => one !== key);
+      if (others.length > 0) this.#long!.set(hashOf(text), others);
+      else this.#long!.delete(hashOf(text));
+    }
+    return this.#values.delete(key);
+  }
+
+  clear(): void {
+    this.#values.clear();
+    this.#long = undefined;
+  }
+
+  values(): IterableIterator<Value> {
+    return this.#values.values();
+  }
+
+  *keys(): IterableIterator<string> {
+    for (const key of this.#values.keys()) yield typeof key === 'string' ? key : key.text;
+  }
+
+  /** The text itself if it is short or missing. */
+  #keyOf(text: string): string | LongText {
+    if (text.length <= maxHashedLength) return text;
+    return this.#long?.get(hashOf(text))?.find((one) => one.text === text) ?? text;
+  }
+}
+
+/** Like a `Set`, with the costs of `TextMap`. */
+export class TextSet extends TextMap<true> {
+  constructor(texts: Iterable<string> = []) {
+    super();
+    for (const text of texts) this.add(text);
+  }
+
+  add(text: string): this {
+    return this.set(text, true);
+  }
+
+  [Symbol.iterator](): IterableIterator<string> {
+    return this.keys();
+  }
+}
