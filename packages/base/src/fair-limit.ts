@@ -25,6 +25,10 @@ export class FairLimit {
     return true;
   }
 
+  giveAll(client: object): void {
+    this.give(client, this.#bytesOf.get(client) ?? 0);
+  }
+
   give(client: object, bytes: number): void {
     const left = (this.#bytesOf.get(client) ?? 0) - bytes;
     if (left > 0) this.#bytesOf.set(client, left);

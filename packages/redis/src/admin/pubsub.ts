@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '@dcache/base';
+import { ByteReader, ByteWriter, equalBytes, type Steps, TextSet } from '@dcache/base';
 import { RelayTopic, RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
@@ -10,6 +10,9 @@ import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { misused } from '../syntax/subcommands.js';
 
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
+const switchBytes = bytesOf(switchChannel);
+/** Confirmations that are created in one step. */
+const stepReplies = 5_000;
 
 /** The number of subscriptions in a reply. Redis counts those of SSUBSCRIBE separately. */
 function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number {
@@ -19,57 +22,94 @@ function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number 
 const nameOfKind = { channel: 'channel', pattern: 'pattern', shard: 'shardchannel' } as const;
 
 function subscribing(name: string, kind: SubscriptionKind): Definition {
+  const label = bytesOf(name);
   return {
     syntax: `${name} ${nameOfKind[kind]} ...`,
     flags: 'pubsub noscript loading stale',
     summary: 'Subscribes to messages.',
     isForSubscribers: true,
     right: 'read',
-    session: ([, ...names], client) => {
-      const { masters, subscriptions } = client.server;
-      for (const one of names) kind === 'pattern' ? checkPattern(one) : checkChannel(one);
-      const all = new Set(names.map(nameOf));
-      if (client.role === 'sentinel' || (client.role === 'mixed' && all.has(switchChannel))) masters.start();
-      const added = [...all].filter((one) => !client.subscriptions[kind].has(one));
-      subscriptions.reserve(kind, all, client);
-      const waits: Promise<void>[] = [];
-      const replies = names.map((one) => {
-        const heard = subscriptions.add(kind, nameOf(one), client);
-        if (heard) waits.push(heard);
-        return new RespPush([name, one, countOf(client, kind)]);
-      });
-      const reply = new RespReplies(replies);
-      if (waits.length === 0) return reply;
-      return Promise.all(waits).then(
-        () => reply,
-        (error: Error) => {
-          // A client that receives an error must keep the subscriptions that it had before.
-          for (const one of added) subscriptions.delete(kind, one, client);
-          throw error;
-        },
-      );
-    },
+    session: (args, client) => inTurns(subscribe(label, kind, args.slice(1), client), client),
   };
 }
 
+function* subscribe(
+  label: Uint8Array,
+  kind: SubscriptionKind,
+  names: Arguments,
+  client: RespClient,
+): Steps<RespReply | Promise<RespReply>> {
+  const { masters, subscriptions } = client.server;
+  for (const one of names) kind === 'pattern' ? checkPattern(one) : checkChannel(one);
+  if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((one) => equalBytes(one, switchBytes))))
+    masters.start();
+  const replies: RespPush[] = [];
+  const added: Uint8Array[] = [];
+  const waits: Promise<void>[] = [];
+  const countBefore = countOf(client, kind);
+  yield* subscriptions.subscribing(kind, names, client, (one, heard) => {
+    const count = countOf(client, kind);
+    if (count > countBefore + added.length) added.push(one);
+    replies.push(new RespPush([label, one, count]));
+    if (!heard) return;
+    // It can be rejected before the last step.
+    heard.catch(() => {});
+    waits.push(heard);
+  });
+  const reply = new RespReplies(replies);
+  if (waits.length === 0) return reply;
+  return Promise.all(waits).then(
+    () => reply,
+    (error: Error) => {
+      // A client that receives an error must keep the subscriptions that it had before.
+      for (const one of added) subscriptions.delete(kind, nameOf(one), client);
+      throw error;
+    },
+  );
+}
+
 function unsubscribing(name: string, kind: SubscriptionKind): Definition {
+  const label = bytesOf(name);
   return {
     syntax: `${name} [${nameOfKind[kind]} ...]`,
     flags: 'pubsub noscript loading stale',
     summary: 'Ends subscriptions.',
     isForSubscribers: true,
     right: 'read',
-    session: ([, ...given], client) => {
-      const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
-      if (names.length === 0) return new RespPush([name, undefined, countOf(client, kind)]);
-      return new RespReplies(
-        names.map((one) => {
-          client.server.subscriptions.delete(kind, one, client);
-          return new RespPush([name, bytesOf(one), countOf(client, kind)]);
-        }),
-      );
-    },
+    session: (args, client) => inTurns(unsubscribe(label, kind, args.slice(1), client), client),
   };
+}
+
+function* unsubscribe(
+  label: Uint8Array,
+  kind: SubscriptionKind,
+  given: Arguments,
+  client: RespClient,
+): Steps<RespReply> {
+  const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
+  if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
+  // All end in one step. Otherwise a message could follow the confirmation of its end.
+  const counts = names.map((one) => {
+    client.server.subscriptions.delete(kind, one, client);
+    return countOf(client, kind);
+  });
+  const replies: RespPush[] = [];
+  for (const [at, one] of names.entries())
+    if (replies.push(new RespPush([label, given[at] ?? bytesOf(one), counts[at]])) % stepReplies === 0) yield;
+  return new RespReplies(replies);
+}
+
+/** Runs the first step at once, and each further one in a later turn of the event loop. */
+function inTurns(steps: Steps<RespReply | Promise<RespReply>>, { server }: RespClient): RespReply | Promise<RespReply> {
+  const { done, value } = steps.next();
+  if (done) return value;
+  return (async () => {
+    for (;;) {
+      await server.resources.slices.next();
+      const next = steps.next();
+      if (next.done) return next.value;
+    }
+  })();
 }
 
 function publishing(name: string, kind: 'channel' | 'shard'): Definition {
@@ -125,7 +165,7 @@ interface Inquiry {
 function inquiryOf(args: Arguments): Inquiry {
   const what = word(args[1]);
   const kind = bytesOf(what.startsWith('SHARD') ? 'shard' : 'channel');
-  const namesIn = (answers: readonly Arguments[]): ReadonlySet<string> => new Set(answers.flat().map(nameOf));
+  const namesIn = (answers: readonly Arguments[]): TextSet => new TextSet(answers.flat().map(nameOf));
   switch (what) {
     case 'CHANNELS':
     case 'SHARDCHANNELS': {

@@ -1,3 +1,4 @@
+import { TextMap, TextSet } from '@dcache/base';
 import type { Check } from '@dcache/protocol';
 import type { SubscriptionKind } from '../shared/subscriptions.js';
 import type { ClientTracking } from '../shared/tracking.js';
@@ -25,14 +26,14 @@ export class ClientState {
   /** The selected database. */
   database = 0;
   lastCommand = '';
-  readonly watched: Map<string, Check> = new Map();
+  readonly watched: TextMap<Check> = new TextMap();
   /** CLIENT TRACKING; only `Tracking` sets it. */
   tracking: ClientTracking | undefined;
   /** Only `Subscriptions` changes it. */
-  readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>> = {
-    channel: new Set(),
-    pattern: new Set(),
-    shard: new Set(),
+  readonly subscriptions: Readonly<Record<SubscriptionKind, TextSet>> = {
+    channel: new TextSet(),
+    pattern: new TextSet(),
+    shard: new TextSet(),
   };
   /** The command that waits for data. Nothing else runs meanwhile. */
   waiting: Waiting | undefined;

@@ -1,4 +1,4 @@
-import { FairLimit } from '@dcache/base';
+import { FairLimit, type Steps, TextMap, TextSet } from '@dcache/base';
 import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { matches, type Work } from '../syntax/glob.js';
@@ -12,7 +12,7 @@ export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 export interface Subscriber {
   readonly role?: RespRole;
   /** Only `Subscriptions` changes it. */
-  readonly subscriptions: Readonly<Record<SubscriptionKind, Set<string>>>;
+  readonly subscriptions: Readonly<Record<SubscriptionKind, TextSet>>;
   /** Sends a message that is not a reply; false if the client has gone. */
   readonly push: (message: RespReply) => boolean;
   /** Closes the connection after its replies. */
@@ -22,6 +22,8 @@ export interface Subscriber {
 /** Memory for the names to which clients of this node have subscribed, in bytes. */
 const maxNameBytes = 67_108_864;
 const nameOverheadBytes = 200;
+/** Other clients are served after names with this much memory, in bytes. */
+const stepBytes = 524_288;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
 const maxChannelBytes = 131_072;
 
@@ -45,10 +47,10 @@ export function checkChannel(name: Uint8Array): void {
 
 /** The subscriptions of this node's clients. Names have one character for each byte. */
 export class Subscriptions {
-  readonly #clients: Readonly<Record<SubscriptionKind, Map<string, Set<Subscriber>>>> = {
-    channel: new Map(),
-    pattern: new Map(),
-    shard: new Map(),
+  readonly #clients: Readonly<Record<SubscriptionKind, TextMap<Set<Subscriber>>>> = {
+    channel: new TextMap(),
+    pattern: new TextMap(),
+    shard: new TextMap(),
   };
   readonly #patterns = new PatternIndex();
   /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
@@ -56,27 +58,65 @@ export class Subscriptions {
   /** The part of `turnSteps` that is used. */
   #usedSteps = 0;
   /** A pending change of a name, for which later subscribers wait, too. */
-  readonly #pending = new Map<string, Promise<void>>();
+  readonly #pending = new TextMap<Promise<void>>();
+  /** The clients for which `subscribing` runs. */
+  readonly #subscribing = new Set<Subscriber>();
   readonly #limit = new FairLimit(maxNameBytes);
   /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
   onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
 
   /**
-   * Reserves memory for a client that is about to subscribe to these names. Throws a `RespError` without any change if
-   * the client would exceed its share.
+   * Subscribes a client to names in steps, and calls `added` after each name. The promise, if any, tells when that subscription is in
+   * effect. Throws a `RespError` without any change if the client would exceed its share. Ends early after `deleteAll`.
    */
-  reserve(kind: SubscriptionKind, names: ReadonlySet<string>, client: Subscriber): void {
-    const held = client.subscriptions[kind];
+  *subscribing(
+    kind: SubscriptionKind,
+    names: readonly Uint8Array[],
+    client: Subscriber,
+    added: (name: Uint8Array, heard: Promise<void> | undefined) => void,
+  ): Steps<void> {
+    const texts: string[] = [];
+    const fresh = new TextSet();
     let bytes = 0;
-    for (const name of names) if (!held.has(name)) bytes += name.length + nameOverheadBytes;
+    this.#subscribing.add(client);
+    try {
+      yield* this.#eachName(names, client, (name) => {
+        const text = nameOf(name);
+        const { size } = fresh;
+        texts.push(text);
+        if (!client.subscriptions[kind].has(text) && fresh.add(text).size > size)
+          bytes += text.length + nameOverheadBytes;
+      });
+      if (!this.#subscribing.has(client)) return;
+      this.#reserve(client, bytes);
+      yield* this.#eachName(names, client, (name, at) => added(name, this.#add(kind, texts[at]!, client)));
+    } finally {
+      this.#subscribing.delete(client);
+    }
+  }
+
+  *#eachName(
+    names: readonly Uint8Array[],
+    client: Subscriber,
+    visit: (name: Uint8Array, at: number) => void,
+  ): Steps<void> {
+    for (let at = 0, bytes = 0; at < names.length && this.#subscribing.has(client); at++) {
+      visit(names[at]!, at);
+      bytes += names[at]!.length + nameOverheadBytes;
+      if (bytes < stepBytes) continue;
+      bytes = 0;
+      yield;
+    }
+  }
+
+  #reserve(client: Subscriber, bytes: number): void {
     if (this.#limit.take(client, bytes)) return;
     throw new RespError(
       `ERR the client would need ${bytes} bytes for its new subscriptions, and all clients together have ${this.#limit.bytes} of ${maxNameBytes}; a client can use as much as is left for the others. Nothing was subscribed`,
     );
   }
 
-  /** Must be called after `reserve`, once for each name. The caller must await the result. */
-  add(kind: SubscriptionKind, name: string, client: Subscriber): Promise<void> | undefined {
+  #add(kind: SubscriptionKind, name: string, client: Subscriber): Promise<void> | undefined {
     const held = client.subscriptions[kind];
     if (held.has(name)) return undefined;
     held.add(name);
@@ -100,18 +140,25 @@ export class Subscriptions {
   delete(kind: SubscriptionKind, name: string, client: Subscriber): void {
     if (!client.subscriptions[kind].delete(name)) return;
     this.#limit.give(client, name.length + nameOverheadBytes);
+    this.#remove(kind, name, client);
+  }
+
+  deleteAll(client: Subscriber): void {
+    this.#subscribing.delete(client);
+    this.#limit.giveAll(client);
+    for (const kind of ['channel', 'pattern', 'shard'] as const) {
+      for (const name of client.subscriptions[kind]) this.#remove(kind, name, client);
+      client.subscriptions[kind].clear();
+    }
+  }
+
+  #remove(kind: SubscriptionKind, name: string, client: Subscriber): void {
     const clients = this.#clients[kind].get(name)!;
-    clients.delete(client);
-    if (clients.size > 0) return;
+    if (clients.size > 1) return void clients.delete(client);
     this.#clients[kind].delete(name);
     if (kind === 'pattern') this.#patterns.delete(name);
     // No client receives the messages that still arrive.
     this.onInterest?.(kind, name, false).catch(() => {});
-  }
-
-  deleteAll(client: Subscriber): void {
-    for (const kind of ['channel', 'pattern', 'shard'] as const)
-      for (const name of client.subscriptions[kind]) this.delete(kind, name, client);
   }
 
   /** Delivers a message to the clients of this node, or to those on ports of one role. Returns their number. */
