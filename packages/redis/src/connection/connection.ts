@@ -21,6 +21,7 @@ import { fullName, hasArity } from '../syntax/subcommands.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { dispatch, mayFollow } from './dispatch.js';
 import { FailedPipeline } from './failed-pipeline.js';
+import { KeyPrefixes, stepKeys } from './key-prefixes.js';
 import { isPlain, type QuickConnection, QuickGets } from './quick-gets.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
 import { isPaused, isRefusedAtStart, isTooLate, nextReplies, outlives } from './run-rules.js';
@@ -88,6 +89,8 @@ export class RespConnection implements QuickConnection {
   #isScheduled = false;
   /** A command that waits for those before it. */
   #next: Arguments | undefined;
+  /** Set while `#next` waits for the prefixes of its keys. */
+  #prefixes: KeyPrefixes | undefined;
   /** The place of the reply to a command that runs outside of the steps. Nothing else runs meanwhile. */
   #running: Slot | undefined;
   #hasInputEnded = false;
@@ -301,6 +304,7 @@ export class RespConnection implements QuickConnection {
         }
         this.#next = this.#start(args) ? undefined : args;
         if (this.#next) return;
+        this.#prefixes = undefined;
       }
     } catch (error) {
       if (!(error instanceof RespProtocolError)) throw error;
@@ -377,6 +381,7 @@ export class RespConnection implements QuickConnection {
       server.pause.afterwards(this.#schedule);
       return false;
     }
+    if (command && args.length > stepKeys && !this.#hasPrefixes(command, args)) return false;
     // Building the write can take longer than followers wait for a silent leader. Reads have a limit, or run in steps.
     if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
     // HELLO and RESET change the protocol only for their own replies and those after them.
@@ -397,6 +402,18 @@ export class RespConnection implements QuickConnection {
     return true;
   }
 
+  /** Whether the many keys of a command have the prefix of their database, or need none. The first call begins to add it. */
+  #hasPrefixes(command: RespCommand, args: Arguments): boolean {
+    const { transaction, server } = this.client;
+    const database = transaction?.database ?? this.client.database;
+    if (database === 0) return true;
+    if (!this.#prefixes) {
+      this.#prefixes = new KeyPrefixes(command, args, database, () => server.resources.slices.next());
+      this.#prefixes.done.then(this.#schedule, this.destroy);
+    }
+    return this.#prefixes.isDone;
+  }
+
   /** Runs a command, or adds its step. Returns the place of its reply. `command` is `asked`, if its number of arguments is right. */
   #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
     const { accounting, faults } = this.client.server;
@@ -409,7 +426,7 @@ export class RespConnection implements QuickConnection {
       reply =
         faults?.isPlanned && asked?.group !== 'connection'
           ? runWithFaults(faults, asked, this.#owner, (owner) => dispatch(asked, args, owner, refusal), this.destroy)
-          : dispatch(asked, args, this.#owner, refusal);
+          : dispatch(asked, args, this.#owner, refusal, this.#prefixes?.stored);
     } catch (error) {
       accounting.refused(error);
       if (command && isRefusedAtStart(command, args, this.client)) this.failPipeline();

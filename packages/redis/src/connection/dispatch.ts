@@ -29,13 +29,15 @@ function isRefused(command: RespCommand, args: Arguments, client: RespClient, re
 
 /**
  * Admits a command. Returns its reply if it has run or waits for EXEC, a promise if it runs now, and otherwise its step.
- * `refusal` tells what is refused because an earlier command of its pipeline has failed. Throws a `RespError` or a `DcacheError`.
+ * `refusal` tells what is refused because an earlier command of its pipeline has failed.
+ * `prefixed` is the result of `withStoredKeys`, if it is known. Throws a `RespError` or a `DcacheError`.
  */
 export function dispatch(
   command: RespCommand | undefined,
   args: Arguments,
   owner: StepOwner,
   refusal: Refusal,
+  prefixed?: Arguments,
 ): RespReply | Promise<RespReply> | Step {
   const { client } = owner;
   const { transaction, server } = client;
@@ -44,7 +46,7 @@ export function dispatch(
   let stored: Arguments;
   try {
     known = checked(command, args, client);
-    stored = withStoredKeys(known, args, database);
+    stored = prefixed ?? withStoredKeys(known, args, database);
     if (refusal !== 'none' && isRefused(known, args, client, refusal)) throw overtaking();
   } catch (error) {
     throw refusedIn(client, command, error);

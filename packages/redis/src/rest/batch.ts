@@ -1,3 +1,4 @@
+import type { Steps } from '@dcache/base';
 import { commands } from '../connection/table.js';
 
 /** The name and the arguments of a command, with one character for each byte. */
@@ -50,10 +51,16 @@ function refusalOf(words: Words): string | undefined {
 
 /** A command in RESP, with one character for each byte. */
 export function encodeCommand(words: Words): string {
-  let text = `*${words.length}\r\n`;
-  for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
-  return text;
+  return `*${words.length}\r\n${encodeWords(words)}`;
 }
+
+/** `join` creates one flat string. With `+`, all pieces would stay in the heap until the whole text is read. */
+function encodeWords(words: Words): string {
+  return words.map((word) => `$${word.length}\r\n${word}\r\n`).join('');
+}
+
+/** Words that are encoded in one step. */
+const stepWords = 16_384;
 
 /** The commands of one request. */
 export class RestBatch {
@@ -64,10 +71,17 @@ export class RestBatch {
   /** The errors of the commands that may not run, by their positions. */
   readonly refusals: Map<number, string> = new Map();
 
-  add(words: Words): void {
+  /** Yields when other clients should be served. */
+  *add(words: Words): Steps<void> {
     const refusal = refusalOf(words);
-    if (refusal === undefined) this.text += encodeCommand(words);
-    else this.refusals.set(this.count, refusal);
+    if (refusal !== undefined) this.refusals.set(this.count, refusal);
+    else {
+      this.text += `*${words.length}\r\n`;
+      for (let at = 0; at < words.length; at += stepWords) {
+        if (at > 0) yield;
+        this.text += encodeWords(words.slice(at, at + stepWords));
+      }
+    }
     this.count++;
   }
 }

@@ -1,3 +1,4 @@
+import type { Steps } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import type { Words } from './batch.js';
 
@@ -11,12 +12,12 @@ const space = /[ \n\r\t]+/y;
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
- * Reads one command, `["SET", "a", 1]`, or an array of them, and calls `take` for each. Yields when other clients should be served.
+ * Reads one command, `["SET", "a", 1]`, or an array of them, and runs the steps of `take` for each. Yields when other clients should be served.
  * Throws a `DcacheError`.
  *
  * `JSON.parse` would round integers of 64 bits, and would block the node while it builds megabytes of nested arrays.
  */
-export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words) => void): Generator<undefined, void> {
+export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words) => Steps<void>): Steps<void> {
   const json = new JsonText(body.toString('latin1'), isMany);
   let [commands, allWords, pauseAt] = [0, 0, stepBytes];
   for (let hasCommand = !isMany || json.opens(); hasCommand; hasCommand = isMany && json.continues()) {
@@ -29,7 +30,7 @@ export function* readCommands(body: Buffer, isMany: boolean, take: (words: Words
       pauseAt = json.at + stepBytes;
       yield;
     }
-    take(words);
+    yield* take(words);
   }
   json.end();
 }

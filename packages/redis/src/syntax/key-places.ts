@@ -2,7 +2,7 @@ import { databaseOf, keyIn } from '@dcache/protocol/commands';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
 /** Calls `visit` for the position of each key among the arguments. Returns false if there are none, or if they are unknown. */
-function forEachKey({ keys, keysAt }: CommandSpec, args: Arguments, visit: (at: number) => void): boolean {
+export function forEachKey({ keys, keysAt }: CommandSpec, args: Arguments, visit: (at: number) => void): boolean {
   const places = keysAt?.(args);
   if (places) {
     for (const at of places) visit(at);

@@ -57,8 +57,11 @@ export class RestApi {
       return this.#run(exchange, request, encodeCommand([...words, ...options]), new EventFormat());
     const batch = new RestBatch();
     const isMany = kind === 'pipeline' || kind === 'multi-exec';
-    if (kind === 'path') batch.add([...words, ...valueIn(body, method, words), ...options]);
-    else for (const _ of readCommands(body, isMany, (one) => batch.add(one))) await exchange.room.nextTurn();
+    const steps =
+      kind === 'path'
+        ? batch.add([...words, ...valueIn(body, method, words), ...options])
+        : readCommands(body, isMany, (one) => batch.add(one));
+    for (const _ of steps) await exchange.room.nextTurn();
     const isBase64 = format === 'base64';
     if (kind !== 'multi-exec') {
       const results = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
+import { atOnce } from '@dcache/base';
 import type { Words } from '@dcache/redis';
 import { EventFormat, JsonFormat, ReplyScanner, readCommands } from '@dcache/redis';
 import { eventually } from '@dcache/testing';
@@ -118,7 +119,7 @@ test('nothing runs if a body is invalid or too large', async () => {
 test('the words of a body are those that JSON.parse finds', () => {
   const text = ' [ [ "a\\"\\\\", "ä\\u00e4\\ud83d\\ude00\\n", "水" ,-1.5,true ] ,\n[""] ] ';
   const found: Words[] = [];
-  Array.from(readCommands(Buffer.from(text), true, (words) => found.push(words)));
+  Array.from(readCommands(Buffer.from(text), true, (words) => atOnce(() => void found.push(words))));
   const decoded = found.map((words) => words.map((word) => Buffer.from(word, 'latin1').toString()));
   assert.deepEqual(
     decoded,
@@ -241,8 +242,10 @@ test('events do not depend on the chunks of a message or of a long line of MONIT
 
 test('escapes mean what they do in JSON, and bytes that are not UTF-8 stay beside them', () => {
   const read = (word: string): string | undefined => {
-    let found: Words = [];
-    for (const _ of readCommands(Buffer.from(`["${word}"]`, 'latin1'), false, (words) => (found = words)));
+    const found: string[] = [];
+    for (const _ of readCommands(Buffer.from(`["${word}"]`, 'latin1'), false, (words) =>
+      atOnce(() => void found.push(...words)),
+    ));
     return found[0];
   };
   for (const word of [

@@ -1,0 +1,36 @@
+import { keyIn } from '@dcache/protocol/commands';
+import { ifValid } from '../syntax/arguments.js';
+import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
+import { forEachKey } from '../syntax/key-places.js';
+
+/** Keys that get their prefix in one turn of the event loop. */
+export const stepKeys = 20_000;
+
+/** Like `withStoredKeys`, over several turns, for a command with many keys in one of the databases 1 to 15. */
+export class KeyPrefixes {
+  isDone = false;
+  /** Complete when `isDone` is set. Undefined if the places of the keys are invalid, which the admission reports. */
+  readonly stored: Uint8Array[] | undefined;
+  /** Resolves when `isDone` is set. */
+  readonly done: Promise<void>;
+
+  constructor(command: CommandSpec, args: Arguments, database: number, nextTurn: () => Promise<void>) {
+    const places: number[] = [];
+    this.stored = ifValid(() => forEachKey(command, args, (at) => places.push(at))) ? args.slice() : undefined;
+    this.done = this.#add(args, places, database, nextTurn);
+  }
+
+  async #add(
+    args: Arguments,
+    places: readonly number[],
+    database: number,
+    nextTurn: () => Promise<void>,
+  ): Promise<void> {
+    const { stored } = this;
+    for (let from = 0; stored && from < places.length; from += stepKeys) {
+      for (const at of places.slice(from, from + stepKeys)) stored[at] = keyIn(database, args[at]!);
+      await nextTurn();
+    }
+    this.isDone = true;
+  }
+}
