@@ -1,13 +1,5 @@
 import { type Collection, CollectionType, finish, noBytes, spend } from '@dcache/base';
-import {
-  databaseOf,
-  ItemsOperationType,
-  isKeyOf,
-  keyIn,
-  numberPartOf,
-  parseDouble,
-  type RespReply,
-} from '@dcache/protocol/commands';
+import { databaseOf, ItemsOperationType, numberPartOf, parseDouble, type RespReply } from '@dcache/protocol/commands';
 import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
 import { changeOf, countOf } from '../command/collections.js';
 import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
@@ -16,13 +8,14 @@ import type { Combination } from '../command/item-replies.js';
 import { briefly } from '../node/allowance.js';
 import { overheadBytes } from '../node/reply-bytes.js';
 import { checkRefused, count, ifValid, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
+import { charge, SortPattern, type Source } from './sort-pattern.js';
 
 type Seen = Pick<Entries, 'find'>;
 
 interface SortOptions {
-  readonly by: Uint8Array | undefined;
+  readonly by: SortPattern | undefined;
   /** Patterns of GET. `#` is the element itself. */
-  readonly shown: readonly Uint8Array[];
+  readonly shown: readonly SortPattern[];
   readonly offset: number;
   readonly maxCount: number;
   readonly isDescending: boolean;
@@ -44,9 +37,9 @@ function sortedAt(args: Arguments): readonly number[] {
 }
 
 function optionsOf(args: Arguments, canStore: boolean): SortOptions {
-  let [by, target] = [undefined as Uint8Array | undefined, undefined as Uint8Array | undefined];
+  let [by, target] = [undefined as SortPattern | undefined, undefined as Uint8Array | undefined];
   let [offset, maxCount, isDescending, isText] = [0, -1, false, false];
-  const shown: Uint8Array[] = [];
+  const shown: SortPattern[] = [];
   for (let at = 2; at < args.length; at++) {
     const [option, value] = [word(args[at]), args[at + 1]];
     if (option === 'ASC') isDescending = false;
@@ -57,8 +50,8 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
       at += 2;
     } else if (!value) throw syntaxError();
     else if (option === 'STORE' && canStore) target = args[++at];
-    else if (option === 'BY') by = args[++at];
-    else if (option === 'GET') shown.push(args[++at]!);
+    else if (option === 'BY') by = new SortPattern(args[++at]!);
+    else if (option === 'GET') shown.push(new SortPattern(args[++at]!));
     else throw syntaxError();
   }
   return { by, shown, offset, maxCount, isDescending, isText, target };
@@ -72,29 +65,12 @@ function sortable({ find }: Seen, key: Uint8Array): Collection | undefined {
   return collection;
 }
 
-/** Elements whose values are looked up in one step. */
-const stepItems = 200;
-
-/** What a pattern such as `weight_*` or `object_*->name` means for an element. Undefined if there is no such value. */
-function lookUp({ find }: Seen, pattern: Uint8Array, element: Uint8Array, database: number): Uint8Array | undefined {
-  const text = Buffer.from(pattern).toString('latin1');
-  if (text === '#') return element;
-  const star = text.indexOf('*');
-  if (star === -1) return undefined;
-  const arrow = text.indexOf('->', star + 1);
-  const field = arrow === -1 ? '' : text.slice(arrow + 2);
-  const end = field === '' ? text.length : arrow;
-  const name = `${text.slice(0, star)}${Buffer.from(element).toString('latin1')}${text.slice(star + 1, end)}`;
-  const key = Buffer.from(name, 'latin1');
-  const found = isKeyOf(database, key) ? find(keyIn(database, key)) : undefined;
-  if (field === '') return found?.collection ? undefined : found?.value;
-  const hash = found?.collection;
-  return hash?.type === CollectionType.hash ? hash.find(Buffer.from(field, 'latin1'))?.value : undefined;
-}
+/** The work of one step, in the unit of `SortPattern.costOf`. */
+const stepCost = 400;
 
 /** Without a star in the pattern of BY, all elements have the same weight, so they keep their order. */
 function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions): Sorting {
-  const order = by && !by.includes(star) ? 'none' : isText ? 'text' : 'number';
+  const order = by && !by.hasStar ? 'none' : isText ? 'text' : 'number';
   return { order, isDescending, offset, most: maxCount };
 }
 
@@ -104,29 +80,38 @@ const rulesOfRedis: SortRules = {
   reversedTypes: sortableTypes,
 };
 
-/** `wanted` returns what a pattern means for an element. */
 function* sort(
   collection: Collection | undefined,
   options: SortOptions,
-  wanted: (pattern: Uint8Array, element: Uint8Array) => Uint8Array | undefined,
+  entries: Seen,
+  database: number,
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
-  const { by, shown } = options;
-  const weigh = by?.includes(star) ? (one: Uint8Array) => wanted(by, one) : undefined;
+  const { by, shown, target } = options;
+  const source: Source = { entries, database, use: target ? 'write' : 'read' };
+  const weightOf = (one: Uint8Array): Uint8Array | undefined => {
+    const weight = by!.lookUp(one, source);
+    if (weight) charge(weight, options.isText ? 'read' : 'number');
+    return weight;
+  };
+  const weigh = by?.hasStar ? weightOf : undefined;
   const selected = yield* sortingElements(collection, sortingOf(options), rulesOfRedis, weigh);
   if (!selected) throw notDouble();
   if (shown.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
+  let cost = 0;
   for (const one of selected)
     for (const pattern of shown) {
-      const value = briefly(() => wanted(pattern, one));
+      const value = briefly(() => pattern.lookUp(one, source));
       // Also a missing value, and the element itself, which nothing has copied.
       spend((value?.length ?? 0) + overheadBytes);
-      if (found.push(value) % stepItems === 0) yield;
+      found.push(value);
+      cost += pattern.costOf(one.length);
+      if (cost < stepCost) continue;
+      cost = 0;
+      yield;
     }
   return found;
 }
-
-const star = 0x2a;
 
 function sortNow(
   args: Arguments,
@@ -135,7 +120,7 @@ function sortNow(
   database: number,
 ): readonly (Uint8Array | undefined)[] {
   const collection = sortable(entries, args[1]!);
-  return finish(sort(collection, options, (pattern, element) => lookUp(entries, pattern, element, database)));
+  return finish(sort(collection, options, entries, database));
 }
 
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
@@ -155,7 +140,7 @@ function storing(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
   if (!options) return undefined;
   const { target, shown, by, isDescending } = options;
   // The log does not reverse a list or a set that keeps its order: see `rulesOfLog`.
-  if (!target || shown.length > 0 || (by && (by.includes(star) || isDescending))) return undefined;
+  if (!target || shown.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
     toCommand: () => changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
@@ -174,10 +159,14 @@ const described = {
 function combine(args: Arguments, entries: Seen): Combination {
   const options = optionsOf(args, false);
   const database = databaseOf(args[1]!);
+  const sorted = sortable(entries, args[1]!);
+  const { size = 0, bytes = 0 } = sorted ?? {};
+  const patterns = options.by?.hasStar ? [options.by, ...options.shown] : options.shown;
+  const lookUps = patterns.reduce((sum, one) => sum + one.costOf(bytes / (size || 1)), 0);
   return {
-    collections: [sortable(entries, args[1]!)],
-    toSteps: ([collection]) =>
-      sort(collection, options, (pattern, element) => lookUp(entries, pattern, element, database)),
+    collections: [sorted],
+    size: size * Math.max(1, lookUps),
+    toSteps: ([collection]) => sort(collection, options, entries, database),
   };
 }
 
