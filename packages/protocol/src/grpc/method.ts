@@ -1,5 +1,6 @@
 import { type DescMessage, type DescService, fromBinary, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import { configureTextEncoding, getTextEncoding } from '@bufbuild/protobuf/wire';
+import { checkFieldCount } from './field-count.js';
 
 /** A method definition for servers and clients of `@grpc/grpc-js`. Uses no sockets. */
 export interface GrpcMethod<Request, Response> {
@@ -31,7 +32,10 @@ export function grpcMethods<Service extends DescService>(service: Service): Grpc
       requestStream: methodKind === 'client_streaming' || methodKind === 'bidi_streaming',
       responseStream: methodKind === 'server_streaming' || methodKind === 'bidi_streaming',
       requestSerialize: (message) => asBuffer(toBinary(input, message)),
-      requestDeserialize: (bytes) => fromBinary(input, bytes) as never,
+      requestDeserialize: (bytes) => {
+        checkFieldCount(input, bytes);
+        return fromBinary(input, bytes) as never;
+      },
       responseSerialize: (message) => asBuffer(toBinary(output, message)),
       responseDeserialize: (bytes) => fromBinary(output, bytes) as never,
     };
