@@ -1,13 +1,16 @@
 // Looks for requests that block the event loop of a node for so long that its followers would elect another leader.
 
 import { once } from 'node:events';
+import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { defaultLimits } from '@dcache/protocol';
 import { Finding } from './finding.js';
 import { fillCommands } from './generator.js';
 import { describeRequest, type LargeCase, type LargeRequest, textOf } from './large-cases.js';
+import { grpcCall } from './native-requests.js';
 import { observe, resp } from './observers.js';
 import { type NodeLimits, WatchedNode } from './watched-node.js';
+import { type Words, wordsOf } from './words.js';
 
 /** The shortest election timeout. */
 const maxBlockMs = 1_000;
@@ -67,7 +70,10 @@ export class BlockSearch {
         this.requests++;
         await measure(
           describeRequest(request),
-          () => send(node.port, textOf(request), request.door),
+          () =>
+            request.door === 'gRPC'
+              ? call(node.port, wordsOf(request.draft))
+              : send(node.port, textOf(request), request.door),
           request.isBulkWrite,
         );
       }
@@ -88,6 +94,27 @@ async function send(port: number, text: string, door: LargeRequest['door']): Pro
   const socket = connect(port, '127.0.0.1').resume();
   socket.write(text, 'latin1');
   if (door === 'RESP') socket.end();
+  // A watch has no end.
+  if (text.startsWith('GET /-/watch')) socket.once('data', () => socket.destroy());
   // The node resets the connection of a request that is too large.
   await once(socket, 'close').catch(() => {});
+}
+
+/** Resolves at the end of a call, or at the first message of a watch. */
+async function call(port: number, words: Words): Promise<void> {
+  const { path, message } = grpcCall(words);
+  const session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => {});
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': path,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+  });
+  stream
+    .on('error', () => {})
+    .resume()
+    .end(message);
+  if (path.endsWith('Watch')) stream.once('data', () => stream.close());
+  await once(stream, 'close').catch(() => {});
+  session.destroy();
 }

@@ -5,11 +5,12 @@ import { defaultLimits } from '@dcache/protocol';
 import { commands as table } from 'dcache/simulation';
 import { sessionCommands } from './cases.js';
 import { CommandGenerator, dataCommands } from './generator.js';
+import { grpcDraft, httpDraft, httpText } from './native-requests.js';
 import { channel, httpRequest, observers, resp } from './observers.js';
 import { type Draft, describeDraft, longWord, type Part, repeated, type Size, sizesOf, wordsOf } from './words.js';
 
-/** How a command reaches the node. `path` has its last word in the body. */
-export type Door = 'RESP' | 'JSON' | 'JSON with escapes' | 'path';
+/** How a command reaches the node. `path` has its last word in the body. `HTTP` and `gRPC` are the native APIs. */
+export type Door = 'RESP' | 'JSON' | 'JSON with escapes' | 'path' | 'HTTP' | 'gRPC';
 
 export interface LargeRequest {
   readonly door: Door;
@@ -75,6 +76,8 @@ export function largeCaseOf(seed: number): LargeCase {
     requests.push({ door, draft: large.draft, isBulkWrite: isAtomic && large.words > maxWriteWords });
   }
   const chosen = Object.keys(observers).filter(() => random.below(3) === 0);
+  for (const door of ['gRPC', 'HTTP', 'gRPC', 'HTTP', 'gRPC'] as const)
+    requests.push({ door, draft: door === 'gRPC' ? grpcDraft(pick) : httpDraft(pick) });
   return { observers: chosen.flatMap((name) => (/^(monitor|subscriber)/.test(name) ? [name, name] : name)), requests };
 }
 
@@ -109,6 +112,7 @@ function enlarged(
 export function textOf({ door, draft }: LargeRequest): string {
   const words = wordsOf(draft);
   if (door === 'RESP') return resp(words);
+  if (door === 'HTTP') return httpText(words);
   const close = 'Connection: close\r\n';
   const head = words.slice(0, -1);
   if (
