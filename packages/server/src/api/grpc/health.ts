@@ -7,6 +7,8 @@ import { HealthImplementation, service as healthService } from 'grpc-health-chec
 
 /** Interval at which readiness is checked, in milliseconds. */
 const lookMs = 200;
+/** Requests for health and reflection contain only a name. */
+const maxRequestBytes = 65_536;
 
 /**
  * Service `grpc.health.v1.Health`. All services, and the server as `""`, have the status SERVING while the node is
@@ -36,7 +38,7 @@ export class GrpcHealth {
     const watched = {
       addService: (service: Service, calls: Implementation) => {
         const [check, watch] = [calls['check'], calls['watch']] as ((...args: unknown[]) => void)[];
-        server.addService(service, {
+        server.addService(withShortRequests(service), {
           ...calls,
           check: (...args: unknown[]) => {
             this.look();
@@ -92,5 +94,20 @@ export function addReflection(server: GrpcServer): void {
 
 /** These libraries only call `addService`, which both servers have. */
 function asGrpcJs(server: GrpcServer): Server {
-  return server as unknown as Server;
+  const addService = (service: Service, calls: Implementation): void =>
+    server.addService(withShortRequests(service), calls);
+  return { addService } as unknown as Server;
+}
+
+/** A message of the size of a value can have millions of fields, and decoding them would block the node. */
+function withShortRequests(service: Service): Service {
+  const limited = Object.entries(service).map(([name, method]) => {
+    const requestDeserialize = (bytes: Buffer): unknown => {
+      if (bytes.length > maxRequestBytes)
+        throw new Error(`it has ${bytes.length} bytes; at most ${maxRequestBytes} are allowed`);
+      return method.requestDeserialize(bytes);
+    };
+    return [name, { ...method, requestDeserialize }];
+  });
+  return Object.fromEntries(limited);
 }
