@@ -1,5 +1,12 @@
 import { type Collection, CollectionType, finish, noBytes, spend } from '@dcache/base';
-import { databaseOf, ItemsOperationType, numberPartOf, parseDouble, type RespReply } from '@dcache/protocol/commands';
+import {
+  databaseOf,
+  ItemsOperationType,
+  manyItems,
+  numberPartOf,
+  parseDouble,
+  type RespReply,
+} from '@dcache/protocol/commands';
 import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
 import { changeOf, countOf } from '../command/collections.js';
 import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
@@ -125,8 +132,11 @@ function sortNow(
 
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
   const options = optionsOf(args, true);
+  const { target, shown } = options;
+  // Few arguments can make a write with many items (ADR 139).
+  if ((sortable(entries, args[1]!)?.size ?? 0) * Math.max(1, shown.length) >= manyItems)
+    entries.server.cache.announceBusy?.();
   const found = sortNow(args, entries, options, database);
-  const { target } = options;
   if (!target) return found;
   const elements = found.map((one) => one ?? noBytes);
   const operation = { type: ItemsOperationType.insert, at: -1, elements } as const;
