@@ -50,6 +50,8 @@ export const observers: Readonly<Record<string, () => string>> = {
     ]),
   WATCH: () => resp(['WATCH', ...keys.slice(0, 1_000)]),
   'watch over HTTP': () => httpRequest('GET', '/-/watch?prefix='),
+  // V8 gives all strings of this length the same hash.
+  'channels of one length': () => resp(['SUBSCRIBE', ...many(1_000, (at) => `${at}`.padStart(16_384, 'a'))]),
 };
 
 /** Connects an observer. It reads and ignores all that it gets. Resolves at the first reply. */
