@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, finish, type Item, item, noBytes } from '@dcache/base';
+import { type Collection, CollectionType, finish, type Item, item, noBytes, TextMap } from '@dcache/base';
 import {
   type EntryWrite,
   type ItemsOperation,
@@ -102,7 +102,7 @@ export class StoreRoom implements Room {
     if (!canBeFull(eviction)) return undefined;
     const newBytes = sets.reduce((sum, entry) => sum + sizeOf(entry), 0);
     let oldBytes = 0;
-    for (const key of new Map(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.keptBytes(key);
+    for (const key of new TextMap(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.keptBytes(key);
     while (store.keptBytes() - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return full;
     // The old entries are deleted first, because one value may grow by the memory that another one frees.
     for (const { key } of sets) store.delete(key);

@@ -1,4 +1,4 @@
-import { CollectionType, fromLatin1, type Item } from '@dcache/base';
+import { CollectionType, fromLatin1, type Item, TextSet } from '@dcache/base';
 import { crc64 } from './crc64.js';
 import { FileMark } from './file-reader.js';
 import { skipKeyMetadata } from './foreign-values.js';
@@ -69,7 +69,7 @@ export function readDump(payload: Uint8Array): Dumped | undefined {
   if (!isIntact) return undefined;
   if (!dumped || ('items' in dumped && items.length === 0)) throw new PayloadError('an empty collection');
   const hasMembers = 'items' in dumped && dumped.collection !== CollectionType.list;
-  if (hasMembers && new Set(items.map(({ member }) => fromLatin1(member))).size < items.length)
+  if (hasMembers && new TextSet(items.map(({ member }) => fromLatin1(member))).size < items.length)
     throw new PayloadError('a member occurs twice');
   return dumped;
 }

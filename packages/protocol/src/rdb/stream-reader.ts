@@ -1,4 +1,4 @@
-import { fromLatin1 } from '@dcache/base';
+import { fromLatin1, TextSet } from '@dcache/base';
 import { IdMap, idOf, msOf, type StreamId, sequenceOf } from '../stream-id.js';
 import { listpack } from './packed-lists.js';
 import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './payload-reader.js';
@@ -99,7 +99,7 @@ export class StreamReader {
       const read = isOld ? this.#estimated(lastId, last) : knownOf(reader.wideLength());
       return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
     });
-    if (new Set(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('a group twice');
+    if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('a group twice');
     const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
     if (faults.length > 0) return { fault: faults[0]! };
     return { end: { about, groups, hasProducers }, type, raw: reader.since(start) };

@@ -1,3 +1,4 @@
+import { TextMap } from '@dcache/base';
 import {
   DcacheError,
   type JobResult,
@@ -131,7 +132,7 @@ export class JobQueue {
   }
 
   #applied(batch: JobBatch, reply: Reply | undefined): void {
-    const refused = new Map<string, Reply>();
+    const refused = new TextMap<Reply>();
     const results = reply?.results ?? [];
     if (reply && reply.type !== ReplyType.ok) return this.#checksFailed(batch, reply);
     for (let at = 0; at < results.length; at++) {

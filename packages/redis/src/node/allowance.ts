@@ -1,4 +1,4 @@
-import { currentMeter, eagerBytes, type Meter, objectBytes, withMeter } from '@dcache/base';
+import { currentMeter, eagerBytes, type Meter, objectBytes, TextSet, withMeter } from '@dcache/base';
 import { DcacheError, type RespReply } from '@dcache/protocol/commands';
 import type { Find } from '@dcache/state';
 import { maxReadBytes, nameOf } from '@dcache/state';
@@ -26,7 +26,7 @@ export class Allowance implements Meter {
   #totalBytes = 0;
   /** Large collections that have not raised the limit yet. Few requests need that, and comparing keys takes time. */
   #found: [key: Uint8Array, bytes: number][] | undefined;
-  #counted: Set<string> | undefined;
+  #counted: TextSet | undefined;
   /** The values and changes that a transaction keeps until it is in the log. They have the same limit, separately. */
   keptBytes = 0;
 
@@ -85,7 +85,7 @@ export class Allowance implements Meter {
 
   #check(bytes: number): void {
     if (bytes <= this.#maxBytes) return;
-    this.#counted ??= new Set();
+    this.#counted ??= new TextSet();
     for (const [key, more] of this.#found?.splice(0) ?? []) {
       const name = nameOf(key);
       // Twice: for the items, and for the result that is made of them.

@@ -1,4 +1,4 @@
-import { spend } from '@dcache/base';
+import { spend, TextMap } from '@dcache/base';
 import { type DumpedStream, lengthBytes, packed, sameFields, stringParts, timeBytes } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { briefly } from '../node/allowance.js';
@@ -86,7 +86,7 @@ function nodeOf(entries: readonly StreamEntry[], hasShortSizes: boolean): Uint8A
 
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {
   const consumers = stream.consumers(group);
-  const owned = new Map<string, Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));
+  const owned = new TextMap<Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));
   const parts = [...stringParts(group.name), ...idParts(group.lastId), lengthBytes(group.read ?? unknown)];
   parts.push(lengthBytes(stream.pendingCount(group)));
   const next = (from: StreamId): readonly Pending[] => stream.pending(group, from, lastId, stepPending);

@@ -1,3 +1,4 @@
+import { TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 
 /** Whose memory a script uses: `writers`, or the name of one token that may only read. */
@@ -34,7 +35,7 @@ const bytesOf = ({ text }: Cached): number => 2 * text.length + overheadBytes;
 export class ScriptCache<Script extends Cached> {
   readonly #digests = new Map<string, Script>();
   /** The same scripts by their text, because the digest of a text takes longer than a short script. */
-  readonly #texts = new Map<string, Script>();
+  readonly #texts = new TextMap<Script>();
   /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
   readonly #lengths = new Map<number, Script>();
   readonly #shares = new Map<Owner, Share<Script>>();

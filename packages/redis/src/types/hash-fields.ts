@@ -1,6 +1,6 @@
 /** The commands for expiry times of the fields of a hash. */
 
-import { CollectionType, equalBytes, item, times } from '@dcache/base';
+import { CollectionType, equalBytes, item, TextSet, times } from '@dcache/base';
 import {
   atTime,
   type Command,
@@ -142,7 +142,7 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     // The reply of the log has each value once, so that it is never larger than the hash.
     insteadFor: (args) => {
       const options = validOptions(args);
-      return options?.expiry && new Set(options.fields.map(nameOf)).size === options.fields.length
+      return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length
         ? undefined
         : getEach;
     },

@@ -12,7 +12,7 @@ import { changeOf, countOf } from '../command/collections.js';
 import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
-import { briefly } from '../node/allowance.js';
+import { Allowance, briefly } from '../node/allowance.js';
 import { overheadBytes } from '../node/reply-bytes.js';
 import { checkRefused, count, ifValid, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
 import { charge, SortPattern, type Source } from './sort-pattern.js';
@@ -87,6 +87,9 @@ const rulesOfRedis: SortRules = {
   reversedTypes: sortableTypes,
 };
 
+/** STORE writes its items in one turn. Each counts as a copy of this size, which allows half a million more than there are elements. */
+const storedBytes = 4_096;
+
 function* sort(
   collection: Collection | undefined,
   options: SortOptions,
@@ -111,6 +114,7 @@ function* sort(
       const value = briefly(() => pattern.lookUp(one, source));
       // Also a missing value, and the element itself, which nothing has copied.
       spend((value?.length ?? 0) + overheadBytes);
+      if (target) Allowance.current?.copy(storedBytes);
       found.push(value);
       cost += pattern.costOf(one.length);
       if (cost < stepCost) continue;

@@ -1,4 +1,13 @@
-import { type Collection, CollectionType, concatBytes, type Item, item, objectBytes, spend } from '@dcache/base';
+import {
+  type Collection,
+  CollectionType,
+  concatBytes,
+  type Item,
+  item,
+  objectBytes,
+  spend,
+  TextMap,
+} from '@dcache/base';
 import type { ItemsEvent, ItemsOperation, RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { changeOf, collectionOf, cut, put, remove } from '../command/collections.js';
@@ -195,7 +204,7 @@ export class Stream {
   /** Returns a function for the number of pending entries that a consumer has. */
   pendingCounts({ number }: Group): (consumer: Uint8Array) => number {
     const indexed = this.#indexEnd(number);
-    const rest = new Map<string, number>();
+    const rest = new TextMap<number>();
     const count = (one: Item): undefined => {
       const name = nameOf(readPending(one).consumer);
       rest.set(name, (rest.get(name) ?? 0) + 1);

@@ -1,4 +1,4 @@
-import { equalBytes, times, utf8, valueLength, valuePart, valueToSend } from '@dcache/base';
+import { equalBytes, TextMap, times, utf8, valueLength, valuePart, valueToSend } from '@dcache/base';
 import {
   atTime,
   type Command,
@@ -149,7 +149,7 @@ export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Comm
   let sets = times(args.length >> 1, (at) => {
     return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs, flags: 0, condition };
   });
-  if (mayRepeat(sets)) sets = [...new Map(sets.map((set) => [nameOf(set.key), set])).values()];
+  if (mayRepeat(sets)) sets = [...new TextMap(sets.map((set) => [nameOf(set.key), set])).values()];
   return { type: CommandType.setMany, sets, session: undefined };
 }
 

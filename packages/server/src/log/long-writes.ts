@@ -1,4 +1,4 @@
-import { type Clock, pause } from '@dcache/base';
+import { type Clock, pause, TextMap, TextSet } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -43,7 +43,7 @@ const none: readonly PrepareCommand[] = [];
 
 interface Current {
   /** The keys of the update and of the collections from which it reads. */
-  readonly keys: ReadonlySet<string>;
+  readonly keys: TextSet;
   readonly ended: Promise<void>;
   readonly end: () => void;
 }
@@ -99,7 +99,7 @@ export class LongWrites {
     const writes = command.type === CommandType.transaction ? command.writes : [command];
     const long: PrepareCommand[] = [];
     /** The first write of each key. */
-    let first: ReadonlyMap<string, TransactionWrite> | undefined;
+    let first: TextMap<TransactionWrite> | undefined;
     for (const write of writes) {
       if (write.type !== CommandType.update || write.update.type !== UpdateType.items) continue;
       const { key, update } = write;
@@ -108,7 +108,9 @@ export class LongWrites {
       const ttlMs = fieldTtlMs(update);
       if (ttlMs !== undefined && (write !== command || ttlMs < count * minTtlMsPerField)) continue;
       // An earlier write of the transaction would make the result useless.
-      first ??= new Map(writes.toReversed().flatMap((one) => ('key' in one ? [[nameOf(one.key), one]] : [])));
+      first ??= new TextMap(
+        writes.toReversed().flatMap((one) => ('key' in one ? [[nameOf(one.key), one] as const] : [])),
+      );
       if (update.replaces || first.get(nameOf(key)) === write) long.push({ type: CommandType.prepare, key, update });
     }
     return long;
@@ -116,7 +118,7 @@ export class LongWrites {
 
   async #prepare(command: Command, updates: readonly PrepareCommand[]): Promise<Command> {
     const { append, clock, logTimeMs } = this.#parts;
-    const keys = new Set(updates.flatMap(usedKeysOf).map(nameOf));
+    const keys = new TextSet(updates.flatMap(usedKeysOf).map(nameOf));
     let resolve = (): void => {};
     const ended = new Promise<void>((done) => {
       resolve = done;

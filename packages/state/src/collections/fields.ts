@@ -1,5 +1,5 @@
 /** The operations on expiry times of the fields of a hash. */
-import { ByteWriter, type Collection, type CollectionDraft, type Steps, writeItem } from '@dcache/base';
+import { ByteWriter, type Collection, type CollectionDraft, type Steps, TextSet, writeItem } from '@dcache/base';
 import {
   atTime,
   ExpiryType,
@@ -107,7 +107,7 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
 /** The encoded items of the fields that exist, each once. */
 function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8Array> {
   const writer = new ByteWriter(64);
-  const seen = new Set<string>();
+  const seen = new TextSet();
   yield* visiting(fields, (field) => {
     const name = nameOf(field);
     const found = seen.has(name) ? undefined : hash.find(field);
