@@ -14,6 +14,8 @@ import { type Words, wordsOf } from './words.js';
 
 /** The shortest election timeout. */
 const maxBlockMs = 1_000;
+/** The time for which followers wait after an announcement. */
+const maxBulkMs = 5_000;
 const limits: NodeLimits = { ...defaultLimits, maxStepCpuMs: 60_000, maxMemoryBytes: 3_072 * 1_048_576 };
 
 /** Runs large cases, each on a new node with the default limits. */
@@ -22,7 +24,7 @@ export class BlockSearch {
   requests = 0;
   /** The longest block of each request, in milliseconds of CPU time. Only the five highest are kept. */
   longest: readonly { readonly ms: number; readonly what: string }[] = [];
-  /** The longest block of a bulk write, which is no finding. */
+  /** The longest block of a bulk write. */
   longestBulkMs = 0;
 
   constructor(program?: string) {
@@ -49,13 +51,11 @@ export class BlockSearch {
       await node.idle();
       node.check();
       const ms = Math.round(node.takeLongestBlockMs());
-      if (isBulkWrite) {
-        this.longestBulkMs = Math.max(this.longestBulkMs, ms);
-        return;
-      }
       const all = [...this.longest, { ms, what: `${name}: ${what.slice(0, 120)}` }];
-      this.longest = all.sort((one, other) => other.ms - one.ms).slice(0, 5);
-      if (ms >= maxBlockMs) throw new Finding('block', `${ms} ms of CPU time in one turn of the event loop`);
+      if (isBulkWrite) this.longestBulkMs = Math.max(this.longestBulkMs, ms);
+      else this.longest = all.sort((one, other) => other.ms - one.ms).slice(0, 5);
+      if (ms >= (isBulkWrite ? maxBulkMs : maxBlockMs))
+        throw new Finding('block', `${ms} ms of CPU time in one turn of the event loop`);
     };
     try {
       await send(node.port, fillCommands.map(resp).join(''), 'RESP');

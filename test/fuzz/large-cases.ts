@@ -5,6 +5,7 @@ import { defaultLimits } from '@dcache/protocol';
 import { commands as table } from 'dcache/simulation';
 import { sessionCommands } from './cases.js';
 import { CommandGenerator, dataCommands } from './generator.js';
+import { longLists } from './long-lists.js';
 import { grpcDraft, httpDraft, httpText } from './native-requests.js';
 import { channel, httpRequest, observers, resp } from './observers.js';
 import { type Draft, describeDraft, longWord, type Part, repeated, type Size, sizesOf, wordsOf } from './words.js';
@@ -15,7 +16,7 @@ export type Door = 'RESP' | 'JSON' | 'JSON with escapes' | 'path' | 'HTTP' | 'gR
 export interface LargeRequest {
   readonly door: Door;
   readonly draft: Draft;
-  /** One atomic write with more than `maxWriteWords`. Like a transaction, it is applied in one step, and may block. */
+  /** One atomic write with more than `maxWriteWords`. It is one entry of the log, like a transaction, and its node announces it. */
   readonly isBulkWrite?: boolean;
 }
 
@@ -65,19 +66,23 @@ export function largeCaseOf(seed: number): LargeCase {
       [...pick([['CONFIG', 'GET'], ['PSUBSCRIBE'], ['COMMAND', 'LIST', 'FILTERBY', 'PATTERN']]), list(`${pattern}{n}`)],
     ]);
   const requests: LargeRequest[] = [];
-  while (requests.length < requestsPerCase) {
-    const isObserved = random.below(3) === 0;
-    const draft = isObserved ? observed() : generator.draft();
-    if (!isHarmless(draft) || (!isObserved && sizesOf(draft).length === 0)) continue;
+  const add = (draft: Draft): void => {
     const command = table.get(`${draft[0]}`.toLowerCase())!;
     const isAtomic = (command.kind === 'change' || command.kind === 'write') && !command.divide;
     const large = enlarged(draft, isAtomic && random.below(10) > 0 ? maxWriteWords : maxWords, pick);
     const door = pick(['RESP', 'RESP', 'RESP', 'JSON', 'JSON with escapes', 'path']);
     requests.push({ door, draft: large.draft, isBulkWrite: isAtomic && large.words > maxWriteWords });
+  };
+  while (requests.length < requestsPerCase) {
+    const isObserved = random.below(3) === 0;
+    const draft = isObserved ? observed() : generator.draft();
+    if (isHarmless(draft) && (isObserved || sizesOf(draft).length > 0)) add(draft);
   }
   const chosen = Object.keys(observers).filter(() => random.below(3) === 0);
   for (const door of ['gRPC', 'HTTP', 'gRPC', 'HTTP', 'gRPC'] as const)
     requests.push({ door, draft: door === 'gRPC' ? grpcDraft(pick) : httpDraft(pick) });
+  const [fill, uses] = pick(longLists);
+  for (const draft of [fill, pick(uses), pick(uses)]) add(draft);
   return { observers: chosen.flatMap((name) => (/^(monitor|subscriber)/.test(name) ? [name, name] : name)), requests };
 }
 

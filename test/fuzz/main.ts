@@ -108,6 +108,6 @@ if (blocks.requests > 0)
 for (const { ms, what } of blocks.longest) console.log(`${String(ms).padStart(6)} ms  ${what}`);
 if (blocks.longestBulkMs > 0)
   console.log(
-    `${String(blocks.longestBulkMs).padStart(6)} ms  an atomic write with more than 100,000 arguments, which may block`,
+    `${String(blocks.longestBulkMs).padStart(6)} ms  an atomic write with more than 100,000 arguments, whose limit is 5,000 ms`,
   );
 process.exitCode = findings > 0 ? 1 : 0;
