@@ -194,7 +194,7 @@ export class JobQueue {
 }
 
 /** The error of a step that has written a key which the cache has refused. */
-function refusalOf(names: readonly string[], refused: ReadonlyMap<string, Reply>): RespError | undefined {
+function refusalOf(names: readonly string[], refused: TextMap<Reply>): RespError | undefined {
   try {
     for (const name of names) if (refused.has(name)) checkRefused(refused.get(name)!);
   } catch (error) {
