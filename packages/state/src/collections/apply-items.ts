@@ -77,12 +77,10 @@ function hasOtherType(entries: EntryTable, key: Uint8Array, type: CollectionType
 function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, prepared: Prepared): ItemsOutcome {
   const { collection, outcome } = prepared;
   assert(collection !== undefined && outcome !== undefined, 'a prepared change has a collection and an outcome');
-  if (!('isChanged' in outcome && outcome.isChanged)) {
-    keyspace.entries.discard(collection);
-    return outcome;
-  }
+  // `edit` is needed even without a change, because it removes an expired entry of the key.
   return edit(keyspace, key, update, (draft) => {
-    draft.become(collection);
+    if ('isChanged' in outcome && outcome.isChanged) draft.become(collection);
+    else keyspace.entries.discard(collection);
     return outcome;
   });
 }

@@ -125,3 +125,38 @@ test('a result is not used if a field has expired since, although the log has no
   machine.nowMs += 10;
   assert.equal(machine.one(change(update)).count, 1);
 });
+
+test('a prepared update that changes nothing removes the expired entry of its key, like another one', () => {
+  const update = updateOf(members, { type: remove, members: [utf8('member')] });
+  const hashes = [true, false].map((isPrepared) => {
+    const machine = new Machine(2 ** 26);
+    // Two entries remove fewer keys than these.
+    machine.apply(...times(5_000, (at) => set(`other ${at}`, '', { ttlMs: 5 })), set('k', '', { ttlMs: 6 }));
+    machine.nowMs += 10;
+    machine.one(isPrepared ? { type: CommandType.prepare, key, update } : { type: CommandType.touch, keys: [] });
+    machine.one(change(update));
+    return machine.inner.stateHash();
+  });
+  assert.equal(hashes[0], hashes[1]);
+});
+
+test('results that no update has taken do not prevent further preparations', () => {
+  const machine = new Machine(2 ** 26);
+  for (let round = 0; round < 20; round++) {
+    const update = updateOf(members, { type: put, items: [item(utf8(`${round}`))], rules: 0 });
+    machine.one({ type: CommandType.prepare, key, update });
+    assert(machine.inner.preparations.step(), `round ${round}`);
+    while (machine.inner.preparations.step());
+  }
+});
+
+test('an update that is sent again after a refusal takes its own result', () => {
+  const update = updateOf(members, { type: put, items: [item(utf8('member'))], rules: 0 });
+  const machine = new Machine(2 ** 26);
+  const { preparations, store } = machine.inner;
+  for (const before of [set('k', 'of another type'), del('k')]) {
+    machine.apply(before, { type: CommandType.prepare, key, update });
+    while (preparations.step());
+  }
+  assert.equal(preparations.take(store, key, update, machine.nowMs)?.collection?.size, 1);
+});

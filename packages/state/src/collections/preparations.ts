@@ -20,7 +20,7 @@ import { derivingItems, isDerivation } from './derived-items.js';
 import { applyingFields, nextEffectMs, timedFields, timesFields } from './fields.js';
 import { applyingItems, isGradual, type Prepared } from './items.js';
 
-/** More announced updates are not prepared. */
+/** Maximum number of preparations. A further one replaces the oldest result. */
 const maxPrepared = 8;
 
 /** A result that no update has used is deleted after so many calls of `tidy`. */
@@ -134,7 +134,12 @@ export class Preparations {
   onBegin: () => void = () => {};
 
   begin(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): void {
-    if (this.#all.length >= maxPrepared) return;
+    if (this.#all.length >= maxPrepared) {
+      // An update that is refused, for example because of its type, leaves its result here.
+      const oldest = this.#all.find(({ isDone }) => isDone);
+      if (!oldest) return;
+      this.#drop(oldest);
+    }
     this.#all.push(new Preparation(store, key, update, stampMs));
     this.onBegin();
   }
@@ -152,7 +157,7 @@ export class Preparations {
   take(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): Prepared | undefined {
     if (this.#all.length === 0 || !this.#all.some((one) => equalBytes(one.key, key))) return undefined;
     const name = nameOf(key, update);
-    const one = this.#all.find((other) => !other.isUseless && equalBytes(other.name, name));
+    const one = this.#all.findLast((other) => !other.isUseless && equalBytes(other.name, name));
     if (!one) return undefined;
     if (!one.hasBegun) one.step();
     if (one.isCurrent(store, stampMs)) {
