@@ -1,5 +1,5 @@
 /** Commands with a very long list of independent keys or ids run as several commands (ADR 139). */
-import { DcacheError, type RespReply } from '@dcache/protocol/commands';
+import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
@@ -27,7 +27,8 @@ export async function runDivided(step: Step, { from, to, isCounted, check }: Div
       if (bytes > maxReadBytes) throw tooManyBytes();
       replies.push(await runPart(step, [...head, ...list, ...args.slice(to)]));
     } catch (error) {
-      throw at > from && error instanceof DcacheError ? partlyApplied(at - from, error) : error;
+      const isRefusal = error instanceof DcacheError || error instanceof RespError;
+      throw at > from && isRefusal ? partlyApplied(at - from, error) : error;
     }
     bytes += bytesOf(replies.at(-1));
     step.openRoom().hold(bytes);
@@ -50,7 +51,7 @@ async function runPart({ owner, asked, database, remember }: Step, args: Argumen
   }
 }
 
-function partlyApplied(count: number, cause: DcacheError): DcacheError {
+function partlyApplied(count: number, cause: DcacheError | RespError): DcacheError {
   const message = `the command was applied for the first ${count} keys or items of its list; the next part has failed: ${cause.message}`;
   return new DcacheError('unknown-outcome', message, { cause });
 }

@@ -104,3 +104,14 @@ test('SORT takes steps by the work of its patterns, and that work is limited', a
   await client.rpush('longer', long.repeat(20));
   assert.deepEqual(await client.call('sort_ro', ['longer', 'ALPHA', ...gets(3_000)]), Array(3_000).fill(null));
 });
+
+test('a command whose later part finds the cache full reports that it was applied in part', async (context) => {
+  const client = await connected(context);
+  const fields = Array.from({ length: 30_000 }, (_, at) => `f${at}`);
+  await client.config('SET', 'maxmemory-policy', 'noeviction');
+  await client.config('SET', 'maxmemory', '2mb');
+  await client.call('hset', ['hash', ...fields.flatMap((field) => [field, 'v'])]);
+  await assert.rejects(client.call('hgetex', ['hash', 'EX', 1_000, 'FIELDS', fields.length, ...fields]), {
+    message: /^UNKNOWN .*applied for the first \d+ .*OOM/,
+  });
+});
