@@ -152,7 +152,7 @@ export class LongWrites {
     return command;
   }
 
-  /** While the nodes hold very many items, a collection of garbage can take as long as an election timeout. Returns the function that stops. */
+  /** While the nodes hold very many items, a garbage collection can take as long as an election timeout. Returns the function that stops. */
   #keepAnnouncing(): () => void {
     const { clock, announceBusy } = this.#parts;
     const again = (): void => {
