@@ -84,17 +84,35 @@ export class TextMap<Value> {
 }
 
 /** Like a `Set`, with the costs of `TextMap`. */
-export class TextSet extends TextMap<true> {
+export class TextSet {
+  readonly #texts = new TextMap<true>();
+
   constructor(texts: Iterable<string> = []) {
-    super();
     for (const text of texts) this.add(text);
   }
 
+  get size(): number {
+    return this.#texts.size;
+  }
+
+  has(text: string): boolean {
+    return this.#texts.has(text);
+  }
+
   add(text: string): this {
-    return this.set(text, true);
+    this.#texts.set(text, true);
+    return this;
+  }
+
+  delete(text: string): boolean {
+    return this.#texts.delete(text);
+  }
+
+  clear(): void {
+    this.#texts.clear();
   }
 
   [Symbol.iterator](): IterableIterator<string> {
-    return this.keys();
+    return this.#texts.keys();
   }
 }

@@ -11,7 +11,7 @@ const overheadBytes = 64;
 export class ChangedKeys {
   readonly #names = new TextSet();
   /** Continues where the last one was taken. A new iterator would pass all deleted names again. */
-  readonly #oldest = this.#names.keys();
+  readonly #oldest = this.#names[Symbol.iterator]();
   #bytes = 0;
   #fault: string | undefined;
   /** Called at each change. */
