@@ -1,8 +1,9 @@
-import { ByteReader, ByteWriter, equalBytes, type Steps, TextSet } from '@dcache/base';
+import { atOnce, ByteReader, ByteWriter, equalBytes, finish, type Steps, TextSet } from '@dcache/base';
 import { RelayTopic, RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
+import { overheadBytes } from '../node/reply-bytes.js';
 import { switchChannel } from '../shared/master-watch.js';
 import { checkChannel, type SubscriptionKind } from '../shared/subscriptions.js';
 import { textOf, word } from '../syntax/arguments.js';
@@ -13,6 +14,8 @@ const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
 const switchBytes = bytesOf(switchChannel);
 /** Confirmations that are created in one step. */
 const stepReplies = 5_000;
+/** The size of the names that PUBSUB handles in one step. */
+const stepBytes = 524_288;
 
 /** The number of subscriptions in a reply. Redis counts those of SSUBSCRIBE separately. */
 function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number {
@@ -159,20 +162,35 @@ export function answerPubsub({ subscriptions }: Pick<RespServer, 'subscriptions'
 /** The question of PUBSUB for each node, and the reply for their answers. */
 interface Inquiry {
   readonly question: Arguments;
-  readonly toReply: (answers: readonly Arguments[]) => RespReply;
+  readonly toReply: (answers: readonly Arguments[]) => Steps<RespReply>;
+}
+
+/** The wanted names in the answers of all nodes, each once. */
+function* namesIn(answers: readonly Arguments[], isWanted: (name: Uint8Array) => boolean): Steps<Uint8Array[]> {
+  const seen = new TextSet();
+  const names: Uint8Array[] = [];
+  let bytes = 0;
+  for (const name of answers.flat()) {
+    const { size } = seen;
+    if (seen.add(nameOf(name)).size > size && isWanted(name)) names.push(name);
+    bytes += name.length + overheadBytes;
+    if (bytes < stepBytes) continue;
+    bytes = 0;
+    yield;
+  }
+  return names;
 }
 
 function inquiryOf(args: Arguments): Inquiry {
   const what = word(args[1]);
   const kind = bytesOf(what.startsWith('SHARD') ? 'shard' : 'channel');
-  const namesIn = (answers: readonly Arguments[]): TextSet => new TextSet(answers.flat().map(nameOf));
   switch (what) {
     case 'CHANNELS':
     case 'SHARDCHANNELS': {
       if (args.length > 3) throw misused(args);
       if (args[2]) checkPattern(args[2]);
       const isWanted = args[2] ? limitedMatcher(args[2], 'use a shorter pattern') : () => true;
-      return { question: [kind], toReply: (answers) => [...namesIn(answers)].map(bytesOf).filter(isWanted) };
+      return { question: [kind], toReply: (answers) => namesIn(answers, isWanted) };
     }
     case 'NUMSUB':
     case 'SHARDNUMSUB': {
@@ -181,17 +199,23 @@ function inquiryOf(args: Arguments): Inquiry {
         answers.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0);
       return {
         question: names.length === 0 ? [] : [kind, ...names],
-        toReply: (answers) => names.flatMap((name, at) => [name, countAt(answers, at)]),
+        toReply: (answers) => atOnce(() => names.flatMap((name, at) => [name, countAt(answers, at)])),
       };
     }
     default:
-      return { question: [bytesOf('pattern')], toReply: (answers) => namesIn(answers).size };
+      return {
+        question: [bytesOf('pattern')],
+        *toReply(answers) {
+          return (yield* namesIn(answers, () => true)).length;
+        },
+      };
   }
 }
 
-async function pubsub(args: Arguments, { server }: RespClient): Promise<RespReply> {
+async function pubsub(args: Arguments, client: RespClient): Promise<RespReply> {
+  const { server } = client;
   const { question, toReply } = inquiryOf(args);
-  return toReply([answerPubsub(server, question), ...(await server.relay.ask(question))]);
+  return inTurns(toReply([answerPubsub(server, question), ...(await server.relay.ask(question))]), client);
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
@@ -215,7 +239,7 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
     // A script cannot wait for other nodes.
     runInScript: (args, { server }) => {
       const { question, toReply } = inquiryOf(args);
-      return toReply([answerPubsub(server, question)]);
+      return finish(toReply([answerPubsub(server, question)]));
     },
   },
 ]);

@@ -115,3 +115,16 @@ test('a command whose later part finds the cache full reports that it was applie
     message: /^UNKNOWN .*applied for the first \d+ .*OOM/,
   });
 });
+
+test('PUBSUB matches long channels over several turns', async (context) => {
+  const client = await connected(context);
+  const subscriber = client.duplicate();
+  context.after(() => subscriber.disconnect());
+  const names = Array.from({ length: 40 }, (_, at) => `${at}`.padStart(100_000, 'a'));
+  await subscriber.subscribe(...names);
+  const turns = await turnsOf(context, async () =>
+    assert.deepEqual(await client.pubsub('CHANNELS', '*39'), [names[39]]),
+  );
+  assert.ok(turns >= 5, `${turns} turns`);
+  assert.equal(await client.eval("return #redis.call('PUBSUB', 'CHANNELS', '*9')", 0), 4);
+});
