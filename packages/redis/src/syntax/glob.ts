@@ -113,14 +113,14 @@ class Automaton {
   readonly #words: number;
   readonly #last: number;
   /** For each byte, the states that advance. */
-  readonly #accepts: Uint32Array;
+  readonly #accepts: Int32Array;
   /** The states with a star. They remain for every byte. */
-  readonly #keeps: Uint32Array;
+  readonly #keeps: Int32Array;
 
   constructor(pattern: Uint8Array) {
     this.#words = (pattern.length >> 5) + 1;
-    this.#accepts = new Uint32Array(256 * this.#words);
-    this.#keeps = new Uint32Array(this.#words);
+    this.#accepts = new Int32Array(256 * this.#words);
+    this.#keeps = new Int32Array(this.#words);
     let state = 0;
     for (let at = 0; at < pattern.length; ) {
       const bit = 1 << (state & 31);
@@ -149,7 +149,7 @@ class Automaton {
 
   matches(bytes: Uint8Array, work: Work): boolean {
     const [words, accepts, keeps] = [this.#words, this.#accepts, this.#keeps];
-    const states = new Uint32Array(words);
+    const states = new Int32Array(words);
     states[0] = 1;
     const [lastWord, lastBit] = [this.#last >> 5, 1 << (this.#last & 31)];
     // If the pattern ends with a star, the rest of the text does not matter.
