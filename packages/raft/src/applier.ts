@@ -9,6 +9,8 @@ import { emptyConfState } from './storage.js';
 /** The time of entries from this size on is measured. They count as long from this time on, in milliseconds. */
 const notableEntryBytes = 65_536;
 const longEntryMs = 100;
+/** An entry of this size waits for the next turn of the event loop, because building or receiving it can have taken long, too. */
+export const ownTurnBytes = 524_288;
 
 export interface ApplierOptions<Reply> {
   readonly stateMachine: StateMachine<Reply>;
@@ -38,6 +40,8 @@ export class Applier<Reply> {
   readonly #queue: Message[] = [];
   /** Position in the first message of `#queue`. */
   #at = 0;
+  /** The large entry that has waited for its turn. */
+  #waitedIndex = 0;
   #index = 0;
   #term = 0;
   #confState: ConfState = emptyConfState;
@@ -87,7 +91,12 @@ export class Applier<Reply> {
     for (let message = this.#queue[0]; message !== undefined; message = this.#queue[0]) {
       const { entries } = message;
       while (this.#at < entries.length) {
-        const entry = entries[this.#at++]!;
+        const entry = entries[this.#at]!;
+        if (entry.data.length >= ownTurnBytes && entry.index > this.#waitedIndex) {
+          this.#waitedIndex = entry.index;
+          return { done, bytes };
+        }
+        this.#at++;
         this.#apply(entry);
         bytes += entry.data.length;
         if (this.#at < entries.length && clock.monotonicMs() - startMs >= sliceMs) return { done, bytes };

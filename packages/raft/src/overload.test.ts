@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { HandClock, until } from '@dcache/testing';
 import { codeOf, TestCluster, TextMap } from '#test/cluster.js';
-import { Applier } from './applier.js';
+import { Applier, ownTurnBytes } from './applier.js';
 import { type Entry, EntryType, MessageType, makeMessage } from './core/message.js';
 
 test('proposals above the limit fail with busy, and the earlier ones still succeed (decision 10)', async () => {
@@ -141,4 +141,22 @@ test('all nodes apply the same entries, although messages get lost (pitfall 20)'
   const sequences = [1, 2, 3].map((id) => cluster.map(id).applied.join());
   assert.equal(sequences[1], sequences[0]);
   assert.equal(sequences[2], sequences[0]);
+});
+
+test('a large entry is applied in a later turn than those before it', () => {
+  const applier = new Applier({
+    stateMachine: new TextMap(),
+    clock: new HandClock(),
+    sliceMs: 5,
+    applyConfEntry: () => assert.fail('there is none'),
+    onApplied: () => {},
+    onMembership: () => {},
+  });
+  const large = utf8('k='.padEnd(ownTurnBytes, '1'));
+  const all = entries(1, 3).map((entry) => (entry.index === 2 ? { ...entry, data: large } : entry));
+  applier.push(makeMessage(MessageType.storageApply, 1, { entries: all }));
+  applier.run();
+  assert.deepEqual([applier.index, applier.isIdle], [1, false]);
+  applier.run();
+  assert.deepEqual([applier.index, applier.isIdle], [3, true]);
 });
