@@ -33,8 +33,8 @@ const maxChannelBytes = 131_072;
  */
 const ownSteps = 2_000;
 const ownStepsPerByte = 16;
-const messageSteps = 30_000_000;
-const turnSteps = 120_000_000;
+const messageSteps = 20_000_000;
+const turnSteps = 60_000_000;
 /** The cost of each pattern, in addition to its bytes. */
 const patternSteps = 64;
 const maxRecent = 32;
