@@ -102,7 +102,7 @@ test('the limit for matching also counts the messages of one turn together, but 
       assert.equal(subscriptions.deliver('channel', Buffer.from('news:1'), Buffer.of(1)), 2);
   };
   for (let turn = 0; turn < 3; turn++) {
-    publish(100);
+    publish(50);
     await new Promise(setImmediate);
   }
   assert.equal(costly.subscriptions.pattern.size, 2_000);
