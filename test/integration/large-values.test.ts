@@ -97,3 +97,16 @@ test('commands on parts of large values have the replies of Redis, also in trans
   }
   await cluster.converged();
 });
+
+test('a late reader at the leader gets its own values while another client writes', ofCluster, async (t) => {
+  const { rpcPort } = await cluster.leader();
+  const [late, other] = [redisOf(t, rpcPort), redisOf(t, rpcPort)];
+  await Promise.all([late.ping(), other.ping()]);
+  const values = Array.from({ length: 100 }, (_, at) => noise.subarray(at, at + 100_000));
+  late.stream.pause();
+  const replies = values.map((value) => Promise.all([late.set('late', value), late.getdelBuffer('late')]));
+  for (let round = 0; round < 100; round++) await other.set('other', Buffer.alloc(100_000, 'B'));
+  late.stream.resume();
+  const wrong = (await Promise.all(replies)).filter(([, reply], at) => !reply?.equals(values[at]!));
+  assert.equal(wrong.length, 0);
+});

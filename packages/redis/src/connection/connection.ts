@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { endWith, maxEagerBytes, returnTied, SocketWriter } from '@dcache/base';
+import { endWith, SocketWriter } from '@dcache/base';
 import {
   manyItems,
   noReply,
@@ -458,15 +458,12 @@ export class RespConnection implements QuickConnection {
     return slot;
   }
 
-  #ended({ asked, args, kind, startMs, reply, error, bytes }: Step): void {
+  #ended({ asked, args, kind, startMs, reply, error }: Step): void {
     if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
     const endMs = this.#endMs;
     const isCounted = asked.kind !== 'read' || !this.client.isNoTouch;
     // The time in which a client has waited for data says nothing about the server.
     if (isCounted) this.client.server.accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs);
-    // The log has a copy of the arguments.
-    if (bytes > maxEagerBytes && kind === 'write' && asked.group === 'string' && error === undefined)
-      args.forEach(returnTied);
     // The commands behind a wait without a reply do not run.
     if (reply === noReply) this.#end();
   }

@@ -1,4 +1,4 @@
-import { assert } from '@dcache/base';
+import { assert, returnTied } from '@dcache/base';
 import {
   atomically,
   type Command,
@@ -143,6 +143,7 @@ export class WriteRun implements WriteReceiver {
       for (const step of this.#steps) endStep(step, results);
     }
     this.#endTracking?.(revisionsOf(this.#command, reply));
+    for (const step of this.#steps) returnValues(step);
     this.#onEnd(reply);
   }
 
@@ -157,6 +158,16 @@ export class WriteRun implements WriteReceiver {
 /** Whether a write always finds room, so that no transaction is refused as a whole. */
 export function evictsAll({ owner }: Step): boolean {
   return !canBeFull(owner.client.server.cache.eviction);
+}
+
+/**
+ * Gives the buffers of large values back to the pool. That is only safe after a run: its log entry has a copy, and its reads have
+ * used the store. In a job, the overlay keeps the argument itself, so a later read replies with a view of it. The socket may send
+ * that reply after the request of another client has overwritten the buffer.
+ */
+function returnValues({ write }: Step): void {
+  if (write?.type === CommandType.set) returnTied(write.value);
+  else if (write?.type === CommandType.setMany) for (const { value } of write.sets) returnTied(value);
 }
 
 function endStep(step: Step, results: readonly Reply[]): void {
