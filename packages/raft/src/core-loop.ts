@@ -314,6 +314,7 @@ export class CoreLoop {
     this.#outbox.send();
     this.counts.messagesSent = this.#outbox.sent;
     this.#handler.onTurnDone();
+    if (this.core.hasOtherMembers) this.#options.storage.noteOtherMembers?.();
     if (this.core.hasReady()) this.schedule();
   }
 
@@ -356,17 +357,19 @@ export class CoreLoop {
       for (const held of heldVotes) this.#outbox.post(held);
     };
     const written =
-      snapshot === undefined ? storage.append(entries, hardState) : storage.applySnapshot(snapshot.metadata, hardState);
+      snapshot === undefined
+        ? storage.append(entries, hardState, this.core.isAlone)
+        : storage.applySnapshot(snapshot.metadata, hardState);
     // A log in memory needs no sync: acknowledge in this turn.
     if (written === undefined) return done();
     if (this.#writes++ === 0) this.#writingSinceMs = startMs;
     written.then(
-      () =>
-        this.run(() => {
-          // Writes complete in order, so the next one has started by now at the latest.
-          this.#writingSinceMs = --this.#writes === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs();
-          done();
-        }),
+      () => {
+        // Writes complete in order, so the next one has started by now at the latest.
+        this.#writingSinceMs = --this.#writes === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs();
+        // Nothing waits for a write of only the commit index, so it needs no further turn.
+        if (responses.length > 0 || heldVotes.length > 0) this.run(done);
+      },
       (error: unknown) => this.#handler.onFailure(error),
     );
   }

@@ -54,7 +54,7 @@ export { RawNode } from './core/raw-node.js';
 export type { BasicStatus, PeerStatus, ProposeResult, ReadIndexResult, Ready, Status } from './core/ready.js';
 export type { LogPosition } from './core/source.js';
 export type { Trace, TraceEvent } from './core/trace.js';
-export { DiskStorage, type DiskStorageOptions, defaultSegmentBytes } from './disk/disk-storage.js';
+export { DiskStorage, type DiskStorageOptions, defaultSegmentBytes, type FsyncPolicy } from './disk/disk-storage.js';
 export { readSmallFile, replaceFile } from './disk/durable-file.js';
 export { type DiskFile, type FileSystem, nodeFileSystem } from './disk/file-system.js';
 export { SimulatedDisk } from './disk/simulated-disk.js';

@@ -31,8 +31,13 @@ export interface LogStorage extends LogReader {
    * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
    * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is final, and
    * the storage cannot be used any more. A storage that is not durable returns undefined, and the caller continues at once.
+   *
+   * With `isAlone`, no other node can get the entries before a call without it has resolved. The storage may then resolve before they
+   * are durable, if its user has chosen that.
    */
-  append(entries: readonly Entry[], hardState: HardState | undefined): Promise<void> | undefined;
+  append(entries: readonly Entry[], hardState: HardState | undefined, isAlone?: boolean): Promise<void> | undefined;
+  /** Called while the cluster has other members. Only `isAlone` decides what is safe; this lets the storage tell its user. */
+  noteOtherMembers?(): void;
   /**
    * Replaces the log by an empty one that begins after `metadata.index`. Resolves when this and the hard state are
    * durable.

@@ -19,8 +19,8 @@ export function basisOf(options: ServerOptions, context: ServerContext): NodeBas
   const guard = new InputGuard(logger, rawClock);
   const clock = guard.clock(rawClock);
   checkOptionNames(options);
-  const { token, otherTokens = [], otherKeys = [] } = context;
-  const settings = { ...resolveOptions(options), token, otherTokens, otherKeys };
+  const { token, otherTokens = [], otherKeys = [], isForOneBoot = false } = context;
+  const settings = { ...resolveOptions(options), token, otherTokens, otherKeys, isForOneBoot };
   if (token !== undefined && ([token, ...otherTokens].includes('') || settings.ioThreads > 0 || settings.authTokenFile))
     throw new TypeError('token must not be empty, and excludes --io-threads and --auth-token-file');
   const tracing = new Tracing();

@@ -27,6 +27,8 @@ export interface ServerContext {
   readonly otherTokens?: readonly string[];
   /** Further Serf keys that are accepted, while `encrypt` is being changed. Default none. */
   readonly otherKeys?: readonly string[];
+  /** Promises that `dataDir` is never opened again after the machine has stopped. The log is then not synced. */
+  readonly isForOneBoot?: boolean;
   /** Only used with the option `backup`. */
   readonly backup?: BackupHooks;
   /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */

@@ -153,6 +153,7 @@ export class Server implements CommandHandler {
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
       canServe: () => group.hasLeader,
+      disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       takeOver: async () => {
         requests.check();

@@ -91,6 +91,20 @@ export class RawNode {
     return this.#state.term;
   }
 
+  /**
+   * Whether this node leads a cluster without other members, and no change of members is in progress. It is false from the proposal of
+   * a change on, and a new member gets entries only after that change has been stored and applied.
+   */
+  get isAlone(): boolean {
+    const { role, tracker, log, pendingConfIndex } = this.#state;
+    return role === Role.leader && tracker.members.length === 1 && log.applied >= pendingConfIndex;
+  }
+
+  /** False without a leader, because a node that applies its log again passes through earlier configurations. */
+  get hasOtherMembers(): boolean {
+    return this.#state.leader !== noNode && this.#state.tracker.members.length > 1;
+  }
+
   /** Whether the member is a learner that receives the entries in order. Valid only on the leader. */
   isFollowingLearner(id: NodeId): boolean {
     const member = this.#state.tracker.get(id);

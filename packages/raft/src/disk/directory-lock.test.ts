@@ -209,6 +209,21 @@ for (const [what, [message, cause]] of Object.entries(losses))
     if (!what.includes('files')) assert.equal(await lock(), before, 'the lock of another process stays');
   });
 
+for (const [what, [message, cause]] of Object.entries(losses))
+  test(`a busy log with everysec ends after ${what}`, async () => {
+    const directory = join(folder, `everysec ${what}`);
+    const storage = await DiskStorage.open({ directory, segmentBytes: 1_048_576, fsync: 'everysec' });
+    await storage.append(entriesOf(1, 1, 1), { term: 1, vote: 1, commit: 0 });
+    await cause(directory);
+    await assert.rejects(async () => {
+      for (let index = 2; index < 50; index++) {
+        await storage.append(entriesOf(1, index, index), undefined, true);
+        await new Promise((resolve) => setTimeout(resolve, 1));
+      }
+    }, message);
+    await storage.close();
+  });
+
 test('a log without writes notices that its folder is gone', async () => {
   const directory = join(folder, 'idle');
   const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });

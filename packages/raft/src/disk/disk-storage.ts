@@ -16,6 +16,8 @@ import { StoredEntries } from './stored-entries.js';
 /** Default size of a log file. */
 export const defaultSegmentBytes: number = 16 * 1024 * 1024;
 
+export type FsyncPolicy = 'always' | 'everysec';
+
 export interface DiskStorageOptions {
   /** The directory of the log. Only this node may use it. Created if it does not exist. */
   readonly directory: string;
@@ -29,6 +31,11 @@ export interface DiskStorageOptions {
    * Size of the newest entries that are kept in memory. Older ones are read synchronously from disk. Default 32 MiB.
    */
   readonly cacheBytes?: number;
+  /**
+   * With `everysec`, the only member of a cluster acknowledges entries when the operating system has them. A crash of the machine then
+   * loses those of about two seconds at most. Default `always`.
+   */
+  readonly fsync?: FsyncPolicy | undefined;
   /** Default: the file system of the machine. */
   readonly fileSystem?: FileSystem;
   readonly clock?: Clock;
@@ -48,13 +55,15 @@ export interface DiskStorageOptions {
  */
 export class DiskStorage implements LogStorage {
   readonly isDurable = true;
-  failure: RaftError | undefined;
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #segments: SegmentStore;
   readonly #writer: LogWriter;
   readonly #unlock: () => Promise<void>;
   readonly #entries: StoredEntries;
+  readonly #logger: Logger;
+  #fsync: FsyncPolicy;
+  #lockLoss: RaftError | undefined;
   #identity: Identity;
   #hardState: HardState = emptyHardState;
   #snapshot: SnapshotMetadata | undefined;
@@ -74,8 +83,10 @@ export class DiskStorage implements LogStorage {
     this.#identity = identity;
     this.#segments = segments;
     this.#unlock = unlock;
+    this.#logger = options.logger ?? silentLogger;
+    this.#fsync = options.fsync ?? 'always';
     this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
-    this.#writer = new LogWriter(segments, (written, segment, position) =>
+    this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
       this.#entries.written(written, segment, position, this.#writer.firstWaiting),
     );
   }
@@ -98,7 +109,7 @@ export class DiskStorage implements LogStorage {
     let storage: DiskStorage | undefined;
     const unlock = await fileSystem.lock(directory, (error) => {
       // Before that, the first write fails.
-      if (storage) storage.failure = error;
+      if (storage) storage.#lockLoss = error;
     });
     const segments = new SegmentStore({ fileSystem, directory, segmentBytes, random, clock, logger });
     try {
@@ -135,6 +146,34 @@ export class DiskStorage implements LogStorage {
     const identity = { nodeId: this.nodeId, clusterId };
     await writeIdentity(this.#fileSystem, this.#directory, identity);
     this.#identity = identity;
+  }
+
+  get failure(): RaftError | undefined {
+    return this.#lockLoss ?? this.#writer.failure;
+  }
+
+  /** The policy that is in effect. */
+  get fsync(): FsyncPolicy {
+    return this.#fsync;
+  }
+
+  /** Whether all acknowledged entries are durable. */
+  get isSynced(): boolean {
+    return this.#writer.isSynced;
+  }
+
+  /** Resolves when all entries so far are durable. */
+  sync(): Promise<void> {
+    return this.#writer.sync();
+  }
+
+  noteOtherMembers(): void {
+    if (this.#fsync === 'always') return;
+    this.#fsync = 'always';
+    this.#logger.warn(
+      {},
+      'fsync everysec only applies to a single node; this node has other members, and syncs each write from now on',
+    );
   }
 
   get isFull(): boolean {
@@ -175,15 +214,18 @@ export class DiskStorage implements LogStorage {
     return this.#entries.firstIndexWithin(maxBytes);
   }
 
-  append(entries: readonly Entry[], hardState: HardState | undefined): Promise<void> {
+  append(entries: readonly Entry[], hardState: HardState | undefined, isAlone = false): Promise<void> {
     const { term, vote, commit } = this.#hardState;
     if (hardState !== undefined) this.#hardState = hardState;
+    // A node that forgot its term would write other entries under the same index and term, and a backup could not tell them apart.
+    const keepsVote = hardState === undefined || (hardState.term === term && hardState.vote === vote);
+    const isDeferred = isAlone && keepsVote && this.#fsync === 'everysec';
     // A node that forgot the commit of a removal would need the vote of the removed member to learn it again.
-    if (entries.length === 0 && hardState?.term === term && hardState.vote === vote && commit >= this.#changeIndex)
-      return this.#writer.writeLazily(hardState);
+    if (entries.length === 0 && hardState !== undefined && keepsVote && commit >= this.#changeIndex)
+      return this.#writer.writeLazily(hardState, isDeferred);
     for (const entry of entries) this.#noteChange(entry);
     this.#entries.append(entries);
-    return this.#writer.write({ entries, hardState });
+    return this.#writer.write({ entries, hardState, isDeferred });
   }
 
   #noteChange({ type, index }: Pick<Entry, 'type' | 'index'>): void {

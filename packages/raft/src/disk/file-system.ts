@@ -6,7 +6,7 @@ import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
 import { type LockMark, lossOf } from './lock-mark.js';
-import { checkOwned, writeDurably } from './write-worker.js';
+import { checkOwned, writeAll, writeInWorker } from './write-worker.js';
 
 /**
  * The file system operations of the log. Tests can replace them to simulate torn writes, failed syncs, a full disk or
@@ -46,6 +46,8 @@ export interface DiskFile {
    * mean that the write failed and can be repeated. For any other error, see `sync`.
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
+  /** As `writeDurably`, without the sync. Unlike `write`, it never waits for other work of the process, and notices a lost lock. */
+  writeUnsynced(bytes: Uint8Array, position: number): Promise<void>;
   /**
    * Fills `into` with data from `position` on. Returns the number of bytes, which is smaller only at the end of the
    * file.
@@ -72,6 +74,12 @@ const noDirectorySync = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 
 /** The errors of Windows while another program, such as a virus scanner, has a file open. */
 const inUse = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
 const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
+
+/**
+ * After a write that has found the lock in place, the file is trusted for this long, in milliseconds. Another process needs longer
+ * between taking the lock and its first frame, because it reads, rewrites and syncs the log first.
+ */
+const trustMs = 10;
 
 /** The file system of the machine. */
 export const nodeFileSystem: FileSystem = {
@@ -143,6 +151,8 @@ async function makeDirectory(path: string): Promise<void> {
 class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
   readonly #lock: LockMark | undefined;
+  #trustedUntilMs = 0;
+  #isSyncing = false;
 
   constructor(handle: FileHandle, lock: LockMark | undefined) {
     this.#handle = handle;
@@ -162,17 +172,34 @@ class NodeFile implements DiskFile {
   }
 
   writeDurably(bytes: Uint8Array, position: number): Promise<void> {
-    if (!sharesDescriptors) return this.#writeAndSync(bytes, position);
-    return writeDurably(this.#handle.fd, bytes, position, this.#lock);
+    return this.#writeChecked(bytes, position, true);
   }
 
-  /** As `writeDurably` of `write-worker.ts`, without its thread. */
-  async #writeAndSync(bytes: Uint8Array, position: number): Promise<void> {
+  async writeUnsynced(bytes: Uint8Array, position: number): Promise<void> {
+    // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file is being
+    // synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has just answered.
+    if (!this.#isSyncing && performance.now() < this.#trustedUntilMs) writeAll(this.#handle.fd, bytes, position);
+    else await this.#writeChecked(bytes, position, false);
+  }
+
+  async #writeChecked(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {
+    const startMs = performance.now();
+    const isTrusted = startMs < this.#trustedUntilMs;
+    if (sharesDescriptors)
+      await writeInWorker(this.#handle.fd, bytes, position, { lock: this.#lock, syncs, isTrusted });
+    else await this.#writeInPool(bytes, position, syncs);
+    // Counted from the start, so that a slow write or a pause of the process earns no trust.
+    this.#trustedUntilMs = startMs + trustMs;
+  }
+
+  /** As `writeInWorker`, without its thread. */
+  async #writeInPool(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {
     checkOwned(this.#handle.fd, this.#lock);
     await this.write(bytes, position);
-    await this.sync().catch((error: Error) => {
-      throw Object.assign(new Error(`sync: ${error.message}`), { code: 'EIO' });
-    });
+    if (syncs)
+      await this.sync().catch((error: Error) => {
+        throw Object.assign(new Error(`sync: ${error.message}`), { code: 'EIO' });
+      });
     checkOwned(this.#handle.fd, this.#lock);
   }
 
@@ -196,8 +223,10 @@ class NodeFile implements DiskFile {
     return at;
   }
 
-  sync(): Promise<void> {
-    return this.#handle.datasync();
+  async sync(): Promise<void> {
+    this.#isSyncing = true;
+    await this.#handle.datasync();
+    this.#isSyncing = false;
   }
 
   close(): Promise<void> {

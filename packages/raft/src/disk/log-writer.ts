@@ -1,6 +1,7 @@
-import { ByteWriter } from '@dcache/base';
+import { ByteWriter, type Clock } from '@dcache/base';
 import type { Entry, HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
+import { DeferredSync } from './deferred-sync.js';
 import { entryRecordOverhead, writeEntryRecord, writeHardStateRecord, writePlaceRecord } from './log-record.js';
 import type { Segment, SegmentStore } from './segment-store.js';
 
@@ -13,9 +14,13 @@ export interface LogPlace {
 /** Data that must become durable together. */
 export interface LogWrite {
   /** Set if the log is emptied and starts again after this entry. */
-  readonly reset?: LogPlace;
+  readonly reset?: LogPlace | undefined;
   readonly entries: readonly Entry[];
   readonly hardState: HardState | undefined;
+  /** Whether it is complete when the operating system has it. It is then synced within about a second. */
+  readonly isDeferred?: boolean;
+  /** Whether it needs a frame although it has no data. The header of that frame states which earlier frames are durable. */
+  readonly isMark?: boolean;
 }
 
 /** An entry in a frame. Its record starts at `offset` of the payload. */
@@ -32,6 +37,7 @@ interface Waiting extends LogWrite {
   readonly reject: (error: RaftError) => void;
 }
 
+const mark: LogWrite = { entries: [], hardState: undefined, isMark: true };
 const hardStateBytes = 25;
 const placeBytes = 17;
 /** Larger buffers are released after use. */
@@ -49,6 +55,7 @@ const overheadBytes = 2 * (hardStateBytes + placeBytes);
 export class LogWriter {
   readonly #segments: SegmentStore;
   readonly #onWritten: (entries: readonly WrittenEntry[], segment: Segment, payloadPosition: number) => void;
+  readonly #deferred: DeferredSync;
   #payload = new ByteWriter(64 * 1024);
   /** The last entry that is in a frame. */
   #end: LogPlace = { index: 0, term: 0 };
@@ -57,13 +64,24 @@ export class LogWriter {
   #queue: Waiting[] = [];
   #running: Promise<void> | undefined;
   #failure: RaftError | undefined;
+  #isClosing = false;
 
   constructor(
     segments: SegmentStore,
+    clock: Clock,
     onWritten: (entries: readonly WrittenEntry[], segment: Segment, payloadPosition: number) => void,
   ) {
     this.#segments = segments;
     this.#onWritten = onWritten;
+    this.#deferred = new DeferredSync({
+      clock,
+      sync: () => segments.sync(),
+      onSynced: () => {
+        // If no frame followed, recovery would take damage in the synced frames for a torn end, and cut them.
+        if (!this.#isClosing) this.write({ ...mark, isDeferred: true }).catch(() => undefined);
+      },
+      onFailure: (cause) => this.#fail(cause),
+    });
   }
 
   /** Sets the state that recovery found in the files. */
@@ -77,6 +95,11 @@ export class LogWriter {
     return this.#failure;
   }
 
+  /** Whether all completed writes are durable. */
+  get isSynced(): boolean {
+    return this.#deferred.isSynced;
+  }
+
   /** The first entry that is in no frame yet, or Infinity. */
   get firstWaiting(): number {
     let first = Number.POSITIVE_INFINITY;
@@ -84,7 +107,7 @@ export class LogWriter {
     return first;
   }
 
-  /** Resolves when this write and all earlier ones are durable. An empty write causes no sync. */
+  /** Resolves when this write and all earlier ones are durable, unless it is deferred. An empty write causes no sync. */
   write(write: LogWrite): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     let { hardState } = write;
@@ -95,7 +118,8 @@ export class LogWriter {
       return Promise.resolve();
     }
     return new Promise((resolve, reject) => {
-      this.#queue.push({ ...write, hardState, bytes: recordBytes(write), resolve, reject });
+      const { reset, entries, isDeferred = false, isMark = false } = write;
+      this.#queue.push({ reset, entries, hardState, isDeferred, isMark, bytes: recordBytes(write), resolve, reject });
       this.#running ??= this.#run();
     });
   }
@@ -104,22 +128,28 @@ export class LogWriter {
    * Writes a hard state in which only the commit index changed. It needs no sync of its own, because a lost commit
    * index is found again, unless it commits a membership change. It is written with the next write, so that an entry
    * on disk always has the commit indexes before it. Otherwise, a node could restart with very old members. Resolves
-   * when all earlier writes are durable.
+   * when all earlier writes are complete.
    */
-  async writeLazily(hardState: HardState): Promise<void> {
+  async writeLazily(hardState: HardState, isDeferred: boolean): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#queue.length > 0) await this.write({ entries: [], hardState });
+    if (this.#queue.length > 0) await this.write({ entries: [], hardState, isDeferred });
     else this.#lazyHardState = hardState;
+  }
+
+  /** Resolves when all earlier writes are durable, also the deferred ones. */
+  sync(): Promise<void> {
+    return this.write(mark);
   }
 
   /** Writes everything that is waiting and refuses later writes. If the disk is full, the waiting writes fail. */
   async close(): Promise<void> {
     this.#segments.stopWaiting();
-    const hardState = this.#lazyHardState;
-    if (hardState !== undefined && this.#failure === undefined)
-      await this.write({ entries: [], hardState }).catch(() => undefined);
+    this.#isClosing = true;
+    await this.#running;
+    if (this.#lazyHardState !== undefined || this.#segments.unsynced > 0) await this.sync().catch(() => undefined);
     await this.#running;
     this.#failure ??= new RaftError('stopped', 'the log is closed');
+    await this.#deferred.stop();
   }
 
   async #run(): Promise<void> {
@@ -131,27 +161,42 @@ export class LogWriter {
         else this.#queue.shift()!.resolve();
       }
     } catch (cause) {
-      const why = cause instanceof Error ? cause.message : String(cause);
-      const path = this.#segments.current?.path ?? 'the log';
-      const error = new RaftError('io', `cannot write ${path}: ${why}; this log has ended`, { cause });
-      this.#failure = error;
-      for (const waiting of this.#queue) waiting.reject(error);
-      this.#queue = [];
+      this.#fail(cause);
     } finally {
       this.#running = undefined;
     }
   }
 
+  #fail(cause: unknown): void {
+    const why = cause instanceof Error ? cause.message : String(cause);
+    const path = this.#segments.current?.path ?? 'the log';
+    this.#failure ??= new RaftError('io', `cannot write ${path}: ${why}; this log has ended`, { cause });
+    for (const waiting of this.#queue) waiting.reject(this.#failure);
+    this.#queue = [];
+  }
+
   async #writeFrame(): Promise<void> {
+    const segments = this.#segments;
     const neededBytes = overheadBytes + this.#queue[0]!.bytes;
-    if (this.#segments.room < neededBytes) await this.#segments.roll(neededBytes);
-    const { written, finished } = this.#fillPayload(this.#segments.room);
+    const fits = segments.room >= neededBytes;
+    const isDeferred = fits && this.#mayDefer();
+    if (!isDeferred && segments.unsynced > 0) await this.#deferred.now();
+    if (!fits) await segments.roll(neededBytes);
+    const { written, finished } = this.#fillPayload(segments.room);
     let maxIndex = 0;
     for (const { entry } of written) maxIndex = Math.max(maxIndex, entry.index);
-    const { segment, position } = await this.#segments.write(this.#payload.finish(), maxIndex);
+    const { segment, position } = await segments.write(this.#payload.finish(), maxIndex, isDeferred);
+    // A mark needs no sync: each one would cause the next, and an idle disk would never rest.
+    if (isDeferred && written.length > 0) this.#deferred.written();
     for (const waiting of this.#queue.splice(0, finished)) waiting.resolve();
     this.#onWritten(written, segment, position);
     if (this.#payload.length > maxKeptBytes) this.#payload = new ByteWriter(64 * 1024);
+  }
+
+  #mayDefer(): boolean {
+    // The first frame of a segment must be durable, because it allows the removal of the segments before it.
+    if (!this.#segments.current?.hasFrame) return false;
+    return this.#queue.every((write) => write.isDeferred) && !this.#deferred.isOverdue;
   }
 
   /**
@@ -198,8 +243,8 @@ export class LogWriter {
   }
 }
 
-function isEmpty({ reset, entries, hardState }: LogWrite): boolean {
-  return reset === undefined && entries.length === 0 && hardState === undefined;
+function isEmpty({ reset, entries, hardState, isMark }: LogWrite): boolean {
+  return reset === undefined && entries.length === 0 && hardState === undefined && !isMark;
 }
 
 function recordBytes({ reset, entries }: LogWrite): number {

@@ -57,6 +57,7 @@ export class SegmentStore {
   readonly #segments: Segment[] = [];
   #position = 0;
   #number = 1;
+  #unsynced = 0;
   #spare: Promise<Spare> | undefined;
   #spareCount = 0;
   /** Whether a write can wait for space. False before the log is open, and while it closes. */
@@ -87,6 +88,11 @@ export class SegmentStore {
     return current === undefined ? 0 : current.size - this.#position - frameOverheadBytes;
   }
 
+  /** The number of frames at the end of the current segment that are not known to be durable. */
+  get unsynced(): number {
+    return this.#unsynced;
+  }
+
   get(sequence: number): Segment {
     const segment = this.#segments[sequence - this.#segments[0]!.sequence];
     assert(segment !== undefined, `segment ${sequence} is not there`);
@@ -94,7 +100,7 @@ export class SegmentStore {
   }
 
   /**
-   * Reads all segments, calls `onFrame` for each frame, and makes the data durable. A torn last frame is erased. Any
+   * Reads all segments, calls `onFrame` for each frame, and makes the data durable. A torn end is erased. Any
    * other damage rejects with the `RaftError` `corrupt`. Creates the first segment of a new log.
    */
   async recover(onFrame: (segment: Segment, payload: Uint8Array, position: number) => void): Promise<void> {
@@ -113,16 +119,26 @@ export class SegmentStore {
     this.#prepareSpare();
   }
 
-  /** Writes a frame to the current segment. Resolves with the position of its payload when it is durable. */
+  /**
+   * Writes a frame to the current segment. Resolves with the position of its payload when it is durable. A deferred frame has then only
+   * reached the operating system, and needs `sync` before the next synced frame or the next segment.
+   */
   async write(
     payload: Uint8Array,
     maxIndex: number,
+    isDeferred: boolean,
   ): Promise<{ readonly segment: Segment; readonly position: number }> {
     const segment = this.current;
     assert(segment !== undefined && payload.length <= this.room, 'the current segment has no room for this frame');
     const position = this.#position;
-    const frame = encodeCommitFrame(payload, this.#number, segment.salt, position);
-    await this.#whenSpace(() => segment.file.writeDurably(frame, position));
+    assert(isDeferred || this.#unsynced === 0, 'a synced frame states that all frames before it are durable');
+    const frame = encodeCommitFrame(payload, this.#number, segment.salt, position, isDeferred ? this.#unsynced + 1 : 0);
+    if (isDeferred) {
+      await this.#whenSpace(() => segment.file.writeUnsynced(frame, position));
+      this.#unsynced++;
+    } else {
+      await this.#whenSpace(() => segment.file.writeDurably(frame, position));
+    }
     this.#position += frameBytes(payload.length);
     this.#number++;
     segment.maxIndex = Math.max(segment.maxIndex, maxIndex);
@@ -130,9 +146,18 @@ export class SegmentStore {
     return { segment, position: position + frameOverheadBytes - 1 };
   }
 
+  /** Makes the frames durable whose writes have ended. Further deferred frames can be written meanwhile. */
+  async sync(): Promise<void> {
+    const covered = this.#unsynced;
+    if (covered === 0) return;
+    await this.current!.file.sync();
+    this.#unsynced -= covered;
+  }
+
   /** Switches to the next segment, which has space for at least `payloadBytes`. Can wait for disk space. */
   async roll(payloadBytes: number): Promise<void> {
     const { fileSystem, directory, segmentBytes } = this.#options;
+    assert(this.#unsynced === 0, 'only the last segment may have a torn end');
     const neededBytes = segmentHeaderBytes + frameBytes(payloadBytes);
     let spare = await (this.#spare ?? this.#makeSpare(Math.max(segmentBytes, neededBytes)));
     this.#spare = undefined;

@@ -12,17 +12,21 @@ import { RaftError } from '../errors.js';
  *  | 8      |u32    | u32  | u64      | u32   | u64  | u32   |              |
  *
  *  commit frame, aligned to 32 bytes, so that its header is within one sector:
- *  0        4             8        12            16          32
- *  +--------+-------------+--------+-------------+-----------+---------+------+-----------------+
- *  | length | payload crc | number | zero sectors| header crc| payload | 0xdc | zeros to 32     |
- *  | u32    | u32         | u32    | u32         | u32, zeros|         |      |                 |
+ *  0        4             8        12            16          20         24           32
+ *  +--------+-------------+--------+-------------+-----------+----------+------------+---------+------+-------------+
+ *  | length | payload crc | number | zero sectors| header crc| unsynced | its crc    | payload | 0xdc | zeros to 32 |
+ *  | u32    | u32         | u32    | u32         | u32       | u32      | u32, zeros |         |      |             |
  * ```
  *
- * At most one frame is unacknowledged, because the next one is written only after the sync of the previous one. So a
- * power failure can only tear the last frame. A sector that was not written still contains zeros. Therefore each frame
- * stores how many of its sectors contain only zeros. If the checksum is wrong, there are more zero sectors than that,
- * and no frame follows, then the frame is torn. It was never acknowledged and is removed. Any other damage is
- * corruption and causes an error. (This assumes that a device writes each 512-byte sector completely or not at all.)
+ * A *synced* frame is written when all earlier ones are durable, and is durable before the next one is written. `unsynced` and its
+ * checksum are zero. A power failure can tear such a frame only if it is the last. A sector that was not written still contains
+ * zeros. Therefore each frame stores how many of its sectors contain only zeros. If the checksum is wrong, there are more zero sectors
+ * than that, and no frame follows, then the frame is torn. It was never acknowledged and is removed. Any other damage is corruption
+ * and causes an error. (This assumes that a device writes each 512-byte sector completely or not at all.)
+ *
+ * A *deferred* frame gets its sync later (ADR 164). `unsynced` counts the frames that are not durable when it is written, including
+ * itself. A power failure can damage any of these in any way, because the device may read a page while the next frame is copied into
+ * it. So the log ends before a damaged deferred frame, unless a later frame states that it was durable.
  */
 export const segmentHeaderBytes = 512;
 export const frameOverheadBytes = 33;
@@ -93,6 +97,7 @@ export function encodeCommitFrame(
   number: number,
   salt: number,
   position: number,
+  unsynced = 0,
 ): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(frameBytes(payload.length));
   const view = new DataView(bytes.buffer);
@@ -103,6 +108,10 @@ export function encodeCommitFrame(
   view.setUint32(8, number);
   view.setUint32(12, countZeroSectors(bytes, 0, position, frameHeaderBytes + payload.length + 1));
   view.setUint32(16, headerCrc(bytes, 0, salt));
+  if (unsynced > 0) {
+    view.setUint32(20, unsynced);
+    view.setUint32(24, crc32(bytes.subarray(0, 24), salt));
+  }
   return bytes;
 }
 
@@ -118,7 +127,7 @@ export interface SegmentEnd {
 
 /**
  * Calls `onFrame` for each complete frame, in order. Throws the `RaftError` `corrupt` with file and offset for any
- * damage, except for a torn last frame if `isLast` is true.
+ * damage, except for a torn end if `isLast` is true.
  */
 export function scanFrames(
   bytes: Uint8Array,
@@ -129,13 +138,17 @@ export function scanFrames(
 ): SegmentEnd {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let position = segmentHeaderBytes;
+  let isDeferred = false;
   for (let number = 1; ; number++) {
     const damage = damageAt(bytes, view, position, number, salt);
     if (damage === 'end') return { position, number, tornBytes: 0 };
     if (damage === 'full') return { position, number, tornBytes: 0 };
+    // A frame without a valid header counts as the same kind as the one before it.
+    const unsynced = unsyncedAt(bytes, view, position, salt);
+    if (unsynced !== undefined) isDeferred = unsynced > 0;
     if (damage !== undefined) {
       const later = findLaterFrame(bytes, view, position + frameAlignment, number, salt);
-      if (!isLast || later !== undefined || !damage.mayBeTorn) {
+      if (!isLast || later !== undefined || !(damage.mayBeTorn || isDeferred)) {
         const why = later === undefined ? '' : `; frame ${view.getUint32(later + 8)} at offset ${later} is whole`;
         throw new RaftError('corrupt', `${path} at offset ${position}: ${damage.what}${why}`);
       }
@@ -188,7 +201,7 @@ function damageAt(
   };
 }
 
-/** The position of a later frame with a valid header. It proves that the damaged frame before it was acknowledged. */
+/** The position of a later frame which proves that the damaged frame `number` was durable. */
 function findLaterFrame(
   bytes: Uint8Array,
   view: DataView,
@@ -198,9 +211,17 @@ function findLaterFrame(
 ): number | undefined {
   for (let at = from; at + frameHeaderBytes <= bytes.length; at += frameAlignment) {
     if (view.getUint32(at + 16) === 0 || view.getUint32(at + 8) <= number) continue;
-    if (view.getUint32(at + 16) === headerCrc(bytes, at, salt)) return at;
+    const unsynced = unsyncedAt(bytes, view, at, salt);
+    if (unsynced !== undefined && view.getUint32(at + 8) - unsynced >= number) return at;
   }
   return undefined;
+}
+
+/** The field `unsynced` of the frame at `at`. Undefined if a checksum of its header is wrong. */
+function unsyncedAt(bytes: Uint8Array, view: DataView, at: number, salt: number): number | undefined {
+  if (view.getUint32(at + 16) !== headerCrc(bytes, at, salt)) return undefined;
+  if (isZero(bytes, at + 20, at + 28)) return 0;
+  return view.getUint32(at + 24) === crc32(bytes.subarray(at, at + 24), salt) ? view.getUint32(at + 20) : undefined;
 }
 
 function headerCrc(bytes: Uint8Array, at: number, salt: number): number {

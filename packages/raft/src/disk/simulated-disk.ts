@@ -215,6 +215,8 @@ export class SimulatedDisk {
 
   /** @internal */
   async sync(inode: Inode, path: string): Promise<void> {
+    // A sync promises nothing about the writes that arrive while it runs.
+    const before = this.holdSyncs ? inode.bytes.slice() : inode.bytes;
     if (this.holdSyncs) await new Promise<void>((resolve) => this.#held.push(resolve));
     if (this.#failSyncs > 0) {
       this.#failSyncs--;
@@ -226,8 +228,11 @@ export class SimulatedDisk {
       durable.set(inode.durable.subarray(0, durable.length));
       inode.durable = durable;
     }
-    for (const sector of inode.dirty) copySector(inode.bytes, inode.durable, sector);
-    inode.dirty.clear();
+    for (const sector of inode.dirty) {
+      copySector(before, inode.durable, sector);
+      if (before === inode.bytes || Buffer.compare(sectorOf(before, sector), sectorOf(inode.bytes, sector)) === 0)
+        inode.dirty.delete(sector);
+    }
     this.syncs++;
   }
 
@@ -318,6 +323,10 @@ class SimulatedFile implements DiskFile {
     for (let sector = Math.floor(position / sectorBytes); sector <= last; sector++) this.#inode.dirty.add(sector);
   }
 
+  writeUnsynced(bytes: Uint8Array, position: number): Promise<void> {
+    return this.write(bytes, position);
+  }
+
   async writeDurably(bytes: Uint8Array, position: number): Promise<void> {
     await this.write(bytes, position);
     await this.sync();
@@ -353,7 +362,11 @@ function isTop(path: string): boolean {
 }
 
 function copySector(from: Uint8Array, to: Uint8Array, sector: number): void {
-  to.set(from.subarray(sector * sectorBytes, (sector + 1) * sectorBytes), sector * sectorBytes);
+  to.set(sectorOf(from, sector), sector * sectorBytes);
+}
+
+function sectorOf(bytes: Uint8Array, sector: number): Uint8Array {
+  return bytes.subarray(sector * sectorBytes, (sector + 1) * sectorBytes);
 }
 
 function systemError(code: string, path: string): Error {

@@ -6,7 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { writeDurably } from './write-worker.js';
+import { writeInWorker } from './write-worker.js';
+
+const writeDurably = (fd: number, bytes: Uint8Array, position: number): Promise<void> =>
+  writeInWorker(fd, bytes, position, { syncs: true });
 
 let folder: string;
 
@@ -80,7 +83,8 @@ test('a process exits by itself, but only when its writes are complete', async (
   const path = join(folder, 'process');
   const script = `
     import { openSync } from 'node:fs';
-    import { writeDurably } from ${JSON.stringify(new URL('./write-worker.js', import.meta.url).href)};
+    import { writeInWorker } from ${JSON.stringify(new URL('./write-worker.js', import.meta.url).href)};
+    const writeDurably = (...write) => writeInWorker(...write, { syncs: true });
     const fd = openSync(${JSON.stringify(path)}, 'w+');
     writeDurably(fd, Buffer.from('first'), 0).then(() => setImmediate(() => writeDurably(fd, Buffer.from('second'), 5)));
   `;

@@ -12,7 +12,7 @@ import { type LockMark, lossNow } from './lock-mark.js';
  * the outcome, and wakes the main thread. Data that is larger than the mailbox is written in parts, with a sync after
  * the last one.
  *
- * This file contains both sides: as a module it exports `writeDurably`, and as a worker it writes.
+ * This file contains both sides: as a module it exports `writeInWorker`, and as a worker it writes.
  */
 /** The memory that both threads share. */
 interface Mailbox {
@@ -39,10 +39,12 @@ const Field = {
   syncs: 6,
   /** The result, one of `Outcome`. */
   outcome: 7,
-  /** 0 if the file is under no lock. */
+  /** 0 if the file is under no lock, and `sameLock` if it is that of the request before. */
   lockLength: 8,
+  isTrusted: 9,
 } as const;
-const fieldCount = 9;
+const fieldCount = 10;
+const sameLock = -1;
 const Outcome = { ok: 0, writeFailed: 1, syncFailed: 2 } as const;
 const mailboxBytes = 1024 * 1024;
 /** Enough for the longest path. */
@@ -64,11 +66,19 @@ interface WorkerData {
 }
 const role = 'raft write worker';
 
+export interface WriteOptions {
+  readonly syncs: boolean;
+  /** The write rejects if this lock is lost or the file is deleted, because the data would not be found again. */
+  readonly lock?: LockMark | undefined;
+  /** Whether the lock was checked a moment ago. It is then checked only after the write. */
+  readonly isTrusted?: boolean;
+}
+
 interface Job {
   readonly fd: number;
   readonly bytes: Uint8Array;
   readonly position: number;
-  readonly lock: LockMark | undefined;
+  readonly options: WriteOptions;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
@@ -77,6 +87,8 @@ interface Job {
 interface Writer {
   readonly worker: Worker;
   readonly mailbox: Mailbox;
+  /** The lock that the worker has got last. */
+  lock: LockMark | undefined;
   /** Rejects the current request when the worker has ended. */
   fail: ((error: Error) => void) | undefined;
 }
@@ -86,13 +98,13 @@ const jobs: Job[] = [];
 let isWorking = false;
 
 /**
- * Writes all of `bytes` at `position` and syncs the file. `bytes` must not change during the call. If the write fails,
+ * Writes all of `bytes` at `position`. `bytes` must not change during the call. If the write fails,
  * rejects with the code of the system. If the sync fails, always rejects with `EIO`, because the state on disk is then
- * unknown. With a `lock`, it also rejects if that is lost or the file is deleted, because the data would not be found again.
+ * unknown.
  */
-export function writeDurably(fd: number, bytes: Uint8Array, position: number, lock?: LockMark): Promise<void> {
+export function writeInWorker(fd: number, bytes: Uint8Array, position: number, options: WriteOptions): Promise<void> {
   return new Promise((resolve, reject) => {
-    jobs.push({ fd, bytes, position, lock, resolve, reject });
+    jobs.push({ fd, bytes, position, options, resolve, reject });
     if (!isWorking) void workOff();
   });
 }
@@ -120,13 +132,16 @@ async function workOff(): Promise<void> {
   isWorking = false;
 }
 
-async function write(to: Writer, { fd, bytes, position, lock }: Job): Promise<void> {
-  const encoded = Buffer.from(lock ? JSON.stringify(lock) : '');
-  to.mailbox.lock.set(encoded);
-  to.mailbox.fields[Field.lockLength] = encoded.length;
+async function write(to: Writer, { fd, bytes, position, options }: Job): Promise<void> {
+  const { lock, syncs, isTrusted } = options;
+  const { fields } = to.mailbox;
+  fields[Field.lockLength] =
+    lock === to.lock ? sameLock : Buffer.from(to.mailbox.lock.buffer).write(lock ? JSON.stringify(lock) : '');
+  to.lock = lock;
+  fields[Field.isTrusted] = isTrusted ? 1 : 0;
   for (let at = 0; at === 0 || at < bytes.length; at += mailboxBytes) {
     const part = bytes.subarray(at, at + mailboxBytes);
-    const failure = await ask(to, fd, part, position + at, at + part.length === bytes.length);
+    const failure = await ask(to, fd, part, position + at, syncs && at + part.length === bytes.length);
     if (failure !== undefined) throw failure;
   }
 }
@@ -137,7 +152,7 @@ async function ask(
   fd: number,
   part: Uint8Array,
   position: number,
-  isLast: boolean,
+  syncs: boolean,
 ): Promise<Error | undefined> {
   const { fields, bytes } = to.mailbox;
   bytes.set(part);
@@ -145,7 +160,7 @@ async function ask(
   fields[Field.length] = part.length;
   fields[Field.positionHigh] = Math.floor(position / 2 ** 31);
   fields[Field.positionLow] = position % 2 ** 31;
-  fields[Field.syncs] = isLast ? 1 : 0;
+  fields[Field.syncs] = syncs ? 1 : 0;
   const before = Atomics.load(fields, Field.done);
   Atomics.add(fields, Field.asked, 1);
   Atomics.notify(fields, Field.asked);
@@ -179,7 +194,7 @@ function startWriter(): Writer {
   const options = { name: 'raft-log', workerData: data, execArgv: [] };
   const worker = new Worker(new URL('./write-worker.js', import.meta.url), options);
   worker.unref();
-  const started: Writer = { worker, mailbox, fail: undefined };
+  const started: Writer = { worker, mailbox, lock: undefined, fail: undefined };
   const end = (cause: unknown): void => {
     if (writer === started) writer = undefined;
     started.fail?.(systemError('EIO', `the thread that writes has ended: ${String(cause)}`));
@@ -198,29 +213,33 @@ function systemError(code: string, message: string): Error {
 /** Waits for requests forever. The thread ends with the process. */
 function serve(mailbox: Mailbox): never {
   const { fields } = mailbox;
+  let mark: LockMark | undefined;
   for (let seen = 0; ; ) {
     Atomics.wait(fields, Field.asked, seen);
     const asked = Atomics.load(fields, Field.asked);
     if (asked === seen) continue;
     seen = asked;
-    Atomics.store(fields, Field.outcome, work(mailbox));
+    if (fields[Field.lockLength] !== sameLock) mark = readMark(mailbox);
+    Atomics.store(fields, Field.outcome, work(mailbox, mark));
     Atomics.store(fields, Field.done, seen);
     Atomics.notify(fields, Field.done);
   }
 }
 
-function work({ fields, bytes, lock }: Mailbox): number {
+function readMark({ fields, lock }: Mailbox): LockMark | undefined {
+  const text = Buffer.from(lock.buffer, 0, fields[Field.lockLength]).toString();
+  return text === '' ? undefined : (JSON.parse(text) as LockMark);
+}
+
+function work({ fields, bytes }: Mailbox, mark: LockMark | undefined): number {
   const fd = fields[Field.fd]!;
   const length = fields[Field.length]!;
   const position = fields[Field.positionHigh]! * 2 ** 31 + fields[Field.positionLow]!;
   let failed: number = Outcome.writeFailed;
   try {
-    const text = Buffer.from(lock.buffer, 0, fields[Field.lockLength]).toString();
-    const mark = text === '' ? undefined : (JSON.parse(text) as LockMark);
     // Before the write, to keep the log of another owner whole.
-    checkOwned(fd, mark);
-    // A POSIX write may write fewer bytes than requested. Repeat it until all are written.
-    for (let at = 0; at < length; ) at += writeSync(fd, bytes, at, length - at, position + at);
+    if (fields[Field.isTrusted] === 0) checkOwned(fd, mark);
+    writeAll(fd, bytes.subarray(0, length), position);
     failed = Outcome.syncFailed;
     if (fields[Field.syncs] === 1) fdatasyncSync(fd);
     // After it, because a new owner may have read the log meanwhile.
@@ -234,6 +253,11 @@ function work({ fields, bytes, lock }: Mailbox): number {
     fields[Field.length] = text.length;
     return failed;
   }
+}
+
+/** A POSIX write may write fewer bytes than requested. This repeats it until all are written. */
+export function writeAll(fd: number, bytes: Uint8Array, position: number): void {
+  for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at, position + at);
 }
 
 /** Throws if the lock is lost, or the file is deleted. */

@@ -23,8 +23,10 @@ import { frequencySetting, setCounting } from './hot-keys.js';
 /** The settings of Redis that programs use. The others do not exist. */
 function configuration({ server }: RespClient): Readonly<Record<string, string>> {
   const { maxBytes } = server.data.usage.stats();
+  const disk = server.disk?.();
   return {
-    appendonly: 'no',
+    appendfsync: disk?.fsync ?? 'no',
+    appendonly: disk ? 'yes' : 'no',
     databases: String(server.engine?.databases ?? databaseCount),
     ...(server.engine ? {} : { eviction: server.data.eviction }),
     'latency-monitor-threshold': String(server.metrics.slow.thresholdMs),

@@ -27,7 +27,6 @@ export const absentFields: Readonly<Record<string, Readonly<Record<string, strin
     aof_last_rewrite_time_sec: -1,
     aof_current_rewrite_time_sec: -1,
     aof_last_bgrewrite_status: 'ok',
-    aof_last_write_status: 'ok',
     aof_last_cow_size: 0,
     module_fork_in_progress: 0,
     module_fork_last_cow_size: 0,

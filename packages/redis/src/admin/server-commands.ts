@@ -1,4 +1,4 @@
-import { valueLength } from '@dcache/base';
+import { inTime, valueLength } from '@dcache/base';
 import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
@@ -42,14 +42,27 @@ function wait([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>
   return Math.floor(client.server.status().servers.filter((one) => one.voteStatus === 'Voter').length / 2);
 }
 
-/** WAITAOF: with logs on disk, every acknowledged write is already on the disks of a majority. One of them counts as the local one. */
-function waitForDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
+/** WAITAOF: only a single node with `everysec` has to wait. It syncs at once. */
+function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
+  const present = countDisks(args, client);
+  const disk = client.server.disk?.();
+  if (disk?.fsync !== 'everysec' || disk.isSynced || integer(args[1]) === 0n) return present;
+  const timeoutMs = Number(integer(args[3])) || Number.POSITIVE_INFINITY;
+  return inTime(client.server.clock, timeoutMs, disk.sync(), () => new Error('the sync is late')).then(
+    () => [1, 0],
+    () => present,
+  );
+}
+
+/** With `always`, every acknowledged write is already on the disks of a majority. One of them counts as the local one. */
+function countDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(local) !== 0n && integer(local) !== 1n)
     throw new RespError('ERR value is out of range, value must between 0 and 1');
   const negative = 'ERR value is out of range, must be positive';
   if (integer(replicas, negative) < 0n) throw new RespError(negative);
   const others = wait([name!, replicas!, timeout!], client);
-  if (client.server.isDurable) return [1, others];
+  const disk = client.server.disk?.();
+  if (disk) return disk.isSynced ? [1, others] : [0, 0];
   if (integer(local) === 0n) return [0, 0];
   throw new RespError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
 }
@@ -139,7 +152,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     summary: 'Returns how many disks have the last write.',
     right: 'read',
     session: waitForDisks,
-    runInScript: waitForDisks,
+    runInScript: countDisks,
   },
   {
     syntax: 'memory',

@@ -16,6 +16,7 @@ import type { JobResult } from '@dcache/protocol/commands';
 import type { ScannedPage } from '@dcache/state';
 import type { RespBackup } from '../node/backup.js';
 import type { RespCache, RespData } from '../node/cache.js';
+import type { RespDisk } from '../node/disk.js';
 import type { Metrics } from '../node/metrics.js';
 import type { RespRelay } from '../node/peers.js';
 import type { ReplyRoom, Resources } from '../node/resources.js';
@@ -416,8 +417,8 @@ export interface RespServer extends Topology {
   readonly pause: Pause;
   readonly monitors: Monitors;
   readonly traffic: Traffic;
-  /** Whether the log is on disk. */
-  readonly isDurable?: boolean | undefined;
+  /** Returns the log if it is on disk. */
+  readonly disk?: (() => RespDisk | undefined) | undefined;
   /** How many clients can be connected. Undefined if this is not limited. */
   readonly maxClients?: number | undefined;
   /** How many connections of all protocols were refused because of a limit. */

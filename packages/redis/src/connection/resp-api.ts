@@ -50,10 +50,7 @@ export interface RespApiOptions
       | 'backup'
     >,
     Partial<
-      Pick<
-        RespServer,
-        'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf' | 'isDurable' | 'maxClients' | 'faults'
-      >
+      Pick<RespServer, 'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf' | 'disk' | 'maxClients' | 'faults'>
     > {
   /** The cache, or what is known about the data of an engine. */
   readonly data: RespCache | RespData;

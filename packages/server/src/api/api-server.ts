@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type Clock, formatAddress, isUnspecified, pause } from '@dcache/base';
 import type { CommandHandler } from '@dcache/protocol';
-import type { JobLink, RespApi, RespBackup, RespCache, RespData, RespEngine, RespRelay } from '@dcache/redis';
+import type { JobLink, RespApi, RespBackup, RespCache, RespData, RespDisk, RespEngine, RespRelay } from '@dcache/redis';
 import type { LogTime } from '../log/log-time.js';
 import type { NearCaches } from '../near/near-caches.js';
 import type { NodeBasis } from '../node-basis.js';
@@ -55,6 +55,8 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   readonly canServe: () => boolean;
   /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
   readonly takeOver?: () => Promise<void>;
+  /** Returns the log if it is on disk. */
+  readonly disk?: () => RespDisk | undefined;
   /** For `BGSAVE` and `LASTSAVE`. Undefined without a backup. */
   readonly backup?: RespBackup | undefined;
   /** Called when the node serves Redis clients. */
@@ -153,7 +155,7 @@ export class ApiServer {
       status: () => diagnostics.status(),
       // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
       firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,
-      isDurable: !settings.inMemory && !engine,
+      disk: this.#options.disk,
       maxClients: clientLimit(maxConnections),
       refusedClients: () => this.stats().refused,
       ...(isAlive && { isAlive }),

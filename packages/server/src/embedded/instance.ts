@@ -120,6 +120,7 @@ export class Instance {
       logger: this.#logger,
       application: this.#application,
       namesFlags: true,
+      isForOneBoot: folder?.isForOneBoot ?? false,
       yieldsToOlderCluster: true,
       ...(secret === undefined
         ? {}
@@ -192,7 +193,11 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
     maxValueBytes: maxLimits.maxValueBytes,
     // Only clients of HTTP and gRPC can watch.
     watchBytes: '256kb',
-    ...(folder && { inMemory: false, dataDir: folder.path }),
+    ...(folder && {
+      inMemory: false,
+      dataDir: folder.path,
+      fsync: plan.fsync ?? (folder.isTemporary ? 'everysec' : 'always'),
+    }),
     ...backupOptions(plan),
     ...(advertise === undefined ? {} : { advertise }),
     ...(maxBytes === undefined ? {} : { maxBytes }),

@@ -7,6 +7,11 @@ import type { ServerStatus } from '../observe/status.js';
 export interface EmbeddedOptions {
   /** Folder for the data. Processes with the same folder share one node. Default: the data is in memory. */
   readonly dataDir?: string | undefined;
+  /**
+   * When the data in `dataDir` is synced. With `'everysec'`, a crash of the machine loses the writes of about two seconds at most, and a
+   * crash of the process none. It only applies to a single instance. Default `'always'`: before each reply.
+   */
+  readonly fsync?: 'always' | 'everysec' | undefined;
   /** Place of a continuous backup, from which an instance without data starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
   readonly backup?: string | undefined;
   /** Time between two uploads, in milliseconds. A crash loses about that much. Default 5,000. */

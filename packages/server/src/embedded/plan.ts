@@ -41,6 +41,7 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 const known: Known<EmbeddedOptions> = {
   dataDir: true,
+  fsync: true,
   backup: true,
   backupIntervalMs: true,
   backupRetentionMs: true,
@@ -87,6 +88,9 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     throw new ArgumentError(`listen is ${show(listen)}, which others can reach: give all instances the same secret`);
   if (!Number.isSafeInteger(drainMs) || drainMs < 0)
     throw new ArgumentError(`drainMs is ${show(drainMs)}; it takes milliseconds, 0 or more`);
+  const fsync = (options.fsync as unknown) === '' ? undefined : options.fsync;
+  if (fsync !== undefined && fsync !== 'always' && fsync !== 'everysec')
+    throw new ArgumentError(`fsync is ${show(fsync)}; it takes 'always' or 'everysec'`);
   if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
   const { backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupCredentials } = options;
   if (backupCredentials !== undefined && typeof backupCredentials !== 'function')
@@ -94,6 +98,7 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   const logsDetails = options.logger !== undefined;
   const own = {
     dataDir,
+    fsync,
     listen,
     advertise,
     secret,

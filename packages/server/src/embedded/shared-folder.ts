@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { parseAddress } from '@dcache/base';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from '../log/local-log.js';
+import { limitToThisBoot } from './boot-mark.js';
 import type { Plan } from './plan.js';
 import type { QuestionPort } from './questions.js';
 
@@ -36,10 +37,14 @@ const ownNames =
  */
 export class SharedFolder {
   readonly path: string;
+  readonly isTemporary: boolean;
+  /** Whether its data is never used after the machine has stopped. Valid after `lock`. */
+  isForOneBoot = false;
   #hasOldSibling = false;
 
-  private constructor(path: string) {
+  private constructor(path: string, isTemporary: boolean) {
     this.path = path;
+    this.isTemporary = isTemporary;
   }
 
   /** Undefined if the data is in memory. Workers without a `dataDir` get a temporary one, so that a reload keeps their data. */
@@ -49,7 +54,7 @@ export class SharedFolder {
     await mkdir(path, { recursive: true, mode: 0o700 }).catch((error: Error) => {
       throw new Error(`dataDir ${path} cannot be used: ${error.message}`);
     });
-    return new SharedFolder(path);
+    return new SharedFolder(path, dataDir === undefined);
   }
 
   /** Returns the function that releases the lock, or undefined if a running process has it. */
@@ -60,6 +65,7 @@ export class SharedFolder {
       const release = await nodeFileSystem.lock(this.path);
       await this.withdraw();
       await this.#hideFromGit();
+      this.isForOneBoot = this.isTemporary && (await limitToThisBoot(this.path));
       return release;
     } catch (error) {
       if (error instanceof RaftError && / by (process|other)/.test(error.message)) return undefined;

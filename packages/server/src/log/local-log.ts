@@ -5,6 +5,7 @@ import {
   DiskStorage,
   defaultSegmentBytes,
   type FileSystem,
+  type FsyncPolicy,
   type LogStorage,
   MemoryStorage,
   nodeFileSystem,
@@ -12,12 +13,16 @@ import {
   readSmallFile,
   replaceFile,
 } from '@dcache/raft';
+import type { RespDisk } from '@dcache/redis';
 import { newRaftId } from './cluster-id.js';
+import { withoutSyncs } from './unsynced-files.js';
 
 export interface LocalLogOptions {
   readonly inMemory: boolean;
   /** Directory of the log. Only used for a log on disk. */
   readonly dataDir: string;
+  /** `no` is only for a folder that is never opened after a crash of the machine. Default `always`. */
+  readonly fsync?: FsyncPolicy | 'no';
   /** The name of this node. */
   readonly name: string;
   readonly clock: Clock;
@@ -33,15 +38,17 @@ const nameFormat = 1;
  * Opens the log of this node, which determines its Raft id. With a log in memory, each start gets a new id: a node that
  * has lost its vote must never return under the old one. With a log on disk, the directory contains the id.
  */
-export class LocalLog {
+export class LocalLog implements RespDisk {
   readonly storage: LogStorage;
   readonly raftId: number;
   /** The directory. Empty for a log in memory. */
   readonly dataDir: string;
   readonly #disk: DiskStorage | undefined;
+  readonly #hasSyncs: boolean;
   #cluster: string | undefined;
 
-  private constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '') {
+  private constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', hasSyncs = false) {
+    this.#hasSyncs = hasSyncs;
     this.dataDir = dataDir;
     this.storage = storage;
     this.raftId = raftId;
@@ -51,7 +58,7 @@ export class LocalLog {
 
   /** Rejects with an error that names the directory if it is damaged or belongs to another node or process. */
   static async open(options: LocalLogOptions): Promise<LocalLog> {
-    const { inMemory, dataDir, name, clock, logger, fileSystem = nodeFileSystem } = options;
+    const { inMemory, dataDir, name, clock, logger, fsync, fileSystem = nodeFileSystem } = options;
     if (inMemory) return new LocalLog(new MemoryStorage(), newRaftId());
     try {
       await fileSystem.makeDirectory(resolve(dataDir));
@@ -61,8 +68,9 @@ export class LocalLog {
       throw new Error(`--data-dir ${dataDir} cannot be used: ${(error as Error).message}`, { cause: error });
     }
     try {
-      const disk = await DiskStorage.open({ directory: join(dataDir, 'raft'), fileSystem, clock, logger });
-      return new LocalLog(disk, disk.nodeId, disk, dataDir);
+      const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
+      const disk = await DiskStorage.open({ directory: join(dataDir, 'raft'), ...files, clock, logger });
+      return new LocalLog(disk, disk.nodeId, disk, dataDir, fsync !== 'no');
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
       throw new RaftError('disk-full', `--data-dir ${await describeFullDisk(dataDir)}`, { cause: error });
@@ -76,6 +84,22 @@ export class LocalLog {
 
   get isDurable(): boolean {
     return this.#disk !== undefined;
+  }
+
+  get fsync(): FsyncPolicy | 'no' {
+    return this.#hasSyncs ? this.#disk!.fsync : 'no';
+  }
+
+  get isSynced(): boolean {
+    return this.#hasSyncs && this.#disk!.isSynced;
+  }
+
+  get isFull(): boolean {
+    return this.storage.isFull;
+  }
+
+  async sync(): Promise<void> {
+    await this.#disk?.sync();
   }
 
   /**

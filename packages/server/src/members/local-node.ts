@@ -112,7 +112,8 @@ export class LocalNode {
         { id },
         `the log is kept in ${dataDir}, the default of --data-dir: temporary folders are emptied by a restart of the machine or after some time, and this node then loses its data; set --data-dir to a permanent folder`,
       );
-    this.#log = await LocalLog.open({ inMemory, dataDir, name: id, clock, logger });
+    const fsync = settings.isForOneBoot ? 'no' : settings.fsync;
+    this.#log = await LocalLog.open({ inMemory, dataDir, fsync, name: id, clock, logger });
     if (this.#log.cluster !== undefined) this.#options.onCluster?.(this.#log.cluster);
     this.#watch = new ClusterWatch({
       serf: this.serf,

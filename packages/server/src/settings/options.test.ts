@@ -51,6 +51,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ standalone: true, join: ['a:1'] }, /--standalone cannot be used with --join/],
     [{ firstStartFile: 'first' }, /--first-start-file needs --bootstrap/],
     [{ lostMajority: 'stop' as 'wait' }, /--lost-majority is stop; it takes renew, wait/],
+    [{ fsync: 'no' as 'always' }, /--fsync is no; it takes always, everysec/],
     [{ eviction: 'lru' as 'sieve' }, /--eviction is lru; it takes sieve, s3fifo, fifo, volatile, none/],
     [{ readConsistency: 'strong' as 'local' }, /--read-consistency is strong; it takes local, lease, linearizable/],
     [{ requestTimeoutMs: 0 }, /--request-timeout/],

@@ -41,6 +41,11 @@ export interface ServerOptions {
   readonly id?: string;
   /** Keep the Raft log in memory. Default true. */
   readonly inMemory?: boolean;
+  /**
+   * When a log on disk is synced. With `everysec`, a crash of the machine loses the writes of about two seconds at most, and a crash of
+   * the process none. It only applies to a single node. Default `always`: before each reply.
+   */
+  readonly fsync?: 'always' | 'everysec';
   /** Serf addresses of other nodes. */
   readonly join?: readonly string[];
   /** Port for clients and Raft. 0 selects a free one. Default 9200. */
@@ -180,6 +185,7 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   readonly token?: string | undefined;
   readonly otherTokens?: readonly string[];
   readonly otherKeys?: readonly string[];
+  readonly isForOneBoot?: boolean;
   /** The limits that were given, without defaults. They are needed to report that an existing cluster has others. */
   readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined };
   readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined;

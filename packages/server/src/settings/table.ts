@@ -335,6 +335,14 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       description: 'keep even the Raft log in memory; --in-memory=false keeps it on disk',
     },
     {
+      name: 'fsync',
+      placeholder: 'policy',
+      byDefault: 'always',
+      choices: ['always', 'everysec'],
+      description:
+        'when a single node syncs its log: always, or everysec, with which a crash of the machine loses up to two seconds of writes',
+    },
+    {
       name: 'backup',
       placeholder: 'url',
       description:

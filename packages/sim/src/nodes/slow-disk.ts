@@ -31,6 +31,7 @@ function slowFile(file: DiskFile, passed: () => Promise<void>, isLying: boolean)
   return {
     size: () => file.size(),
     write: (bytes, position) => file.write(bytes, position),
+    writeUnsynced: (bytes, position) => file.writeUnsynced(bytes, position),
     read: (into, position) => file.read(into, position),
     readSync: (into, position) => file.readSync(into, position),
     close: () => file.close(),

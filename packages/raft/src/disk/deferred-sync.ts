@@ -1,0 +1,75 @@
+import type { Clock } from '@dcache/base';
+
+/** A sync begins this long after the first write that no earlier sync covers, in milliseconds. */
+const delayMs = 1_000;
+/** Writes wait while an unsynced one is older than this. So a sync can take a second before a client notices it. */
+const maxAgeMs = 2_000;
+
+export interface DeferredSyncOptions {
+  readonly clock: Clock;
+  /** Makes all writes durable that have ended before the call. */
+  readonly sync: () => Promise<void>;
+  /** Called after each sync that the timer has started. */
+  readonly onSynced: () => void;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/**
+ * Decides when writes that were acknowledged without a sync get one (ADR 164).
+ *
+ * Only one sync runs at a time. Linux reports a lost page to one call only, so a second sync beside it could succeed although its
+ * data is gone. For the same reason, all syncs after a failed one fail.
+ */
+export class DeferredSync {
+  readonly #options: DeferredSyncOptions;
+  /** The time of the oldest write that waits for the next sync, and of the oldest in the running one. Infinity if there is none. */
+  #waitingSinceMs = Number.POSITIVE_INFINITY;
+  #syncingSinceMs = Number.POSITIVE_INFINITY;
+  #last: Promise<void> = Promise.resolve();
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(options: DeferredSyncOptions) {
+    this.#options = options;
+  }
+
+  /** Whether every acknowledged write is durable. */
+  get isSynced(): boolean {
+    return this.#oldestMs === Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether the disk is so far behind that no further write may be acknowledged without a sync. */
+  get isOverdue(): boolean {
+    return this.#options.clock.monotonicMs() - this.#oldestMs > maxAgeMs;
+  }
+
+  get #oldestMs(): number {
+    return Math.min(this.#waitingSinceMs, this.#syncingSinceMs);
+  }
+
+  /** Call it when a write without a sync has ended. */
+  written(): void {
+    if (this.#cancelTimer !== undefined) return;
+    const { clock, onSynced, onFailure } = this.#options;
+    this.#waitingSinceMs = clock.monotonicMs();
+    this.#cancelTimer = clock.after(delayMs, () => void this.now().then(onSynced, onFailure));
+  }
+
+  /** Resolves when all writes so far are durable. */
+  now(): Promise<void> {
+    this.#last = this.#last.then(async () => {
+      this.#cancelTimer?.();
+      this.#cancelTimer = undefined;
+      this.#syncingSinceMs = this.#waitingSinceMs;
+      this.#waitingSinceMs = Number.POSITIVE_INFINITY;
+      await this.#options.sync();
+      this.#syncingSinceMs = Number.POSITIVE_INFINITY;
+    });
+    return this.#last;
+  }
+
+  /** Starts no further sync. Resolves when none is running, so that the file can be closed. */
+  async stop(): Promise<void> {
+    this.#cancelTimer?.();
+    await this.#last.catch(() => undefined);
+  }
+}

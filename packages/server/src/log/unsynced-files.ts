@@ -1,0 +1,26 @@
+import type { DiskFile, FileSystem } from '@dcache/raft';
+
+/**
+ * Returns `files` without any sync. A crash of the process loses nothing, because the operating system has the data. After a crash of
+ * the machine, the files can lack any part, also a vote. So the caller must never open them again then (ADR 164).
+ */
+export function withoutSyncs(files: FileSystem): FileSystem {
+  return {
+    ...files,
+    syncDirectory: async () => {},
+    open: async (path, mode) => unsyncedFile(await files.open(path, mode)),
+  };
+}
+
+function unsyncedFile(file: DiskFile): DiskFile {
+  return {
+    size: () => file.size(),
+    write: (bytes, position) => file.write(bytes, position),
+    writeUnsynced: (bytes, position) => file.writeUnsynced(bytes, position),
+    writeDurably: (bytes, position) => file.writeUnsynced(bytes, position),
+    read: (into, position) => file.read(into, position),
+    readSync: (into, position) => file.readSync(into, position),
+    sync: async () => {},
+    close: () => file.close(),
+  };
+}
