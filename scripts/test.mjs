@@ -140,6 +140,9 @@ if (chosen.length === 0) {
   process.exit(2);
 }
 
+// Memory that is given back is overwritten at once, also in the programs that tests start (packages/base/src/reused-memory.ts).
+process.env.OVERWRITE_REUSED_MEMORY = '1';
+
 const children = [];
 for (const signal of ['SIGINT', 'SIGTERM'])
   process.on(signal, () => {

@@ -5,6 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { eventually, forceIoThreads, freePort } from '@dcache/testing';
 
 forceIoThreads();
+// Also if a file runs without `npm test`.
+process.env['OVERWRITE_REUSED_MEMORY'] ??= '1';
 
 /**
  * The built programs. `npm test` has packed the workspace, because the programs in `lib/` start in half the time and are

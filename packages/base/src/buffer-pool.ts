@@ -1,7 +1,9 @@
 /*
  * Buffers for large pieces of data that are needed only for a moment. A new buffer costs ten times as much as a copy into an old
- * one, in page faults and garbage collections (ADR 151). Each thread has its own pool.
+ * one, in page faults and garbage collections (ADR 151). Each thread has its own pool. `reused-memory.ts` has the rule for views.
  */
+
+import { markReusable } from './reused-memory.js';
 
 /** Smaller buffers are not worth it. */
 const minBytes = 8_192;
@@ -55,6 +57,7 @@ export function returnBuffer(bytes: Uint8Array): void {
   if (!lent.delete(bytes)) return;
   const { buffer } = bytes;
   const size = buffer.byteLength;
+  markReusable(new Uint8Array(buffer));
   // Sizes that are no longer needed must not fill the pool.
   for (const [other, buffers] of freeBytes + size > maxFreeBytes ? free : [])
     while (other !== size && freeBytes + size > maxFreeBytes && buffers.pop()) freeBytes -= other;

@@ -1,5 +1,6 @@
 import { assert } from './assert.js';
 import { copyBytes } from './copies.js';
+import { markReusable } from './reused-memory.js';
 
 /** The bytes are incomplete or invalid. */
 export class BytesError extends Error {
@@ -90,7 +91,7 @@ export const largeBytes = 16_384;
  * Writes numbers and bytes to a buffer that doubles when it is full. Integers are big-endian. A varint is the LEB128
  * encoding of an integer below 2^53: 7 bits per byte, the lowest bits first.
  *
- * `finish()` returns a view of the buffer. It is valid until the next write after a `reset()`, so copy it to keep it
+ * `finish()` returns a view of the buffer. It is valid until `reset()`, so copy it to keep it
  * longer.
  */
 export class ByteWriter {
@@ -115,6 +116,7 @@ export class ByteWriter {
 
   /** Removes all data, but keeps the buffer. */
   reset(): void {
+    markReusable(this.#buffer, this.#at);
     this.#at = 0;
     this.#parts = undefined;
     this.#partStart = 0;
@@ -223,13 +225,13 @@ export class ByteWriter {
     return this;
   }
 
-  /** Returns the data in several arrays. They are valid until the next write after a `reset()`. */
+  /** Returns the data in several arrays. They are valid until `reset()`. */
   parts(): readonly Uint8Array[] {
     const rest = this.#buffer.subarray(this.#partStart, this.#at);
     return this.#parts === undefined ? [rest] : [...this.#parts, rest];
   }
 
-  /** Returns a view of the written bytes. It is valid until the next write after a `reset()`. */
+  /** Returns a view of the written bytes. It is valid until `reset()`. */
   finish(): Uint8Array {
     if (this.#parts !== undefined) return concatBytes(this.parts());
     return this.#buffer.subarray(0, this.#at);

@@ -72,6 +72,7 @@ export { mergeSort } from './merge-sort.js';
 export { currentMeter, type Meter, objectBytes, spend, withMeter } from './meter.js';
 export { Pulse } from './pulse.js';
 export { type Random, SeededRandom, systemRandom } from './random.js';
+export { markReusable } from './reused-memory.js';
 export { secretText, tokenMistake, withoutSecrets } from './secret-text.js';
 export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.js';
 export { parseSize } from './size.js';

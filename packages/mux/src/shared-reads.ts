@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { lendBuffer } from '@dcache/base';
+import { lendBuffer, markReusable } from '@dcache/base';
 
 /*
  * Node.js allocates a buffer for each read of a socket. Its option `onread` avoids that, but an accepted socket has no options.
@@ -36,6 +36,7 @@ function deliverer(): (this: Socket, length: number) => boolean {
     const chunk = allocate(length);
     if (length > loopBytes) shared.copy(chunk, 0, 0, length);
     else for (let at = 0; at < length; at++) chunk[at] = shared[at]!;
+    markReusable(shared, length);
     const isWanted = this.readableFlowing === true && this.readableLength === 0;
     return (isWanted && this.emit('data', chunk)) || this.push(chunk);
   };

@@ -1,3 +1,4 @@
+import { markReusable } from '@dcache/base';
 import type { Entry, EntryType } from './core/message.js';
 
 const segmentBytes = 262_144;
@@ -66,6 +67,7 @@ export class EntryArchive {
     const kept = this.#used.findIndex(({ lastIndex }) => lastIndex > index);
     if (kept === 0) return;
     for (const segment of this.#used.splice(0, kept === -1 ? this.#used.length : kept)) {
+      markReusable(segment.bytes, segment.usedBytes);
       segment.usedBytes = 0;
       segment.lastIndex = 0;
       this.#spare.push(segment);

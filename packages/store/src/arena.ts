@@ -1,3 +1,4 @@
+import { markReusable } from '@dcache/base';
 import { maxSegments } from './entry-row.js';
 import type { Epochs } from './epochs.js';
 import { OwnBuffers } from './mapped-bytes.js';
@@ -250,8 +251,10 @@ export class Arena implements SegmentOwner {
     if (!this.#index) {
       if (isSeen) this.#retired.push([bytes, this.#births[segment]!, this.#epochs.current]);
       else this.#pool.give(bytes);
-    } else if (!isSeen && this.#spare.length < 2 + this.#shared / 32) this.#spare.push(bytes);
-    else this.#index.dropSegment(bytes);
+    } else if (!isSeen && this.#spare.length < 2 + this.#shared / 32) {
+      markReusable(bytes);
+      this.#spare.push(bytes);
+    } else this.#index.dropSegment(bytes);
   }
 
   #drop(segment: number): void {

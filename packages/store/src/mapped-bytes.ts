@@ -1,3 +1,5 @@
+import { markReusable } from '@dcache/base';
+
 /*
  * V8 maps a resizable buffer itself, outside the heap of the C library, so it returns to the system when it is collected
  * (ADR 108).
@@ -50,6 +52,7 @@ export class OwnBuffers {
 
   /** No view may see the buffer. */
   give(buffer: OwnBuffer): void {
+    markReusable(buffer.bytes, buffer.touchedBytes);
     while (this.#spareBytes >= MAX_SPARE_BYTES) this.#remove(0);
     this.#spare.push(buffer);
     this.#spareBytes += buffer.touchedBytes;

@@ -1,3 +1,5 @@
+import { markReusable } from '@dcache/base';
+
 /** glibc maps allocations of this size separately, so that freeing one returns it to the system (mallopt(3), M_MMAP_THRESHOLD). */
 const SLAB_BYTES = 32 * 2 ** 20;
 /** The first segments are ordinary buffers, so that a small store needs no slab. */
@@ -59,6 +61,7 @@ export class SegmentPool {
       this.#looseBytes -= this.segmentBytes;
       return;
     }
+    markReusable(bytes);
     slab.used.delete(bytes);
     slab.free.push(bytes);
     this.#freeSegments++;

@@ -59,8 +59,8 @@ const dollar = 0x24;
  * Memory is only used for received bytes, and not for a claimed length.
  *
  * Arguments are views of the received bytes, or of a copy if the command arrived in several parts. To keep a small
- * argument, copy it. A large one may be tied to a lent buffer, which `returnTied` returns. This ends the life of all arguments of
- * its command, and of no other.
+ * argument, copy it. A large one may be tied to a lent buffer, which `returnTied` returns. This ends the life of that argument,
+ * and of no other.
  */
 export class RespRequestReader {
   readonly #limits: RespRequestLimits;
@@ -193,7 +193,7 @@ export class RespRequestReader {
       this.#missing--;
     }
     const whole = this.#arguments;
-    if (this.#large && this.#isAlone && this.#at === this.#bytes.length) tie(this.#large, this.#bytes);
+    if (this.#large && this.#isAlone && this.#at === this.#bytes.length) this.#tieToChunk(this.#large);
     this.#large = undefined;
     this.#arguments = noArguments;
     this.#count = 0;
@@ -203,6 +203,13 @@ export class RespRequestReader {
     const skippedBytes = this.#skippedBytes;
     this.#skippedBytes = 0;
     throw new RespTooLargeError(skippedBytes);
+  }
+
+  /** The chunk has only this command. Its other arguments are copied, because keys live longer than a value, in plans and metrics. */
+  #tieToChunk(large: Uint8Array): void {
+    if (this.#bytes.length - large.length > maxCopiedBytes) return;
+    for (const [at, one] of this.#arguments.entries()) if (one !== large) this.#arguments[at] = one.slice();
+    tie(large, this.#bytes);
   }
 
   #argument(): Uint8Array | undefined {

@@ -1,4 +1,4 @@
-import { lendBuffer, maxEagerBytes } from '@dcache/base';
+import { lendBuffer, markReusable, maxEagerBytes } from '@dcache/base';
 import type { RespVersion } from '@dcache/protocol';
 import { hasTypePrefix } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
@@ -70,6 +70,7 @@ export class GetFastPath {
   take(): Buffer {
     const answers = this.#length > maxEagerBytes ? lendBuffer(this.#length) : Buffer.allocUnsafe(this.#length);
     this.#out.copy(answers, 0, 0, this.#length);
+    markReusable(this.#out, this.#length);
     return answers;
   }
 
