@@ -3,6 +3,7 @@ import type { RespApi } from '@dcache/redis';
 import type { StoreSharing } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
+import { SharedNumbers } from '../lease/shared-numbers.js';
 import type { NodeBasis } from '../node-basis.js';
 
 /** Time from a read of the application to the request for its report, in milliseconds. */
@@ -21,13 +22,14 @@ export interface ApplicationLinkParts extends Pick<NodeBasis, 'metrics' | 'clock
  */
 export class ApplicationLink {
   readonly #parts: ApplicationLinkParts;
-  readonly #numbers = new Float64Array(new SharedArrayBuffer(8 * Object.keys(Shared).length));
+  readonly #memory = new SharedArrayBuffer(8 * Object.keys(Shared).length);
+  readonly #numbers = new SharedNumbers(this.#memory);
 
   constructor(parts: ApplicationLinkParts) {
     this.#parts = parts;
-    this.#numbers[Shared.clockAhead] = Number.POSITIVE_INFINITY;
+    this.#numbers.store(Shared.clockAhead, Number.POSITIVE_INFINITY);
     parts.resp.onAttention = (isOn) => {
-      this.#numbers[Shared.needsAll] = Number(isOn);
+      this.#numbers.store(Shared.needsAll, Number(isOn));
     };
     parts.port.on('message', (message: ToNode) => this.#take(message));
     parts.port.unref();
@@ -37,9 +39,9 @@ export class ApplicationLink {
     const { clock, group } = this.#parts;
     const numbers = this.#numbers;
     // The message was on its way for some time, so the clocks differ by less than this.
-    numbers[Shared.clockAhead] = Math.min(numbers[Shared.clockAhead]!, clock.monotonicMs() - message.atMs);
-    numbers[Shared.logAhead] = group.time.nowMs() - clock.monotonicMs();
-    numbers[Shared.logAheadOfWall] = group.time.nowMs() - clock.wallMs();
+    numbers.store(Shared.clockAhead, Math.min(numbers.load(Shared.clockAhead), clock.monotonicMs() - message.atMs));
+    numbers.store(Shared.logAhead, group.time.nowMs() - clock.monotonicMs());
+    numbers.store(Shared.logAheadOfWall, group.time.nowMs() - clock.wallMs());
     if (message.kind === 'report') this.#count(message.report);
     else if (message.kind === 'active') clock.after(reportMs, () => this.#send({ kind: 'report' }));
     else if (message.kind === 'renew') group.log.renewLease();
@@ -49,7 +51,7 @@ export class ApplicationLink {
   #start(): void {
     const { sharing, group, metrics } = this.#parts;
     const { port1, port2: storePort } = new MessageChannel();
-    const memory = { lease: group.leaseTable.memory, numbers: this.#numbers.buffer };
+    const memory = { lease: group.leaseTable.memory, numbers: this.#memory };
     const store = sharing.open(port1);
     this.#send({ kind: 'start', store, storePort, ...memory, frequencies: metrics.frequencies.buffer }, [storePort]);
   }

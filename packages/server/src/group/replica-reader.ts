@@ -24,7 +24,7 @@ export interface ReplicaView {
   readonly log: ReplicatedLog;
   readonly stateMachine: CacheStateMachine;
   readonly time: LogTime;
-  readonly lease: Pick<LeaseView, 'isOpen' | 'isUnchanged' | 'isSettled' | 'stampMs'>;
+  readonly lease: LeaseView;
   readonly readConsistency: ReadLevel;
 }
 
@@ -39,6 +39,8 @@ export class ReplicaReader {
   readonly #parts: ReplicaView;
   readonly #leaderDeadline: LeaderDeadline;
   readonly #write: (command: Command, options: RequestOptions) => Promise<Reply>;
+  readonly #viewLeased: FindView;
+  readonly #findLeased: (key: Uint8Array) => Found | 'ask' | undefined;
   /** The pending entry of the log that makes log time pass. */
   #passing: Promise<unknown> | undefined;
   /** This node has been a member of the cluster in its applied state, so its store has data. */
@@ -56,6 +58,8 @@ export class ReplicaReader {
     this.#parts = parts;
     this.#leaderDeadline = leaderDeadline;
     this.#write = write;
+    this.#viewLeased = parts.lease.guard(this.#viewBehind, this.#nowMs);
+    this.#findLeased = parts.lease.guard((key) => parts.stateMachine.read(key), this.#nowMs);
   }
 
   /** Whether a read without a level uses the local data without waiting. */
@@ -83,17 +87,6 @@ export class ReplicaReader {
     unlessExpired(this.#parts.stateMachine.read(key), this.#nowMs, disagreementMs);
 
   readonly #viewLocal: FindView = (key) => viewIn(this.#parts.stateMachine.store, key, this.#nowMs);
-
-  /** An entry that expires by this time may be gone on other nodes, or should be. */
-  readonly #dueMs = (): number => Math.max(this.#parts.time.nowMs(), this.#parts.lease.stampMs);
-
-  /** Callers keep this function, so it checks the lease itself. */
-  readonly #viewLeased: FindView = (key) => {
-    const { lease, stateMachine } = this.#parts;
-    if (!lease.isOpen() || !lease.isUnchanged(key)) return 'ask';
-    const found = viewIn(stateMachine.store, key);
-    return found === 'ask' || unlessExpired(found, this.#dueMs) === found ? found : 'ask';
-  };
 
   /**
    * Returns a function that reads values at this level, or a promise for it if reads must wait for the barrier. The
@@ -138,7 +131,7 @@ export class ReplicaReader {
   look<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
     const { level = this.#parts.readConsistency } = options;
     if (level === ReadLevel.local) return this.#lookLocal(look);
-    if (level === ReadLevel.lease && this.#isLeased(options)) return this.#lookLeased(options, look);
+    if (level === ReadLevel.lease && this.#parts.lease.covers(options.keys)) return this.#lookLeased(options, look);
     return this.#lookLinearizably(options, look);
   }
 
@@ -146,18 +139,14 @@ export class ReplicaReader {
     return look(this.findLocal());
   }
 
-  #isLeased({ keys }: LookOptions): boolean {
-    const { lease } = this.#parts;
-    return lease.isOpen() && (lease.isSettled || (keys?.()?.every((key) => lease.isUnchanged(key)) ?? false));
-  }
-
   async #lookLeased<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
-    const { stateMachine, lease } = this.#parts;
     let isValid = true;
     const find: Find = (key) => {
-      const found = stateMachine.read(key);
-      isValid &&= lease.isUnchanged(key) && unlessExpired(found, this.#dueMs) === found;
-      return found;
+      const found = this.#findLeased(key);
+      if (found !== 'ask') return found;
+      isValid = false;
+      // A read in steps keeps what it has seen. `covers` has admitted it in this turn, so the store is current for it.
+      return this.#parts.stateMachine.read(key);
     };
     try {
       const result = look(find);

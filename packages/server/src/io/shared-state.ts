@@ -1,4 +1,5 @@
 import type { SharedCount } from '@dcache/mux';
+import { SharedNumbers } from '../lease/shared-numbers.js';
 
 /** Milliseconds on a clock that all threads of the process have in common. */
 export function sharedMs(): number {
@@ -21,12 +22,12 @@ export type Count = (typeof Count)[keyof typeof Count];
 export class SharedState {
   readonly buffer: SharedArrayBuffer;
   readonly #words: Int32Array;
-  readonly #numbers: Float64Array;
+  readonly #numbers: SharedNumbers;
 
   constructor(buffer: SharedArrayBuffer) {
     this.buffer = buffer;
     this.#words = new Int32Array(buffer);
-    this.#numbers = new Float64Array(buffer);
+    this.#numbers = new SharedNumbers(buffer);
   }
 
   static create(threads: number): SharedState {
@@ -53,20 +54,20 @@ export class SharedState {
 
   /** Log time, as far as the main thread has told it. */
   get nowMs(): number {
-    return Math.floor(sharedMs() + this.#numbers[logOffset]!);
+    return Math.floor(sharedMs() + this.#numbers.load(logOffset));
   }
 
   set nowMs(nowMs: number) {
-    this.#numbers[logOffset] = nowMs - sharedMs();
+    this.#numbers.store(logOffset, nowMs - sharedMs());
   }
 
   /** `SlowLog.floorMs` of the main thread. */
   get slowFloorMs(): number {
-    return this.#numbers[slowFloor]!;
+    return this.#numbers.load(slowFloor);
   }
 
   set slowFloorMs(floorMs: number) {
-    this.#numbers[slowFloor] = floorMs;
+    this.#numbers.store(slowFloor, floorMs);
   }
 
   /** The connections of all threads. */

@@ -13,12 +13,9 @@ import {
 import type { Find, FindView } from '@dcache/state';
 import { foundOf, unlessExpired } from '@dcache/state';
 import type { SharedReader, StoredValue } from '@dcache/store';
-import type { LeaseView } from '../lease/lease-view.js';
+import { type LeaseView, logTimeMarginMs } from '../lease/lease-view.js';
 import { LargeValues, type MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
-
-/** Entries that expire within this time are read by the main thread, which knows log time exactly. In milliseconds. */
-const marginMs = 100;
 
 /** Values that one request reads here, in bytes. The main thread limits the memory for larger answers. */
 const maxLookedBytes = 262_144;
@@ -37,11 +34,13 @@ export interface ThreadCacheOptions {
 /** The cache as an I/O thread has it: it reads the shared store itself, and sends writes to the main thread. */
 export class ThreadCache implements CommandHandler {
   readonly #options: ThreadCacheOptions;
+  readonly #viewLeased: FindView;
   #barrier: Promise<void> | undefined;
   #viewsBehind: Promise<FindView> | undefined;
 
   constructor(options: ThreadCacheOptions) {
     this.#options = options;
+    this.#viewLeased = options.lease.guard((key) => options.reader.view(key), this.#soonMs);
   }
 
   /** As `Reader.views`. Undefined if the main thread has to read. */
@@ -143,17 +142,12 @@ export class ThreadCache implements CommandHandler {
   }
 
   /** Later than log time can be. This thread learns log time with a delay. */
-  readonly #soonMs = (): number => Math.max(this.#options.state.nowMs + marginMs, this.#options.lease.stampMs);
+  readonly #soonMs = (): number => this.#options.state.nowMs + logTimeMarginMs;
 
   readonly #view: FindView = (key) => {
     const found = this.#options.reader.view(key);
     if (found === 'ask') return found;
     return unlessExpired(found, this.#soonMs) ?? (found && 'ask');
-  };
-
-  readonly #viewLeased: FindView = (key) => {
-    const { lease } = this.#options;
-    return lease.isOpen() && lease.isUnchanged(key) ? this.#view(key) : 'ask';
   };
 }
 

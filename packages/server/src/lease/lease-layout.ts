@@ -1,5 +1,7 @@
 /* The memory in which a node tells its threads about its read lease. Times are those of the node's clock, in milliseconds. */
 
+import { SharedNumbers } from './shared-numbers.js';
+
 /** The places of the times. */
 export const Time = {
   /** The end of the lease, by the monotonic and by the wall clock. */
@@ -27,8 +29,8 @@ export function newLeaseMemory(): SharedArrayBuffer {
   return new SharedArrayBuffer(timesBytes + 4 * (groups + 2));
 }
 
-export function timesIn(memory: SharedArrayBuffer): Float64Array {
-  return new Float64Array(memory, 0, timesBytes / 8);
+export function timesIn(memory: SharedArrayBuffer): SharedNumbers {
+  return new SharedNumbers(memory, timesBytes / 8);
 }
 
 export function countsIn(memory: SharedArrayBuffer): Int32Array {

@@ -35,9 +35,9 @@ export class LeaseTable implements LeaseReader {
 
   open(until: LeaseMoment, renewMs: number): void {
     if (this.#state === 'ended') return;
-    this.#times[Time.until] = until.monotonicMs;
-    this.#times[Time.untilWall] = until.wallMs;
-    this.#times[Time.renew] = renewMs;
+    this.#times.store(Time.until, until.monotonicMs);
+    this.#times.store(Time.untilWall, until.wallMs);
+    this.#times.store(Time.renew, renewMs);
     if (this.#state === 'closed') Atomics.sub(this.#counts, Count.barring, 1);
     this.#state = 'open';
   }
@@ -46,8 +46,8 @@ export class LeaseTable implements LeaseReader {
     if (this.#state !== 'open') return;
     this.#state = 'closed';
     Atomics.add(this.#counts, Count.barring, 1);
-    this.#times[Time.until] = 0;
-    this.#times[Time.renew] = 0;
+    this.#times.store(Time.until, 0);
+    this.#times.store(Time.renew, 0);
   }
 
   /** The node takes no more requests. */
@@ -62,7 +62,7 @@ export class LeaseTable implements LeaseReader {
     const places: number[] = [];
     try {
       const { stampMs, commands } = decodeLogEntry(data, () => {});
-      this.#times[Time.stamp] = Math.max(this.#times[Time.stamp]!, stampMs);
+      this.#times.store(Time.stamp, Math.max(this.#times.load(Time.stamp), stampMs));
       for (const command of commands) {
         const keys = command.type === CommandType.configure ? 'all' : changedKeysOf(command);
         if (keys === 'all') return [Count.barring];

@@ -12,3 +12,17 @@ test('a thread whose clock was far ahead goes on asking for leases', () => {
   for (nowMs = 0; nowMs < 30; nowMs++) view.isOpen();
   assert.equal(renewals, 4);
 });
+
+test('a lease that is renewed during a read does not hide the entry that came before it', () => {
+  const table = new LeaseTable();
+  table.open({ monotonicMs: 100, wallMs: 0 }, 50);
+  // The thread of the node runs while this one reads its clock.
+  const wallMs = (): number => {
+    table.count({ data: new Uint8Array(1_000_000) });
+    table.open({ monotonicMs: 100, wallMs: 100 }, 50);
+    return 10;
+  };
+  const view = new LeaseView(table.memory, { monotonicMs: () => 10, wallMs }, () => {});
+  const find = view.guard(() => ({ expiresAtMs: 0 }), Date.now);
+  assert.equal(find(Uint8Array.of(1)), 'ask');
+});

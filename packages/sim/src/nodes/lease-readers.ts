@@ -76,11 +76,13 @@ export class LeaseReaders {
     const view = this.#views.get(node) ?? new LeaseView(leaseTable.memory, node.clock, () => {});
     this.#views.set(node, view);
     if (!view.isOpen()) return false;
+    const find = view.guard(
+      (key) => ({ expiresAtMs: stateMachine.store.peekMeta(key)?.expiresAtMs ?? 0 }),
+      () => 0,
+    );
     for (const [name, index] of writes) {
       const key = Buffer.from(name, 'latin1');
-      if (stateMachine.appliedIndex >= index || !view.isUnchanged(key)) continue;
-      const expiresAtMs = stateMachine.store.peekMeta(key)?.expiresAtMs ?? 0;
-      if (expiresAtMs !== 0 && expiresAtMs <= view.stampMs) continue;
+      if (stateMachine.appliedIndex >= index || find(key) === 'ask') continue;
       const what = `would read ${name} under its lease at index ${stateMachine.appliedIndex}, but it has changed at ${index}`;
       this.#world.fail(new Violation('lease', `node ${id} ${what}`));
     }

@@ -6,11 +6,10 @@ import { type Find, foundOf } from '@dcache/state';
 import { SharedReader, type SharingMessage } from '@dcache/store';
 import { MemoryReturn } from '../../group/memory-return.js';
 import { type ApplicationReport, type ApplicationStart, Shared } from '../../lease/application-messages.js';
-import { LeaseView } from '../../lease/lease-view.js';
+import { LeaseView, logTimeMarginMs } from '../../lease/lease-view.js';
+import { SharedNumbers } from '../../lease/shared-numbers.js';
 import { KeyFrequencies } from '../../observe/key-frequencies.js';
 
-/** Entries that expire within this time are read by the node, which knows log time exactly. In milliseconds. */
-const marginMs = 100;
 /** Values that one command reads here, in bytes. The node limits the memory for larger replies. */
 const maxBytes = 1_048_576;
 /** A garbage collection stops the application, so it waits until the store has dropped this many times the usual memory. */
@@ -22,8 +21,8 @@ export const unknown: unique symbol = Symbol('the node has to answer');
 /** The cache as the thread of the application has it: the shared store, under the lease of the node. */
 export class ApplicationCache {
   readonly #reader: SharedReader;
-  readonly #lease: LeaseView;
-  readonly #numbers: Float64Array;
+  readonly #findLeased: SharedReader['entry'];
+  readonly #numbers: SharedNumbers;
   readonly #frequencies: KeyFrequencies;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #tell: (kind: 'renew' | 'active') => void;
@@ -40,11 +39,12 @@ export class ApplicationCache {
     tell: (kind: 'renew' | 'active') => void,
   ) {
     const { storePort } = start;
-    const numbers = new Float64Array(start.numbers);
+    const numbers = new SharedNumbers(start.numbers);
     this.#numbers = numbers;
-    this.#clock = { monotonicMs: () => clock.monotonicMs() + numbers[Shared.clockAhead]!, wallMs: clock.wallMs };
+    this.#clock = { monotonicMs: () => clock.monotonicMs() + numbers.load(Shared.clockAhead), wallMs: clock.wallMs };
     this.#tell = tell;
-    this.#lease = new LeaseView(start.lease, this.#clock, () => tell('renew'));
+    const lease = new LeaseView(start.lease, this.#clock, () => tell('renew'));
+    this.#findLeased = lease.guard((key) => this.#reader.entry(key), this.#soonMs);
     this.#frequencies = new KeyFrequencies(start.frequencies);
     this.#reader = new SharedReader(start.store, () => {
       const message = this.#arrived ?? receiveMessageOnPort(storePort)?.message;
@@ -63,7 +63,7 @@ export class ApplicationCache {
 
   /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */
   read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof unknown {
-    if (this.#numbers[Shared.needsAll] === 1 || !this.#lease.isOpen()) return unknown;
+    if (this.#numbers.load(Shared.needsAll) === 1) return unknown;
     const look = { keys: [], hits: 0, bytes: 0, isComplete: true };
     this.#look = look;
     try {
@@ -109,8 +109,8 @@ export class ApplicationCache {
 
   readonly #find: Find = (key) => {
     const look = this.#look;
-    const entry = look.isComplete && this.#lease.isUnchanged(key) ? this.#reader.entry(key) : 'ask';
-    if (entry === 'ask' || (entry && (look.bytes + entry.valueBytes > maxBytes || this.#isDue(entry.expiresAtMs)))) {
+    const entry = look.isComplete ? this.#findLeased(key) : 'ask';
+    if (entry === 'ask' || (entry && look.bytes + entry.valueBytes > maxBytes)) {
       look.isComplete = false;
       return undefined;
     }
@@ -122,13 +122,12 @@ export class ApplicationCache {
   };
 
   /** Log time includes the time in which the machine was suspended, and the monotonic clock may not. */
-  #isDue(expiresAtMs: number): boolean {
-    if (expiresAtMs === 0) return false;
+  readonly #soonMs = (): number => {
     const numbers = this.#numbers;
-    const byMonotonic = this.#clock.monotonicMs() + numbers[Shared.logAhead]!;
-    const logMs = Math.max(byMonotonic, this.#clock.wallMs() + numbers[Shared.logAheadOfWall]!);
-    return expiresAtMs <= Math.max(logMs + marginMs, this.#lease.stampMs);
-  }
+    const byMonotonic = this.#clock.monotonicMs() + numbers.load(Shared.logAhead);
+    const logMs = Math.max(byMonotonic, this.#clock.wallMs() + numbers.load(Shared.logAheadOfWall));
+    return logMs + logTimeMarginMs;
+  };
 }
 
 function noCounts() {
