@@ -1,6 +1,7 @@
+import type { Clock } from '@dcache/base';
 import type { ApplicationRead } from '@dcache/redis/thread';
 import { type ApplicationCache, unknown } from './application-cache.js';
-import { Lane } from './lane.js';
+import { LocalReplies } from './local-replies.js';
 import { type ReplyShape, shaped } from './reply-shape.js';
 
 /** What all accelerated clients of a node share. */
@@ -10,6 +11,7 @@ export interface Acceleration {
   readonly reads: ReadonlyMap<string, ApplicationRead>;
   /** The host and port of `EmbeddedRedis.url`. */
   readonly address: string;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   accelerate(client: object): void;
   /** Tells the application once why a client gains nothing. */
   refuse(why: string): void;
@@ -20,6 +22,8 @@ export interface Library {
   /** Its name in `CLIENT INFO`, and the newest major version whose replies are tested. */
   readonly name: string;
   readonly newestMajor: number;
+  /** Whether no command of the client waits for its reply. */
+  isIdle(): boolean;
   /** Sends a command to the node. Resolves with the reply as the library decodes it by default. */
   ask(args: readonly string[]): Promise<unknown>;
 }
@@ -39,9 +43,12 @@ const readsUntilRetry = 100;
  * What the accelerated clients of all libraries have in common. The node is the authority on the state of a connection. The first
  * read asks it with `HELLO` and `CLIENT INFO`, which also prove that the client has logged in. The same happens after a command that
  * can change this state, and on a new connection.
+ *
+ * A read is either answered during its call, or passed to the library during its call. So the timeouts, queues, tracing and async
+ * context of the library apply to every read that waits.
  */
 export class AcceleratedClient {
-  readonly lane: Lane = new Lane();
+  readonly replies: LocalReplies;
   readonly #shared: Acceleration;
   readonly #library: Library;
   /** `unfit` if only the node can answer on this connection, `failed` if it has not told. A promise while the node is asked. */
@@ -52,73 +59,74 @@ export class AcceleratedClient {
   constructor(shared: Acceleration, library: Library) {
     this.#shared = shared;
     this.#library = library;
+    this.replies = new LocalReplies(shared.clock.monotonicMs);
   }
 
-  /** Call it for each command that the client is given, when it is ready to send. Returns the read if it may be answered here. */
-  readOf(name: string): ApplicationRead | undefined {
-    const { cache, reads } = this.#shared;
-    const read = reads.get(name);
-    if (!read || !cache || this.#isInTransaction) return undefined;
-    if (this.#state === 'unknown' || (this.#state === 'failed' && ++this.#readsSinceAsked > readsUntilRetry))
-      this.#ask();
-    if (typeof this.#state !== 'string') return read;
-    cache.countSent();
-    return undefined;
-  }
-
-  /** Call it before any other command is sent. */
-  passes(name: string): void {
-    this.lane.flush();
-    if (changingState.test(name)) this.#state = 'unknown';
-    if (this.#isInTransaction) this.#isInTransaction = !endingTransaction.test(name);
-    else this.#isInTransaction = name.length === 5 && name.toLowerCase() === 'multi';
-  }
-
-  /** The connection has ended, or another one has begun. */
-  reset(): void {
-    this.lane.reset();
-    this.#state = 'unknown';
-  }
-
-  /** Returns the reply as the library would decode it, or `unknown`. The arguments are in `given` from the position `from` on. */
+  /**
+   * Returns the reply as the library would decode it, or `unknown` if the command must go to the node. The client must be ready to send.
+   * The arguments are in `given` from the position `from` on.
+   */
   answer(
-    read: ApplicationRead,
+    name: string,
     given: readonly unknown[],
     from: number,
     shapeOf: (connection: Connection) => ReplyShape,
   ): unknown {
-    const { cache } = this.#shared;
+    const { cache, reads } = this.#shared;
+    const read = reads.get(name);
+    if (!read || !cache || this.#isInTransaction) return unknown;
     const state = this.#state;
-    if (!cache || typeof state === 'string' || state instanceof Promise) return unknown;
-    const reply = cache.read(read, given, from, state.database);
-    if (reply === unknown) return unknown;
-    try {
-      const value = shaped(reply, shapeOf(state));
-      cache.countAnswered(read);
-      return value;
-    } catch {
-      return unknown;
-    }
+    if (state === 'unknown' || (state === 'failed' && ++this.#readsSinceAsked > readsUntilRetry)) this.#ask();
+    // A read must see the earlier writes of its client, and nothing older than its earlier reads.
+    if (typeof state !== 'string' && !(state instanceof Promise) && this.#library.isIdle())
+      try {
+        const reply = cache.read(read, given, from, state.database);
+        if (reply !== unknown) {
+          const value = shaped(reply, shapeOf(state));
+          cache.countAnswered(read);
+          return value;
+        }
+      } catch {
+        // Only the library can decode this reply.
+      }
+    cache.countSent();
+    return unknown;
   }
 
-  /** A result of `readOf` goes to the node after all. */
-  countSent(): void {
-    this.#shared.cache?.countSent();
+  /** Call it before a command goes to the node. */
+  passes(name: string): void {
+    this.replies.flush();
+    if (changingState.test(name)) this.forgetState();
+    if (this.#isInTransaction) this.#isInTransaction = !endingTransaction.test(name);
+    else this.#isInTransaction = name.length === 5 && name.toLowerCase() === 'multi';
+  }
+
+  /** Reads go to the node until it has described the connection again. It has then run all earlier commands. */
+  forgetState(): void {
+    this.#state = 'unknown';
+  }
+
+  /** The connection has ended, and its transaction with it. */
+  reset(): void {
+    this.forgetState();
+    this.#isInTransaction = false;
   }
 
   #ask(): void {
     const library = this.#library;
-    this.lane.flush();
-    const asking = Promise.all([library.ask(['HELLO']), library.ask(['CLIENT', 'INFO'])]).then(
-      ([hello, info]) => end(this.#connectionOf(hello, String(info))),
-      () => end('failed'),
-    );
-    const end = (state: Connection | 'unfit' | 'failed'): void => {
-      if (this.#state === asking) this.#state = state;
-    };
+    // The questions follow the commands of the caller, so that they do not take their places in a queue with a limit.
+    const asking: Promise<void> = Promise.resolve()
+      .then(async () => {
+        if (this.#state !== asking || this.#isInTransaction) return 'unknown' as const;
+        const [hello, info] = await Promise.all([library.ask(['HELLO']), library.ask(['CLIENT', 'INFO'])]);
+        return this.#connectionOf(hello, String(info));
+      })
+      .catch(() => 'failed' as const)
+      .then((state) => {
+        if (this.#state === asking) this.#state = state;
+      });
     this.#state = asking;
     this.#readsSinceAsked = 0;
-    this.lane.track(asking);
   }
 
   #connectionOf(hello: unknown, info: string): Connection | 'unfit' {
@@ -129,8 +137,9 @@ export class AcceleratedClient {
       this.#shared.refuse('is not connected to redis.url');
     else if (Number.parseInt(version ?? '', 10) > newestMajor)
       this.#shared.refuse(`is ${name} ${version}, and this version of dcache knows ${name} up to ${newestMajor}`);
-    // The node must see the reads of a client that tracks its keys.
-    else if (field('flags') === 'N' && field('redir') === '-1') {
+    else if (field('redir') !== '-1')
+      this.#shared.refuse('tracks its keys, as with clientSideCache, so the node must see its reads');
+    else if (field('flags') === 'N') {
       const mapPrototype = Array.isArray(hello) ? undefined : Object.getPrototypeOf(hello);
       return { database: Number(field('db')), nestsPairs: field('resp') === '3', mapPrototype };
     }

@@ -15,7 +15,7 @@ export class Accelerator implements Acceleration {
   cache: ApplicationCache | undefined;
   readonly #node: MessagePort;
   readonly #warn: (message: string) => void;
-  readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock();
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock();
   readonly #clients = new WeakSet<object>();
   readonly #said = new Set<string>();
 
@@ -48,13 +48,13 @@ export class Accelerator implements Acceleration {
   }
 
   #take(message: ToApplication): void {
-    if (message.kind === 'start') this.cache = new ApplicationCache(message, this.#clock, (kind) => this.#tell(kind));
+    if (message.kind === 'start') this.cache = new ApplicationCache(message, this.clock, (kind) => this.#tell(kind));
     else if (this.cache)
-      this.#send({ kind: 'report', atMs: this.#clock.monotonicMs(), report: this.cache.takeReport() });
+      this.#send({ kind: 'report', atMs: this.clock.monotonicMs(), report: this.cache.takeReport() });
   }
 
   #tell(kind: 'open' | 'renew' | 'active'): void {
-    this.#send({ kind, atMs: this.#clock.monotonicMs() });
+    this.#send({ kind, atMs: this.clock.monotonicMs() });
   }
 
   #send(message: ToNode): void {

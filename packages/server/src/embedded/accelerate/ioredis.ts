@@ -1,21 +1,15 @@
 import type { EventEmitter } from 'node:events';
 import { AcceleratedClient, type Acceleration, type Connection } from './accelerated-client.js';
 import { unknown } from './application-cache.js';
-import type { Lane } from './lane.js';
 import type { ReplyShape } from './reply-shape.js';
 
 interface Command {
   readonly name: string;
   /** With the key prefix. */
-  args: readonly unknown[];
+  readonly args: readonly unknown[];
   readonly promise: Promise<unknown>;
   /** Converts buffers to strings if the method returns text, and applies the reply transformers. */
   resolve(reply: unknown): void;
-  reject(error: Error): void;
-  /** Only the first call has an effect. */
-  setTimeout(ms: number): void;
-  /** Whether an argument is a buffer. */
-  readonly bufferMode?: boolean;
   /** Since version 6, the transformers depend on the protocol. */
   setReplyContext?(context: unknown): void;
 }
@@ -30,7 +24,6 @@ interface Ioredis extends EventEmitter {
   readonly options: {
     readonly stringNumbers?: boolean;
     readonly enableAutoPipelining?: boolean;
-    readonly commandTimeout?: number;
     readonly dropBufferSupport?: boolean;
   };
   /** Pipelines and transactions pass their `stream`. */
@@ -60,8 +53,8 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
       isAsking = false;
     }
   };
-  const accelerated = new AcceleratedClient(shared, { name: 'ioredis', newestMajor: 6, ask });
-  const { lane } = accelerated;
+  const isIdle = (): boolean => client.commandQueue.length === 0;
+  const accelerated = new AcceleratedClient(shared, { name: 'ioredis', newestMajor: 6, isIdle, ask });
   let socket = client.stream;
   const isReady = (): boolean => client.status === 'ready' && client.stream === socket && socket?.writable === true;
   const hasStringNumbers = client.options.stringNumbers === true;
@@ -79,32 +72,13 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
       socket = client.stream;
       accelerated.reset();
     }
-    const read = !stream && isReady() ? accelerated.readOf(command.name) : undefined;
-    if (!read) {
+    const reply = !stream && isReady() ? accelerated.answer(command.name, command.args, 0, shapeOf) : unknown;
+    if (reply === unknown) {
       accelerated.passes(command.name);
-      // A client that is not ready passes the command again when it is.
-      if (isReady()) track(command, lane);
       return sendCommand.call(client, command, stream, ...rest);
     }
-    // The read may be held, and the application may use its buffer again.
-    if (command.bufferMode) command.args = command.args.map((one) => (Buffer.isBuffer(one) ? Buffer.from(one) : one));
-    const isHeld = lane.take({
-      answer: () => {
-        if (!isReady() || client.commandQueue.length > 0) return false;
-        const reply = accelerated.answer(read, command.args, 0, shapeOf);
-        if (reply === unknown) return false;
-        command.setReplyContext?.(client.condition);
-        command.resolve(reply);
-        return true;
-      },
-      send: () => {
-        accelerated.countSent();
-        track(command, lane);
-        sendCommand.call(client, command);
-      },
-    });
-    const { commandTimeout } = client.options;
-    if (isHeld && typeof commandTimeout === 'number') command.setTimeout(commandTimeout);
+    command.setReplyContext?.(client.condition);
+    accelerated.replies.add(() => command.resolve(reply));
     return command.promise;
   };
   client.on('close', () => accelerated.reset());
@@ -112,19 +86,5 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
     const twin = duplicate.apply(client, args);
     shared.accelerate(twin);
     return twin;
-  };
-}
-
-/** It does not use the promise of the command, because a rejection that the application ignores would then not be reported. */
-function track(command: Command, lane: Lane): void {
-  const { resolve, reject } = command;
-  const end = lane.begin();
-  command.resolve = (reply) => {
-    resolve.call(command, reply);
-    end();
-  };
-  command.reject = (error) => {
-    reject.call(command, error);
-    end();
   };
 }

@@ -6,7 +6,7 @@ import type { ReplyShape } from './reply-shape.js';
 interface CommandOptions {
   /** By the first byte of each type of reply. */
   readonly typeMapping?: Readonly<Record<string, unknown>>;
-  readonly abortSignal?: unknown;
+  readonly abortSignal?: AbortSignal;
   /** These three tie a command to others. */
   readonly asap?: unknown;
   readonly chainId?: unknown;
@@ -65,24 +65,31 @@ export function isNodeRedis(client: object): client is NodeRedis {
 export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void {
   const { sendCommand, duplicate } = base;
   const ask = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
-  const accelerated = new AcceleratedClient(shared, { name: 'node-redis', newestMajor: 6, ask });
-  const { lane } = accelerated;
-  const tracked = (reply: Promise<unknown>): Promise<unknown> => {
-    // A promise of its own, so that a rejection that the application ignores is still reported.
-    const own = reply.then();
-    lane.track(reply);
-    return own;
+  let pending = 0;
+  const accelerated = new AcceleratedClient(shared, {
+    name: 'node-redis',
+    newestMajor: 6,
+    isIdle: () => pending === 0,
+    ask,
+  });
+  const replied = (reply: unknown): unknown => {
+    pending--;
+    return reply;
   };
-  const isReady = (): boolean => base.isOpen && base.isReady;
+  const failed = (error: unknown): never => {
+    pending--;
+    // The client has stopped waiting, but the node may still run the command. The next read must not overtake it.
+    if (/Timeout|Abort/.test(Object(error).constructor.name)) accelerated.forgetState();
+    throw error;
+  };
+  const tracked = (reply: Promise<unknown>): Promise<unknown> => {
+    pending++;
+    return reply.then(replied, failed);
+  };
 
   base.sendCommand = function (args, options) {
     const name = String(args[0]);
     const hasBuffers = buffersOf(options, [this._commandOptions, base._commandOptions]);
-    const read = hasBuffers !== undefined && isReady() ? accelerated.readOf(name) : undefined;
-    if (!read) {
-      accelerated.passes(name);
-      return tracked(sendCommand.call(this, args, options));
-    }
     const shapeOf = ({ nestsPairs, mapPrototype }: Connection): ReplyShape => ({
       hasBuffers: hasBuffers === true,
       hasSimpleBuffers: false,
@@ -90,26 +97,15 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
       nestsPairs,
       mapPrototype,
     });
-    return new Promise((resolve, reject) =>
-      lane.take({
-        answer: () => {
-          const reply = isReady() ? accelerated.answer(read, args, 1, shapeOf) : unknown;
-          if (reply !== unknown) resolve(reply);
-          return reply !== unknown;
-        },
-        send: () => {
-          accelerated.countSent();
-          const reply = sendCommand.call(this, args, options);
-          reply.then(resolve, reject);
-          lane.track(reply);
-        },
-      }),
-    );
+    const mayRead = hasBuffers !== undefined && base.isOpen && base.isReady;
+    const reply = mayRead ? accelerated.answer(name, args, 1, shapeOf) : unknown;
+    if (reply !== unknown) return new Promise((resolve) => accelerated.replies.add(() => resolve(reply)));
+    accelerated.passes(name);
+    return tracked(sendCommand.call(this, args, options));
   };
   for (const method of ['_executeMulti', '_executePipeline'] as const) {
     const run = base[method];
     base[method] = function (commands, ...rest) {
-      lane.flush();
       for (const { args } of commands) accelerated.passes(String(args[0]));
       return tracked(run.call(this, commands, ...rest));
     };
@@ -123,7 +119,8 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
       return run.apply(this, args);
     };
   }
-  base.on('ready', () => accelerated.reset());
+  // A MULTI among the commands that have waited for the connection is still open.
+  base.on('ready', () => (pending === 0 ? accelerated.reset() : accelerated.forgetState()));
   base.duplicate = function (...args) {
     const twin = duplicate.apply(this, args);
     shared.accelerate(twin);
@@ -146,5 +143,5 @@ function buffersOf(
 }
 
 function isSpecial(options: CommandOptions | undefined): boolean {
-  return Boolean(options && (options.abortSignal || options.asap || options.chainId || options.prelude));
+  return Boolean(options && (options.abortSignal?.aborted || options.asap || options.chainId || options.prelude));
 }
