@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, local } from '#test/local.js';
 import { createCache } from './cache.js';
+import { RateLimiter } from './index.js';
 import { MemoryHub } from './memory-bus.js';
 import { WakingClock } from './waking-clock.js';
 
@@ -54,4 +55,34 @@ test('a pause between the readings of the two clocks is no suspension', () => {
     return wallMs();
   };
   assert.equal(clock.monotonicMs(), hand.monotonicMs());
+});
+
+test('a suspension counts for counters and rate limits, also if they change after it', async () => {
+  const { cache, clock } = await local<number>();
+  const logins = new RateLimiter(cache, { name: 'login', limit: 1, window: '15m' });
+  const isAllowed = async (): Promise<boolean> => (await logins.take('user')).isAllowed;
+  assert.deepEqual([await isAllowed(), await isAllowed()], [true, false]);
+  cache.increment('long', 1, { ttl: '2h' });
+  clock.wallAheadMs += hourMs;
+  assert.deepEqual([await isAllowed(), await isAllowed()], [true, false]);
+  assert.deepEqual([cache.increment('long', 1), cache.ttl('long')], [2, hourMs]);
+  clock.wallAheadMs += hourMs;
+  assert.deepEqual([cache.increment('long', 1, { ttl: '2h' }), cache.ttl('long')], [1, 2 * hourMs]);
+  await cache.close();
+});
+
+test('nodes that were suspended together do not give each other an expired count', async () => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const [a, b] = await Promise.all(['a', 'b'].map((name) => createCache<number>({ bus: hub.bus(name), clock })));
+  const bothHave = (total: number): Promise<unknown> =>
+    until(`both have ${total}`, () => {
+      clock.pass(1);
+      return a!.get('count') === total && b!.get('count') === total;
+    });
+  for (const cache of [a!, b!]) cache.increment('count', 5, { ttl: '1h' });
+  await bothHave(10);
+  clock.wallAheadMs += 8 * hourMs;
+  assert.equal(a!.increment('count', 1, { ttl: '1h' }), 1);
+  await bothHave(1);
+  await closeAll([a!, b!]);
 });

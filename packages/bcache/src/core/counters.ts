@@ -4,6 +4,7 @@
 // as the value of the key, and keeps the parts beside it.
 
 import type { Change } from './change.js';
+import { settingMs } from './cluster-time.js';
 import {
   type Counter,
   cutCounter,
@@ -80,8 +81,39 @@ export class Counters {
    * Cluster time, in milliseconds since 1970. Rounded up, because the wall clock has whole milliseconds: a counter must
    * not continue after its deadline.
    */
-  get #nowMs(): number {
-    return Math.ceil(this.#options.now() + this.#options.clusterOffset() - inexactMs);
+  #nowMs(offsetMs: number = this.#options.clusterOffset()): number {
+    return Math.ceil(this.#options.now() + offsetMs - inexactMs);
+  }
+
+  /**
+   * The difference between cluster time and monotonic time for the counter in a slot. A suspension of the machine advances only the
+   * latter (ADR 137). The deadline of the entry is from before it, and so tells the earlier difference. With the present one, the
+   * counter would live on for the time of the suspension.
+   */
+  #offsetAt(slot: number, counter: Counter): number {
+    const presentMs = this.#options.clusterOffset();
+    const earlierMs = endsOf(counter).firstMs - this.#options.entries.deadlineAt(slot);
+    return earlierMs > presentMs + settingMs ? earlierMs : presentMs;
+  }
+
+  /** The counter in a slot, without the parts that have expired during a suspension. */
+  #stateAt(slot: number): Counter {
+    const counter = stateOf(this.#at(slot));
+    const offsetMs = this.#offsetAt(slot, counter);
+    return offsetMs > this.#options.clusterOffset() ? freshCounter(counter, this.#nowMs(offsetMs)) : counter;
+  }
+
+  /** The first part to expire ends the value; `renew` continues with the rest. `slot` has the counter before its change, or is -1. */
+  #deadlineOf(counter: Counter, slot: number): number {
+    const { firstMs } = endsOf(counter);
+    if (firstMs === 0) return Number.POSITIVE_INFINITY;
+    const { entries, clusterOffset } = this.#options;
+    const deadlineMs = exactOrBefore(firstMs - clusterOffset());
+    if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - settingMs) return deadlineMs;
+    // The deadline would move ahead. That is right for a later window, but not for one that began before a suspension.
+    const old = stateOf(this.#at(slot));
+    const isOld = [...counter.parts].some(([id, { expiresAtMs }]) => expiresAtMs === firstMs && old.parts.has(id));
+    return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, old)) : deadlineMs;
   }
 
   has(slot: number): boolean {
@@ -105,7 +137,7 @@ export class Counters {
     let floor = this.#options.deletions.floorOf(space, key, tags);
     // An expired entry that is still held knows the last deletion.
     if (expired >= 0) floor = higherFloor(floor, this.floorAt(expired));
-    const counter = freshCounter(cutCounter(state, floor), this.#nowMs);
+    const counter = freshCounter(cutCounter(state, floor), this.#nowMs());
     return { counter, stamp: held?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
   }
 
@@ -134,7 +166,7 @@ export class Counters {
     }
     const held = this.#at(slot);
     const order = compareVersions(incoming, held);
-    const heldState = stateOf(held);
+    const heldState = this.#stateAt(slot);
     const merged = mergeCounters(state, heldState);
     // All counts are older than the value that was set.
     if (isSame(merged, heldState)) return 'late';
@@ -153,7 +185,7 @@ export class Counters {
 
   /** The counter without the parts that have expired. */
   #fresh(space: Space, key: string, counter: Counter): Counter {
-    const fresh = freshCounter(counter, this.#nowMs);
+    const fresh = freshCounter(counter, this.#nowMs());
     if (fresh !== counter) this.#keepCounts(space, key, counter);
     return fresh;
   }
@@ -189,9 +221,9 @@ export class Counters {
     if (!this.has(slot)) return false;
     const held = this.#at(slot);
     const key = entries.slots.keyAt(slot)!;
-    const counter = this.#fresh(entries.spaceAt(slot), key, stateOf(held));
+    const counter = this.#fresh(entries.spaceAt(slot), key, this.#stateAt(slot));
     if (counter.parts.size === 0) return false;
-    entries.put(entries.spaceAt(slot), key, this.#putOf(held, counter, entries.begunAt(slot), key));
+    entries.put(entries.spaceAt(slot), key, this.#putOf(held, counter, entries.begunAt(slot), key, slot));
     return true;
   }
 
@@ -199,7 +231,7 @@ export class Counters {
   cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const held = this.#at(slot);
-    const counter = this.#fresh(space, entries.slots.keyAt(slot)!, cutCounter(stateOf(held), floor));
+    const counter = this.#fresh(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
     if (counter.parts.size === 0) {
       // The deletion that the counter contains stays known.
       this.#keepFloor(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
@@ -221,12 +253,12 @@ export class Counters {
     begun: number,
     change: Change | undefined,
   ): void {
-    this.#options.put(space, key, this.#putOf(version, counter, begun, key), change);
+    const slot = this.#options.entries.find(space, key);
+    this.#options.put(space, key, this.#putOf(version, counter, begun, key, slot), change);
   }
 
-  #putOf({ stamp, dot, origin, tags }: Mergeable, counter: Counter, begun: number, key: string): Put {
+  #putOf({ stamp, dot, origin, tags }: Mergeable, counter: Counter, begun: number, key: string, slot: number): Put {
     const value = totalOf(counter);
-    const { firstMs } = endsOf(counter);
     const written = writeCounter(counter, tags);
     return {
       stamp,
@@ -238,8 +270,7 @@ export class Counters {
       graceMs: 0,
       fillMs: 0,
       cloneOnGet: false,
-      // The first part to expire ends the value; `renew` continues with the rest.
-      deadlineMs: firstMs === 0 ? Number.POSITIVE_INFINITY : exactOrBefore(firstMs - this.#options.clusterOffset()),
+      deadlineMs: this.#deadlineOf(counter, slot),
       bytes: sizeOf(key, this.#options.codec.encode(value), written),
     };
   }
