@@ -318,6 +318,7 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, file), 0), /compared 1 key: both sides are equal/);
     for (const [content, message] of [
       [gzipSync(bytes).subarray(0, -9), /gzip is damaged/],
+      [Buffer.concat([gzipSync(bytes), Buffer.alloc(512), gzipSync(bytes)]), /more follows its end/],
       [gzipSync(tar), /tar archive; unpack it with "tar xf"/],
       [Buffer.from('28b52ffd00', 'hex'), /compressed with zstd/],
       ['*2\r\n$6\r\nSELECT\r\n', /append-only file \(AOF\); start a Redis/],

@@ -1,6 +1,5 @@
 import { readdir } from 'node:fs/promises';
-import { addAbortSignal, pipeline } from 'node:stream';
-import { createGunzip } from 'node:zlib';
+import { addAbortSignal } from 'node:stream';
 import { type FileVisitor, PayloadError, RdbFileReader } from '@dcache/protocol';
 import { FileError, isOfDisk } from '../cli/file-error.js';
 import { openFor, refuseTerminal } from '../cli/files.js';
@@ -8,6 +7,7 @@ import { ClientError } from '../errors.js';
 import { formatBytes } from '../format.js';
 import type { Display } from './display.js';
 import { folderAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
+import { gunzipped } from './gunzipped.js';
 
 export interface FileConsumer extends FileVisitor {
   /** Waits until there is room for more. */
@@ -56,8 +56,7 @@ export async function readFile(
 /** The bytes of the RDB file. Throws a `PayloadError` for another known format. */
 async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let [head, chunks] = await withHead(stream);
-  if (isGzip(head))
-    [head, chunks] = await withHead(pipeline(chunks, createGunzip({ chunkSize: chunkBytes }), () => {}));
+  if (isGzip(head)) [head, chunks] = await withHead(gunzipped(chunks, chunkBytes));
   const advice = otherFormat(head);
   if (advice) throw new PayloadError(advice);
   yield* chunks;
