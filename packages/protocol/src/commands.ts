@@ -9,6 +9,8 @@
  * console.log(request.kind); // write
  * ```
  */
+
+export { formatDouble } from '@dcache/base';
 export { checkCommand } from './check-command.js';
 export { checkReply, noSuchKey, wrongType } from './check-reply.js';
 export {
@@ -74,6 +76,7 @@ export {
   librariesKey,
 } from './database.js';
 export { maxDurationMs, parseDuration } from './duration.js';
+export { earlierForm, hasEarlierForm } from './earlier-form.js';
 export { entryTooLarge, maxEntryBytes, maxTransactionBytes } from './entry-size.js';
 export { DcacheError, type ErrorCode, errorMetadata, errorTable, NotAppendedError, toDcacheError } from './errors.js';
 export { atTime, ExpireOnly, type Expiry, ExpiryType, keepExpiry } from './expiry.js';

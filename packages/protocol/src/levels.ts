@@ -29,7 +29,7 @@ function levelOfKey(key: Uint8Array, first: number): number {
   return isLibrariesKey(key) ? collectionsLevel : databasesLevel;
 }
 
-function timesFields(update: Update): boolean {
+export function timesFields(update: Update): boolean {
   if (update.type !== UpdateType.items) return false;
   return update.operation.type === ItemsOperationType.expire || update.operation.type === ItemsOperationType.putTimed;
 }
