@@ -17,3 +17,15 @@ test('a read in steps keeps its reply if the node repeats the last look', async 
   await eventually('it has replied', () => client.replies() !== '+OK');
   assert.equal(client.replies(), `+OK :${maxAtOnce}`);
 });
+
+test('a read in steps does not return a key that has expired, although the log has not removed it yet', async () => {
+  const node = new HandNode();
+  const client = node.connect();
+  await client.send('SET a 1 PX 100');
+  await node.commitAll();
+  node.server.cache.nowMs = () => 200;
+  await client.send(`EXISTS${' a'.repeat(maxAtOnce)}`);
+  await client.send(`MGET${' a'.repeat(maxAtOnce)}`);
+  await eventually('it has replied', () => client.replies().includes('*'));
+  assert.equal(client.replies(), `+OK :0 *${maxAtOnce}${' $-1'.repeat(maxAtOnce)}`);
+});

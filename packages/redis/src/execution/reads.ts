@@ -1,6 +1,6 @@
 import { finish, type KeptCollection } from '@dcache/base';
 import { type RespReply, type RespVersion, smallBytes } from '@dcache/protocol/commands';
-import { type Find, foundOf } from '@dcache/state';
+import { type Find, foundOf, unlessExpired } from '@dcache/state';
 import type { Entries, ReadCommand } from '../command/command.js';
 import type { Combination, Listing, Steps } from '../command/item-replies.js';
 import { Allowance, metered } from '../node/allowance.js';
@@ -261,11 +261,14 @@ function readInSteps(step: Step): Promise<RespReply> {
     room.begin();
     const allowance = new Allowance(admit);
     let current: Find = () => undefined;
-    const entries = entriesOf(server, (key) => current(key));
+    // A look that finds an expired entry lets the log remove it, and is then repeated. But the steps cannot go back, so the repetition
+    // reads the next keys. The entry must therefore count as missing in the first look.
+    const nowMs = (): number => server.cache.nowMs();
+    const entries = entriesOf(server, (key) => unlessExpired(current(key), nowMs));
     const steps = runRead(step, entries, inSteps, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
     const runSome = (): IteratorResult<undefined, RespReply> => {
-      // A look is repeated if it has found an entry that is about to expire. A generator returns its result only once.
+      // The last look can be repeated, too. A generator returns its result only once.
       if (next?.done) return next;
       const untilMs = performance.now() + stepsMs;
       for (let count = 1; ; count++) {
