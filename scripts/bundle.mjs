@@ -118,6 +118,8 @@ const common = {
   minifySyntax: true,
   legalComments: 'none',
   external,
+  // Its main file loads its modules in a way that bundlers cannot follow.
+  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   plugins: [moved, versions],
   logLevel: 'warning',
   outdir: lib,

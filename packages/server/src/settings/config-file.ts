@@ -4,7 +4,7 @@ import { basename, extname } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import type { SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
-import { findJsonFault } from './json-fault.js';
+import { hasInvisibleEdge, invisibleCharacterIn } from './invisible-characters.js';
 import { settingNamed, settings } from './settings.js';
 import type { Setting } from './table.js';
 import type { Written } from './values.js';
@@ -23,8 +23,8 @@ type Parser = (text: string, path: string) => unknown | Promise<unknown>;
  * installed package has no other exports.
  */
 const parsers: Readonly<Record<string, Parser>> = {
-  '.json': (text) => {
-    const fault = findJsonFault(text);
+  '.json': async (text) => {
+    const fault = (await import('./json-fault.js')).findJsonFault(text);
     if (!fault) return JSON.parse(quoteNumbers(text));
     throw Object.assign(new SyntaxError(fault.what), placeOf(text, fault.offset));
   },
@@ -82,8 +82,7 @@ function formatOf(path: string): string {
  */
 export async function readConfigFile(path: string): Promise<FileValues> {
   const format = formatOf(path);
-  const parser = parsers[format];
-  if (!parser) throw new TypeError(`--conf ${path} has an unknown format; it takes ${formats}`);
+  if (!parsers[format]) throw new TypeError(`--conf ${path} has an unknown format; it takes ${formats}`);
   let bytes: Buffer;
   try {
     bytes = await readLimited(path);
@@ -93,9 +92,21 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   // Some old editors end lines with a single carriage return.
   const text = decodeText(bytes)?.replace(/\r(?!\n)/g, '\n');
   if (text === undefined) throw new TypeError(`--conf ${path} is not a text file in UTF-8`);
+  try {
+    return await valuesOf(text, format, path);
+  } catch (error) {
+    // Such a character causes all kinds of errors, and the file looks right in an editor.
+    const cause = invisibleCharacterIn(text);
+    throw cause
+      ? new TypeError(`--conf ${path}: ${cause}. It may cause this error: ${(error as Error).message}`)
+      : error;
+  }
+}
+
+async function valuesOf(text: string, format: string, path: string): Promise<FileValues> {
   let parsed: unknown;
   try {
-    parsed = await parser(text, path);
+    parsed = await parsers[format]!(text, path);
   } catch (error) {
     throw new TypeError(`--conf ${path} is broken: ${explain(error as ParseError)}`);
   }
@@ -122,11 +133,14 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   const typed = hasNumbers ? await numbersAsTyped(text, format, path) : undefined;
   const values = new Map<string, Written>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
-    const { name, kind } = settingOf(key) ?? refuse(key, path);
+    const { name, kind, choices } = settingOf(key) ?? refuse(key, path);
     // A list whose items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
     values.set(name, written(value, key, path));
+    // Such a character becomes a part of the value beside it. Only a free text, such as a name, may have it.
+    if ((kind !== 'text' || choices) && [value].flat().some(hasInvisibleEdge))
+      throw new TypeError(`--conf ${path} has ${key} with an invisible character beside its value`);
     if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
   }
   return { ...file, values, warnings: section ? unused('move it into the section dcache') : [] };

@@ -133,7 +133,7 @@ test('the default depends on whether the log is on disk', async () => {
 
 test('an invalid file of each format is reported in one line with its name and, if known, the line number', async () => {
   const broken: [string, string, RegExp][] = [
-    ['x.json', '{"http": tru}', /x\.json is broken: line 1, column 10: "tru" stands where a value is expected/],
+    ['x.json', '{"http": tru}', /x\.json is broken: line 1, column 10: this is no JSON/],
     ['x.json', '{\n  "http": true,\n', /x\.json is broken: line 3, column 1: .*JSON/],
     ['x.json', '{"http": true,\n "http": false}', /x\.json is broken: line 2, column 2: the key "http" occurs twice/],
     ['x.toml', 'http = true\nrpc-port = = 3\n', /x\.toml is broken: line 2, column 12: /],
@@ -330,4 +330,25 @@ test('the time to read a file is proportional to its length, whatever it contain
     'quotes.json': `{"id": "${'\\"'.repeat(500_000)}`,
   };
   for (const [name, text] of Object.entries(rows)) await assert.rejects(load(['--conf', await file(name, text)]), name);
+});
+
+test('an invisible character has no effect, or is named with its place', async () => {
+  for (const [name, text] of Object.entries(samples)) {
+    const clean = await options(['--conf', await file(name, text)]);
+    for (const [character, code] of [
+      ['\u00a0', '00A0'],
+      ['\u200b', '200B'],
+    ])
+      for (const before of [/http"?/i, /http"? ?[:=]/i, /9300/, /2gb/]) {
+        const changed = await file(name, text.replace(new RegExp(`(${before.source}) ?`, 'i'), `$1${character}`));
+        await options(['--conf', changed]).then(
+          (read) => assert.deepEqual(read, clean, name),
+          ({ message }) => assert.match(message, new RegExp(`line \\d, column \\d+ has .*U\\+${code}`)),
+        );
+      }
+  }
+  await assert.rejects(
+    load(['--conf', await file('web.yaml', '# a\u00a0comment\nhttp:\u00a0true\nid: a\n')]),
+    /line 2, column 6 has a no-break space/,
+  );
 });

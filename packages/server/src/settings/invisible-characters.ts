@@ -1,0 +1,19 @@
+/** Spaces other than the usual one, and characters without a shape. Text from a web page or a word processor has them. */
+const invisible = /(?! )[\p{Z}\p{Cf}]/u;
+
+/** Names the first invisible character outside of comments, and its place. Undefined if there is none. */
+export function invisibleCharacterIn(text: string): string | undefined {
+  for (const [at, line] of text.split('\n').entries()) {
+    const found = invisible.exec(line.split(/(?:^|[ \t])(?:[#;]|\/\/)/, 1)[0]!);
+    if (!found) continue;
+    const code = found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
+    const name = code === '00A0' || code === '202F' ? 'a no-break space' : 'an invisible character';
+    return `line ${at + 1}, column ${found.index + 1} has ${name} (U+${code}); remove it, or replace it by a plain space`;
+  }
+  return undefined;
+}
+
+/** Whether a value begins or ends with such a character. Spaces do not count, because settings are trimmed. */
+export function hasInvisibleEdge(value: unknown): boolean {
+  return typeof value === 'string' && /^\p{Cf}|\p{Cf}$/u.test(value.trim());
+}
