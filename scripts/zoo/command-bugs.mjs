@@ -1,6 +1,19 @@
-// Bugs that only unusual arguments of Redis commands show. The generator of `npm run fuzz:commands` finds them.
+// Bugs that only unusual arguments or combinations of Redis commands show. The generator of `npm run fuzz:commands` finds them.
 
 export const commandBugs = [
+  {
+    name: 'job-returns-its-arguments',
+    story: 'a SET inside a job gives its buffer back, while the reply to a later read is a view of it',
+    search: ['--only', 'crossing', '--place', 'leader'],
+    file: 'redis/dist/execution/step.js',
+    edits: [
+      ['export class Step {', "import { returnTied } from '@dcache/base';\nexport class Step {"],
+      [
+        'this.owner.ended(this);',
+        "this.owner.ended(this); if (this.kind === 'write' && this.asked.group === 'string') this.args.forEach(returnTied);",
+      ],
+    ],
+  },
   {
     name: 'zero-times-infinity',
     story: 'the number 0x0p2000 is read as NaN',

@@ -21,8 +21,12 @@ function search(args, bug) {
 
 /** Resolves with the first finding whose seed passes without the bug, or undefined. */
 export async function huntWithCommands(bug, seeds) {
-  const found = await search(['--from', '1', '--seeds', `${seeds}`, '--shrink', '15', '--program', planted], bug);
-  if (!found || !(await search(['--from', `${found.seed}`, '--seeds', '1', '--shrink', '0']))) return found;
+  const kind = bug.search ?? [];
+  const found = await search(
+    [...kind, '--from', '1', '--seeds', `${seeds}`, '--shrink', '15', '--program', planted],
+    bug,
+  );
+  if (!found || !(await search([...kind, '--from', `${found.seed}`, '--seeds', '1', '--shrink', '0']))) return found;
   console.error(`seed ${found.seed} of the generator of commands fails without any bug`);
   return undefined;
 }

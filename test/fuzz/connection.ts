@@ -1,4 +1,5 @@
 import { connect, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Words } from './words.js';
 
 /** A reply of RESP2 or RESP3. `type` is its first character. A missing value has the type and no text. */
@@ -39,11 +40,12 @@ export class Connection {
     return (await this.pipeline([words]))[0]!;
   }
 
-  /** Sends the commands in one write. Only one call may wait for replies at a time. */
-  async pipeline(commands: readonly Words[]): Promise<Reply[]> {
+  /** Sends the commands in one write. Only one call may wait for replies at a time. It reads nothing for `pauseMs`. */
+  async pipeline(commands: readonly Words[], pauseMs = 0): Promise<Reply[]> {
     this.#write(commands);
+    if (pauseMs > 0) await sleep(pauseMs);
     const replies: Reply[] = [];
-    while (replies.length < commands.length) replies.push(await this.#read());
+    while (replies.length < commands.length) replies.push(await this.read());
     return replies;
   }
 
@@ -54,19 +56,27 @@ export class Connection {
     while (await this.#nextChunk());
   }
 
+  /** Sends only this share of the bytes of the commands, reads nothing, and disconnects after `afterMs`. */
+  async vanish(commands: readonly Words[], share: number, afterMs: number): Promise<void> {
+    this.#write(commands, share);
+    await sleep(afterMs);
+    this.close();
+  }
+
   close(): void {
     this.#socket.destroy();
   }
 
-  #write(commands: readonly Words[]): void {
+  #write(commands: readonly Words[], share = 1): void {
     const text = commands
       .map((words) => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`)
       .join('');
     this.movedBytes += text.length;
-    this.#socket.write(text, 'latin1');
+    this.#socket.write(text.slice(0, share * text.length), 'latin1');
   }
 
-  async #read(): Promise<Reply> {
+  /** The next reply or message. */
+  async read(): Promise<Reply> {
     while (this.#held.indexOf('\r\n', this.#at) === -1) await this.#fill(this.#held.length - this.#at + 1);
     const line = this.#take(this.#held.indexOf('\r\n', this.#at) - this.#at);
     const [type, text] = [line.charAt(0), line.slice(1)];
@@ -79,7 +89,7 @@ export class Connection {
       return { type, text: this.#take(length) };
     }
     const items: Reply[] = [];
-    while (items.length < (type === '%' ? 2 * length : length)) items.push(await this.#read());
+    while (items.length < (type === '%' ? 2 * length : length)) items.push(await this.read());
     return { type, items };
   }
 

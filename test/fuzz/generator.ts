@@ -15,6 +15,8 @@ export interface GeneratorOptions {
   readonly large?: number;
   /** Whether commands get options that Redis 7.0 lacks. Default false. */
   readonly hasNewerOptions?: boolean;
+  /** Replaces an ordinary value, for example by a key of one client or by a large text. Default: keeps it. */
+  readonly adapt?: (value: string, kind: Kind, place: Place) => string;
 }
 
 /** The commands of Redis 7.0 that read or write entries. */
@@ -66,10 +68,16 @@ export class CommandGenerator {
 
   constructor(
     random: Random,
-    { commands = dataCommands, boundary = 0, large = 0, hasNewerOptions = false }: GeneratorOptions = {},
+    {
+      commands = dataCommands,
+      boundary = 0,
+      large = 0,
+      hasNewerOptions = false,
+      adapt = (value) => value,
+    }: GeneratorOptions = {},
   ) {
     this.#random = random;
-    this.#options = { commands, boundary, large, hasNewerOptions };
+    this.#options = { commands, boundary, large, hasNewerOptions, adapt };
   }
 
   next(): Words {
@@ -129,7 +137,7 @@ export class CommandGenerator {
     return [context.size.times < manyTimes ? `${context.size.times}` : sizeWord(context.size)];
   }
 
-  #value(kind: Kind, { group }: Context): Part {
+  #value(kind: Kind, context: Context): Part {
     const used = kind === 'key' ? this.#used.keys : this.#used.others;
     const isLarge = this.#chance(kind === 'key' ? this.#options.large / 4 : this.#options.large);
     if (isLarge || this.#chance(this.#options.boundary)) {
@@ -137,6 +145,10 @@ export class CommandGenerator {
       used.push(isLarge ? longWord(...this.#pick(longShapes), { times: longBytes }) : this.#boundary(kind));
       return used.at(-1)!;
     }
+    return this.#options.adapt(this.#ordinary(kind, context), kind, context);
+  }
+
+  #ordinary(kind: Kind, { group }: Context): string {
     if (kind !== 'key') return this.#pick(values[kind].ordinary);
     const isOwn = keyGroups.includes(group) && this.#chance(0.9);
     return `${isOwn ? group : this.#pick(keyGroups)}${this.#chance(0.7) ? 1 : 2}`;

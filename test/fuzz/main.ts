@@ -2,8 +2,9 @@
 //
 //   --minutes N     duration (default 1)
 //   --seeds N       number of cases, instead of a duration
-//   --only WHAT     replies: small cases beside Redis; blocks: the largest requests, with observers
-//                   (default: half of the time each; with --seeds, replies)
+//   --only WHAT     replies: small cases beside Redis; blocks: the largest requests, with observers; crossing: several clients at once
+//                   (default: a third of the time each; with --seeds, replies)
+//   --place WHERE   for crossing: leader, follower, threads, embedded or accelerate (default: all in turn)
 //   --from N        the first seed (default: a random one)
 //   --findings N    stop after this many findings (default 1)
 //   --shrink N      seconds for making a finding smaller (default 120)
@@ -11,18 +12,23 @@
 //   --program FILE  the command dcache to test (default: the built one)
 //
 // Exits with 1 if a check fails, and with 2 if it cannot run.
+
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { Arena, type ArenaOptions, whyNotFuzzed } from './arena.js';
 import { BlockSearch } from './blocks.js';
+import { CrossingSearch } from './crossing.js';
+import { type Place, places } from './crossing-places.js';
 import { dataCommands } from './generator.js';
 import { largeCaseOf } from './large-cases.js';
 import { runSeed } from './search.js';
 
-type Search = 'replies' | 'blocks';
+const searches = ['replies', 'blocks', 'crossing'] as const;
+type Search = (typeof searches)[number];
 
 interface Options extends ArenaOptions, Record<'minutes' | 'seeds' | 'from' | 'findings' | 'shrink', number> {
   readonly only: Search | undefined;
+  readonly place: Place | undefined;
 }
 
 function readOptions(): Options {
@@ -36,22 +42,26 @@ function readOptions(): Options {
       shrink: text,
       program: text,
       only: text,
+      place: text,
       'exact-errors': { type: 'boolean' },
     },
   });
   const number = (
-    name: Exclude<keyof typeof values, 'program' | 'only' | 'exact-errors'>,
+    name: Exclude<keyof typeof values, 'program' | 'only' | 'place' | 'exact-errors'>,
     otherwise: number,
   ): number => {
     const value = Number(values[name] ?? otherwise);
     if (!(value >= 0)) throw new TypeError(`--${name} takes a number from 0, got ${values[name]}`);
     return value;
   };
-  const { only = values.seeds === undefined ? undefined : 'replies' } = values;
-  if (only !== undefined && only !== 'replies' && only !== 'blocks')
-    throw new TypeError(`--only takes replies or blocks, got ${only}`);
+  const choice = <Word extends string>(name: 'only' | 'place', words: readonly Word[]): Word | undefined => {
+    const word = words.find((one) => one === values[name]);
+    if (word !== values[name]) throw new TypeError(`--${name} takes ${words.join(', ')}; got ${values[name]}`);
+    return word;
+  };
   return {
-    only,
+    only: choice('only', searches) ?? (values.seeds === undefined ? undefined : 'replies'),
+    place: choice('place', places),
     program: values.program,
     hasExactErrors: values['exact-errors'],
     minutes: number('minutes', values.seeds === undefined ? 1 : Number.POSITIVE_INFINITY),
@@ -65,7 +75,7 @@ function readOptions(): Options {
 let options: Options;
 try {
   options = readOptions();
-  if (whyNotFuzzed) throw new Error(whyNotFuzzed);
+  if (whyNotFuzzed && options.only !== 'crossing') throw new Error(whyNotFuzzed);
 } catch (error) {
   console.error((error as Error).message);
   process.exit(2);
@@ -73,7 +83,8 @@ try {
 
 const arena = new Arena(options);
 const blocks = new BlockSearch(options.program);
-const spentMs: Record<Search, number> = { replies: 0, blocks: 0 };
+const crossing = new CrossingSearch(arena.counts, options);
+const spentMs: Record<Search, number> = { replies: 0, blocks: 0, crossing: 0 };
 let endMs = performance.now() + 60_000 * options.minutes;
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => (endMs = 0));
 let [seeds, findings] = [0, 0];
@@ -81,20 +92,23 @@ console.log(`seeds from ${options.from}`);
 try {
   for (; seeds < options.seeds && findings < options.findings && performance.now() < endMs; seeds++) {
     const seed = options.from + seeds;
-    const search = options.only ?? (spentMs.blocks < spentMs.replies ? 'blocks' : 'replies');
+    const search = options.only ?? searches.toSorted((one, other) => spentMs[one] - spentMs[other])[0]!;
+    const place = options.place ?? places[seed % places.length]!;
     const startMs = performance.now();
-    const report = await (search === 'blocks'
-      ? blocks.run(largeCaseOf(seed), `seed ${seed}`)
-      : runSeed(arena, seed, 1_000 * options.shrink));
+    const report = await {
+      replies: () => runSeed(arena, seed, 1_000 * options.shrink),
+      blocks: () => blocks.run(largeCaseOf(seed), `seed ${seed}`),
+      crossing: () => crossing.run(seed, place),
+    }[search]();
     spentMs[search] += performance.now() - startMs;
     if (report === undefined) continue;
     findings++;
     console.log(
-      `\n${report}\nTo run it again: npm run fuzz:commands -- --from ${seed} --seeds 1${search === 'blocks' ? ' --only blocks' : ''}`,
+      `\n${report}\nTo run it again: npm run fuzz:commands -- --from ${seed} --seeds 1 --only ${search}${search === 'crossing' ? ` --place ${place}` : ''}`,
     );
   }
 } finally {
-  await arena.stop();
+  await Promise.all([arena.stop(), crossing.stop()]);
 }
 
 const { commands, compared, succeeded, differences } = arena.counts;
@@ -102,7 +116,8 @@ console.log(`\n${seeds} seeds, ${commands} commands, ${compared} replies compare
 for (const [reason, count] of [...differences].sort(([, one], [, other]) => other - one))
   console.log(`${String(count).padStart(9)}  ${reason}`);
 const untested = dataCommands.map(({ name }) => name).filter((name) => !succeeded.has(name));
-if (untested.length > 0 && commands > 0) console.log(`never succeeded: ${untested.join(' ')}`);
+if (untested.length > 0 && spentMs.replies > 0) console.log(`never succeeded: ${untested.join(' ')}`);
+if (spentMs.crossing > 0) console.log(`places of the crossing: ${options.place ?? places.join(', ')}`);
 if (blocks.requests > 0)
   console.log(`\n${blocks.requests} large requests; the longest blocks of the event loop, in CPU time:`);
 for (const { ms, what } of blocks.longest) console.log(`${String(ms).padStart(6)} ms  ${what}`);

@@ -21,8 +21,15 @@ export class Peer {
 
   /** Empties the server, and chooses the version of RESP. */
   async reset(version: 2 | 3): Promise<void> {
-    const flushes = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], ['SCRIPT', 'FLUSH']];
-    const [id] = await this.tested.pipeline([['CLIENT', 'ID'], ['HELLO', `${version}`], ...flushes]);
+    await this.greet(version);
+    await this.tested.pipeline([['FLUSHALL'], ['FUNCTION', 'FLUSH'], ['SCRIPT', 'FLUSH']]);
+  }
+
+  async greet(version: 2 | 3): Promise<void> {
+    const [id] = await this.tested.pipeline([
+      ['CLIENT', 'ID'],
+      ['HELLO', `${version}`],
+    ]);
     this.#id = id!.text!;
   }
 

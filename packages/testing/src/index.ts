@@ -16,7 +16,7 @@ export { FakeS3, type S3Call, type S3Fault, type S3Server, s3Env } from './fake-
 export { type FreePortOptions, freePort } from './free-port.js';
 export { HandClock } from './hand-clock.js';
 export { heapGrowth } from './heap-growth.js';
-export { forceIoThreads } from './io-threads.js';
+export { forceIoThreads, noThreads } from './io-threads.js';
 export { type S3Program, startRealS3 } from './real-s3.js';
 export { type Certificate, TestCa } from './test-ca.js';
 export { turn } from './turn.js';
