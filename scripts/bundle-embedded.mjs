@@ -33,7 +33,7 @@ const unused = {
     onLoad({ filter: /./, namespace: 'metadata' }, () => ({
       contents: 'export class Metadata extends Map { getMap() { return Object.fromEntries(this); } }',
     }));
-    onResolve({ filter: /^@opentelemetry\/api$|\/io\/thread-port\.js$/ }, ({ path, kind }) =>
+    onResolve({ filter: /^@opentelemetry\/api$|\/io\/io-threads\.js$/ }, ({ path, kind }) =>
       kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined,
     );
   },

@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import { alignedClock, assert, pause, silentLogger } from '@dcache/base';
 import { DcacheError, defaultLimits } from '@dcache/protocol/commands';
 import type { ApiServer } from './api/api-server.js';
@@ -11,6 +12,7 @@ import { Security } from './security/security.js';
 import type { ServerContext } from './server-context.js';
 import { checkOptionNames } from './settings/effective.js';
 import { resolveOptions, type ServerOptions } from './settings/options.js';
+import { threadCount } from './settings/thread-count.js';
 import { describeTakenPorts } from './taken-ports.js';
 
 /** Throws a `TypeError` for an invalid option. */
@@ -23,6 +25,7 @@ export function basisOf(options: ServerOptions, context: ServerContext): NodeBas
   const settings = { ...resolveOptions(options), token, otherTokens, otherKeys, isForOneBoot };
   if (token !== undefined && ([token, ...otherTokens].includes('') || settings.ioThreads > 0 || settings.authTokenFile))
     throw new TypeError('token must not be empty, and excludes --io-threads and --auth-token-file');
+  settings.ioThreads = threadCount(settings, availableParallelism(), logger);
   const tracing = new Tracing();
   const slowLog = new SlowLog(settings.slowRequestMs, clock, logger);
   return {

@@ -162,8 +162,8 @@ export class Server implements CommandHandler {
       onResp: (resp) => application && new ApplicationLink({ ...basis, port: application, sharing, group, resp }),
       ...(hasThreads && {
         makePort: async (port, apis) => {
-          const { threadPort } = await import('./io/thread-port.js');
-          const threads = threadPort({ ...basis, ...apis, sharing, group, port });
+          const { IoThreads } = await import('./io/io-threads.js');
+          const threads = new IoThreads({ ...basis, ...apis, sharing, group, port });
           security.onReload = () => threads.reload();
           return threads;
         },

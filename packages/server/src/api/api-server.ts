@@ -143,7 +143,7 @@ export class ApiServer {
       ...{ watches, handler, limits, logger, metrics, guard, clock },
       pages: engine?.pages ?? new KeyPages(data as RespCache),
       nowMs: () => time.nowMs(),
-      resources: new ClientResources({ maxBytes: mainBytes(settings, settings.ioThreads), clock }),
+      resources: new ClientResources({ maxBytes: mainBytes(settings), clock }),
       ...(tokens && { authorize: tokens.check.bind(tokens), hold: tokens.hold.bind(tokens) }),
     };
   }

@@ -17,8 +17,9 @@ export function threadBytes({ clientMemory, ioThreads }: MemorySettings): number
   return Math.floor(clientMemory / 4 / ioThreads);
 }
 
-/** `maxBytes` of the main thread while this number of I/O threads runs. */
-export function mainBytes(settings: MemorySettings, threads: number): number {
+/** `maxBytes` of the main thread. */
+export function mainBytes(settings: MemorySettings): number {
+  const threads = settings.ioThreads;
   return settings.clientMemory / 2 - (threads > 0 ? threads * threadBytes(settings) : 0);
 }
 
@@ -42,14 +43,6 @@ export class ClientResources {
   /** The memory for one answer of a client. */
   roomIn(share: Share): AnswerRoom {
     return new AnswerRoom(share, this.slices);
-  }
-
-  /** Changes both limits. Returns false, and changes nothing, if the clients hold more than a lower limit. */
-  resize(maxBytes: number): boolean {
-    const budgets = [this.requests, this.answers];
-    if (budgets.some((budget) => maxBytes < budget.maxBytes && maxBytes < budget.usedBytes)) return false;
-    for (const budget of budgets) budget.resize(maxBytes);
-    return true;
   }
 
   /**

@@ -30,8 +30,6 @@ export interface PortOptions extends ClientProtocols {
   readonly maxConnections: number;
   /** The connections of all threads that share the port, and those of clients among them. Default: those of this port. */
   readonly counts?: { readonly all: SharedCount; readonly clients: SharedCount };
-  /** As in `MuxOptions`. */
-  readonly divert?: (socket: Socket) => boolean;
   readonly logger: Logger;
 }
 
@@ -213,7 +211,6 @@ export function makePort(options: PortOptions): Mux {
     allowsSilence: true,
     logger,
     ...(options.counts ? { count: options.counts.all } : {}),
-    ...(options.divert ? { divert: options.divert } : {}),
   };
   if (!secure) {
     mux = new Mux({ routes, ...bounds });

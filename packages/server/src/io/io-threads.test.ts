@@ -8,19 +8,9 @@ import { after, before, describe, test } from 'node:test';
 import type { Worker } from 'node:worker_threads';
 import { SeededRandom, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
-import {
-  command,
-  noThreads,
-  noTransfer,
-  portOf,
-  SmallMachine,
-  started as startedAlways,
-  threadWire,
-  Wire,
-} from '#test/thread-node.js';
+import { command, noThreads, portOf, started, Wire } from '#test/thread-node.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { Server } from '../server.js';
-import type { ServerOptions } from '../settings/options.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** Headers that depend on the time, on the order of writes, and on the parser that a connection has reached. */
@@ -102,25 +92,17 @@ function randomCommand(random: SeededRandom): Buffer {
   return random.below(50) === 0 ? Buffer.from(`${chosen.join(' ')}\r\n`) : command(...chosen);
 }
 
-describe('a node whose I/O threads serve always', { skip: noThreads }, () => testThreads('always'));
-describe('a node whose main thread gives connections to I/O threads', { skip: noTransfer }, () => testThreads('auto'));
+describe('a node with I/O threads', { skip: noThreads }, testThreads);
 
-function testThreads(ioThreadsMode: 'always' | 'auto'): void {
+function testThreads(): void {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-io-'));
   const tokenFile = join(folder, 'tokens');
-  let machine: SmallMachine | undefined;
-  const started = async (options: Partial<ServerOptions>): Promise<Server> => {
-    const node = await startedAlways({ ...options, ioThreadsMode });
-    if (options.ioThreads) await machine?.serveWith(node, options.ioThreads);
-    return node;
-  };
   const workers = new Set<Worker>();
   const collect = (worker: Worker): void => void workers.add(worker);
   let server: Server;
   let plain: Server;
 
   before(async () => {
-    if (ioThreadsMode === 'auto') machine = new SmallMachine();
     writeFileSync(tokenFile, 'staying-token-0123456789\nrevoked-token-0123456789\n');
     plain = await started({});
     process.on('worker', collect);
@@ -130,7 +112,6 @@ function testThreads(ioThreadsMode: 'always' | 'auto'): void {
 
   after(async () => {
     process.off('worker', collect);
-    machine?.end();
     await Promise.all([server.stop(), plain.stop()]);
     rmSync(folder, { recursive: true });
   });
@@ -138,8 +119,8 @@ function testThreads(ioThreadsMode: 'always' | 'auto'): void {
   for (const readConsistency of ['linearizable', 'local'] as const)
     test(`answers random pipelines as a node without threads, with ${readConsistency} reads`, async () => {
       const nodes = await Promise.all([started({ readConsistency }), started({ readConsistency, ioThreads: 2 })]);
-      const wires = [new Wire(portOf(nodes[0])), await threadWire(nodes[1])];
-      for (let seed = 1; seed <= (machine ? 15 : 60); seed++) {
+      const wires = nodes.map((node) => new Wire(portOf(node)));
+      for (let seed = 1; seed <= 60; seed++) {
         const random = new SeededRandom(seed);
         const bytes = Buffer.concat(Array.from({ length: 1 + random.below(60) }, () => randomCommand(random)));
         // MULTI and SELECT must not reach the next pipeline.
@@ -187,7 +168,8 @@ function testThreads(ioThreadsMode: 'always' | 'auto'): void {
   });
 
   test('sends a large reply completely before the replies to later commands', async () => {
-    const wire = await threadWire(server);
+    const wire = new Wire(portOf(server));
+    await wire.send();
     const large = 'x'.repeat(900_000);
     await wire.send(command('SET', 'large', large), command('SET', 'small', 'tiny'));
     wire.socket.write(command('MGET', ...Array<string>(8).fill('large')));
@@ -276,7 +258,6 @@ function testThreads(ioThreadsMode: 'always' | 'auto'): void {
     const staying = wires.filter(({ socket }) => !socket.destroyed);
     assert.ok(staying.length > 0);
     for (const wire of staying) assert.equal(await wire.send(command('GET', 'failing')), '$5\r\nvalue\r\n');
-    await machine?.serveWith(server, 2);
     await until('there is a new thread', () => workers.size === known + 1);
     await until('new clients are served', async () => {
       const added = Array.from({ length: 12 }, () => new Wire(portOf(server)));

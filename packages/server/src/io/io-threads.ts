@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { Mux, MuxStats } from '@dcache/mux';
+import { Mux, type MuxStats } from '@dcache/mux';
 import type { StoreSharing } from '@dcache/store';
 import type { ClientApis } from '../api/client-apis.js';
 import { type ClientPort, makePort, noClients, type PortOptions } from '../api/port.js';
@@ -14,71 +14,89 @@ import { ThreadHandle } from './thread-handle.js';
 
 /** Interval at which the threads learn the time, in milliseconds. */
 const tellMs = 50;
+/** Pause before a thread that has failed is replaced, in milliseconds. */
+const restartMs = 500;
 /** As on the RPC port, in milliseconds. */
 const keepAliveMs = 15_000;
 
 export interface IoThreadsOptions
-  extends Pick<ClientApis, 'resources' | 'resp' | 'http' | 'grpc'>,
+  extends Pick<ClientApis, 'resp' | 'grpc'>,
     Pick<NodeBasis, 'settings' | 'metrics' | 'clock' | 'logger'> {
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'requests' | 'time' | 'stateMachine' | 'leaseTable' | 'log'>;
   readonly port: PortOptions;
-  /** The cores that this process may use. */
-  readonly cores: number;
 }
 
-/** The I/O threads of a node, with their counters. A subclass starts them, and decides how connections reach them. */
-export abstract class IoThreads implements ClientPort {
-  protected readonly options: IoThreadsOptions;
+/** The I/O threads of a node, with their counters. Each binds the port itself, and the system divides the connections between them. */
+export class IoThreads implements ClientPort {
+  readonly #options: IoThreadsOptions;
   /** Has a place for each I/O thread, then one for the clients of the main thread, and one for the gossip port. */
-  protected readonly state: SharedState;
+  readonly #state: SharedState;
   /** The threads that run, by their places. */
-  protected readonly threads: Map<number, ThreadHandle> = new Map();
+  readonly #threads: Map<number, ThreadHandle> = new Map();
   /** Serves the connections of other nodes that have arrived on the gossip port. */
   readonly #peers: Mux;
   /** The last report of each thread that runs. */
   readonly #reports = new Map<number, ThreadReport>();
   /** The sum of the counts of threads that have ended. */
   #pastCounts: MuxStats = sumOfPorts([]);
+  /** Empty while the port is closed. */
+  readonly #addresses: [host: string, port: number][] = [];
   readonly #gate: ReadGate;
   #stopTelling: (() => void) | undefined;
 
   constructor(options: IoThreadsOptions) {
-    this.options = options;
+    this.#options = options;
     const { port, settings } = options;
     this.#gate = new ReadGate(options.group.requests, options.clock);
-    this.state = SharedState.create(settings.ioThreads + 2);
-    this.#peers = makePort({ ...port, ...noClients, counts: this.state.countsOf(settings.ioThreads + 1) });
+    this.#state = SharedState.create(settings.ioThreads + 2);
+    this.#peers = makePort({ ...port, ...noClients, counts: this.#state.countsOf(settings.ioThreads + 1) });
     if (options.resp)
       options.resp.onAttention = (isOn) => {
-        this.state.holdsCommands = isOn;
+        this.#state.holdsCommands = isOn;
       };
   }
 
   get mainCounts(): PortOptions['counts'] {
-    return this.state.countsOf(this.options.settings.ioThreads);
+    return this.#state.countsOf(this.#options.settings.ioThreads);
   }
 
-  abstract listen(host: string, port: number): Promise<{ readonly port: number }>;
-  /** Logs which threads serve. */
-  abstract announce(): void;
-  abstract close(): void;
-  /** The number of threads that get new connections. */
-  protected abstract get serving(): number;
-  /** The thread at `place` has ended by itself. */
-  protected abstract failed(place: number): void;
+  /**
+   * Binds the address in each thread. For a port that several sockets share, the system does not report that another process
+   * uses it. So this method first binds the port alone, which fails in that case.
+   */
+  async listen(host: string, port: number): Promise<{ readonly port: number }> {
+    const probe = new Mux({ routes: [] });
+    const bound = await probe.listen(host, port);
+    probe.close();
+    for (let place = 0; place < this.#options.settings.ioThreads; place++)
+      if (!this.#threads.has(place)) this.#start(place);
+    this.#addresses.push([host, bound.port]);
+    await Promise.all([...this.#threads.values()].map((thread) => thread.listen(host, bound.port)));
+    return bound;
+  }
+
+  announce(): void {
+    this.#options.logger.info({ threads: this.#options.settings.ioThreads }, 'I/O threads serve all clients');
+  }
+
+  close(): void {
+    this.#addresses.length = 0;
+    this.#order('stop listening');
+  }
 
   get connections(): number {
     return [...this.#reports.values()].reduce((sum, { connections }) => sum + connections, 0);
   }
 
   stats(): PortStats {
-    const { ioThreads } = this.options.settings;
+    const { ioThreads } = this.#options.settings;
+    const serving = this.#addresses.length > 0 ? this.#threads.size : 0;
     const places = [ioThreads, ...Array(ioThreads).keys()];
     return {
-      ...sumOfPorts(this.counts()),
-      open: this.state.total(Count.open),
-      threads: { serving: this.serving, clients: places.map((place) => this.state.at(place, Count.clients)) },
+      ...sumOfPorts([this.#peers.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)]),
+      open: this.#state.total(Count.open),
+      threads: { serving, clients: places.map((place) => this.#state.at(place, Count.clients)) },
     };
   }
 
@@ -89,60 +107,55 @@ export abstract class IoThreads implements ClientPort {
 
   /** Resolves when the metrics contain everything that the threads have counted. */
   async collect(): Promise<void> {
-    await Promise.all([...this.threads.values()].map((thread) => thread.report()));
+    await Promise.all([...this.#threads.values()].map((thread) => thread.report()));
   }
 
   /** The threads read certificates and tokens again. */
   reload(): void {
-    this.order('reload');
+    this.#order('reload');
   }
 
   leave(): void {
-    this.order('leave');
+    this.#order('leave');
   }
 
   closeIdle(): void {
-    this.order('close idle');
+    this.#order('close idle');
   }
 
   destroyConnections(): void {
     this.close();
     this.#peers.destroyConnections();
-    for (const place of this.threads.keys()) this.end(place);
-  }
-
-  /** The counts of all parts that have accepted connections. */
-  protected counts(): readonly MuxStats[] {
-    return [this.#peers.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)];
+    for (const place of this.#threads.keys()) this.#end(place);
   }
 
   /** Sends a message to all threads. */
-  protected order(order: Order): void {
-    for (const thread of this.threads.values()) thread.send([order]);
+  #order(order: Order): void {
+    for (const thread of this.#threads.values()) thread.send([order]);
   }
 
   /** Ends a thread and all of its connections. */
-  protected end(place: number): void {
-    void this.threads.get(place)?.end();
-    this.threads.delete(place);
-    this.state.clear(place);
+  #end(place: number): void {
+    void this.#threads.get(place)?.end();
+    this.#threads.delete(place);
+    this.#state.clear(place);
     const report = this.#reports.get(place);
     if (report) this.#pastCounts = sumOfPorts([this.#pastCounts, report.port]);
     this.#reports.delete(place);
-    if (this.threads.size > 0) return;
+    if (this.#threads.size > 0) return;
     this.#stopTelling?.();
     this.#stopTelling = undefined;
   }
 
-  protected start(place: number): ThreadHandle {
-    const { settings, sharing, group, metrics, port, grpc, clock, logger } = this.options;
+  #start(place: number): ThreadHandle {
+    const { settings, sharing, group, metrics, port, grpc, clock, logger } = this.#options;
     this.#tell();
     this.#stopTelling ??= clock.every(tellMs, () => this.#tell());
     const thread = new ThreadHandle({
       start: {
         settings,
         place,
-        state: this.state.buffer,
+        state: this.#state.buffer,
         lease: group.leaseTable.memory,
         // A delay between the two clocks makes leases seem shorter to the I/O thread, never longer.
         originMs: Math.max(...[0, 1, 2].map(() => sharedMs() - clock.monotonicMs())),
@@ -162,12 +175,12 @@ export abstract class IoThreads implements ClientPort {
       onReport: (report) => this.#take(place, report),
       onFailure: (error) => this.#failed(place, error),
     });
-    this.threads.set(place, thread);
+    this.#threads.set(place, thread);
     return thread;
   }
 
   #accept({ protocol }: RelayedClient, relayed: RelayedSocket, onProven: () => void): void {
-    const { port } = this.options;
+    const { port } = this.#options;
     const socket = port.guard.socket(relayed as unknown as Socket);
     if (protocol === 'peer') return port.peers(socket, onProven, true);
     const accept = { grpc: port.grpc, http: port.http, resp: port.resp, long: port.longTarget }[protocol];
@@ -176,9 +189,9 @@ export abstract class IoThreads implements ClientPort {
   }
 
   #take(place: number, report: ThreadReport): void {
-    const { metrics, resp, group } = this.options;
+    const { metrics, resp, group } = this.#options;
     // A report can arrive after its thread was ended.
-    if (this.threads.has(place)) this.#reports.set(place, report);
+    if (this.#threads.has(place)) this.#reports.set(place, report);
     metrics.add(report.requests);
     for (const slow of report.slow) metrics.slow.add(slow);
     resp?.add(report.resp.commands, report.resp.errors);
@@ -187,12 +200,12 @@ export abstract class IoThreads implements ClientPort {
 
   /** Gives the threads what they need to know without asking. */
   #tell(): void {
-    const { group, metrics } = this.options;
-    this.state.nowMs = group.time.nowMs();
-    this.state.slowFloorMs = metrics.slow.floorMs;
-    if (this.state.hasData) return;
+    const { group, metrics } = this.#options;
+    this.#state.nowMs = group.time.nowMs();
+    this.#state.slowFloorMs = metrics.slow.floorMs;
+    if (this.#state.hasData) return;
     const hasData = (): void => {
-      this.state.hasData = true;
+      this.#state.hasData = true;
     };
     group.requests.look({ level: 'local' }, hasData).catch(() => {});
   }
@@ -200,8 +213,14 @@ export abstract class IoThreads implements ClientPort {
   /** The clients of the thread connect again, to other threads. */
   #failed(place: number, error: Error): void {
     const fields = { err: error, thread: place + 1 };
-    this.options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');
-    this.end(place);
-    this.failed(place);
+    this.#options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');
+    this.#end(place);
+    const { clock, logger } = this.#options;
+    clock.after(restartMs, () => {
+      if (this.#addresses.length === 0 || this.#threads.has(place)) return;
+      const thread = this.#start(place);
+      for (const [host, port] of this.#addresses)
+        thread.listen(host, port).catch((fault: Error) => logger.error({ err: fault }, 'an I/O thread cannot listen'));
+    });
   }
 }

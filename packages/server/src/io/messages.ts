@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import type { MuxStats } from '@dcache/mux';
 import type { ErrorCode, Found, ReadLevel } from '@dcache/protocol';
@@ -133,15 +132,13 @@ export type ToThread =
   /** The values have more than `maxBytes`. */
   | readonly [type: 'large', number: number, bytes: number]
   | readonly [type: 'listen', host: string, port: number]
-  /** A connection that the main thread has accepted, and of which it has read nothing. */
-  | readonly [type: 'connection', socket: Socket]
   | readonly [type: Order];
 
 /** The messages without arguments. */
-export type Order = 'reload' | 'report' | 'reconnect' | 'stop listening' | 'leave' | 'close idle';
+export type Order = 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle';
 
 /** The messages that concern the whole thread. */
-export type Control = 'listen' | 'connection' | Order;
+export type Control = 'listen' | Order;
 
 /** What an I/O thread is started with. */
 export interface ThreadStart {

@@ -14,8 +14,8 @@ const Flag = { hasData: 0, holdsCommands: 1 } as const;
 const logOffset = 2;
 const slowFloor = 3;
 
-/** Connections of a thread: all, those of known clients, and those that are still on their way from the main thread. */
-export const Count = { open: 0, clients: 1, arriving: 2 } as const;
+/** Connections of a thread: all, and those of known clients. */
+export const Count = { open: 0, clients: 1 } as const;
 export type Count = (typeof Count)[keyof typeof Count];
 
 /** Numbers that the main thread and the I/O threads share, so that reading them costs no message. */

@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import type { Clock, Logger } from '@dcache/base';
 import type { GrpcServer } from '@dcache/grpc';
@@ -140,12 +139,6 @@ export class ThreadHandle {
 
   send(message: ToThread): void {
     if (!this.#hasEnded) this.#outbox.add(message);
-  }
-
-  /** Gives the thread a connection of which nothing has been read. */
-  give(socket: Socket): void {
-    const messages: readonly ToThread[] = [['connection', socket]];
-    this.#worker.postMessage(messages, [socket as never]);
   }
 
   /** Ends the thread and all of its connections. */

@@ -29,7 +29,7 @@ import {
   type ToMain,
   type ToThread,
 } from './messages.js';
-import { Count, SharedState, sharedMs } from './shared-state.js';
+import { SharedState, sharedMs } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';
 import type { ThreadParts } from './thread-parts.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
@@ -117,12 +117,6 @@ export class ThreadServer {
     this.#handlers = {
       ...link.handlers,
       listen: (host, port) => void this.#listen(host, port),
-      connection: (socket) => {
-        state.countOf(place, Count.open).change(-1);
-        this.#mux.take(socket);
-        state.countOf(place, Count.arriving).change(-1);
-      },
-      reconnect: () => this.#http.reconnect(),
       reload: () => {
         try {
           security.reload(Date.now());

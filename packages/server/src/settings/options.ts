@@ -114,10 +114,7 @@ export interface ServerOptions {
    * share a port, such as Linux. Default 0: the main thread does.
    */
   readonly ioThreads?: number;
-  /**
-   * When the I/O threads serve. Default `auto`: always with four or more cores and fewer threads than cores; otherwise only while they
-   * make the node faster.
-   */
+  /** `always` starts all I/O threads. The default `auto` starts none below four cores, and otherwise leaves one core to the main thread. */
   readonly ioThreadsMode?: 'auto' | 'always';
   /** Keyspace notifications for Redis clients, as in the Redis setting of this name: `KEA` for all. Default none. */
   readonly notifyKeyspaceEvents?: string;

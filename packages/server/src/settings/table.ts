@@ -191,7 +191,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       byDefault: 'auto',
       choices: ['auto', 'always'],
       description:
-        'when I/O threads serve: always, or auto, which on a machine with few cores uses them only while they make the node faster',
+        'always starts all I/O threads; auto starts none below four cores, and otherwise leaves one core to the main thread',
     },
     {
       name: 'remove-failed-after',

@@ -44,8 +44,6 @@ export interface FastPathHost {
   readonly staying: string;
   /** Number of idle checks after which a connection is closed. */
   readonly idleChecks: number;
-  /** Whether a client may be asked to reconnect now. If so, the next one has to wait. */
-  admitsReconnect(): boolean;
   forget(connection: FastPathConnection): void;
 }
 
@@ -94,10 +92,6 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   #givesWay = false;
   /** The number of idle checks since the last request. */
   #idleChecks = 0;
-  /** The client should connect again. `now` if the answer to the present request says so. */
-  #reconnects: 'soon' | 'now' | undefined;
-  /** The client has sent a request before it had the answer to the one before. */
-  #hasPipelined = false;
   #hasEnded = false;
   /** The last answer was sent. Further bytes are ignored. */
   #isClosing = false;
@@ -218,10 +212,6 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     else if (checks > stallMs / idleCheckMs) this.#socket.destroy();
   }
 
-  reconnect(): void {
-    this.#reconnects ??= 'soon';
-  }
-
   closeIfIdle(): void {
     if (!this.#isAnswering && !this.#hasMore) this.#socket.destroySoon();
   }
@@ -251,8 +241,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
 
   /** The end of the head of the next answer. If the client should go, the connection closes after the last request. */
   #nextEnding(): string {
-    const shouldGo = this.#host.isLeaving || (this.#reconnects === 'now' && !this.#hasPipelined);
-    this.#isClosing = shouldGo && !this.#hasMore;
+    this.#isClosing = this.#host.isLeaving && !this.#hasMore;
     return this.#isClosing ? closing : this.#host.staying;
   }
 
@@ -260,7 +249,6 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     if (this.#isClosing) return;
     this.#idleChecks = 0;
     if (this.#isAnswering) {
-      this.#hasPipelined = true;
       this.#putBack(chunk, 0);
       return;
     }
@@ -299,10 +287,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     }
     this.#lines = request.lines;
     this.#request = request;
-    if (end < bytes.length) this.#hasPipelined = true;
-    if (this.#reconnects && this.#hasPipelined) this.#reconnects = undefined;
-    if (this.#reconnects === 'soon' && this.#host.admitsReconnect()) this.#reconnects = 'now';
-    const isLast = this.#host.isLeaving || this.#reconnects === 'now';
+    const isLast = this.#host.isLeaving;
     let isTaken = false;
     if (method === 'GET' && !isLast) {
       const answer = options.gets?.answer(request, bytes, this, end <= this.#viewBytes ? this.#view : undefined);

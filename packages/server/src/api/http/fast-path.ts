@@ -14,8 +14,6 @@ import { stayingText } from './responses.js';
  * milliseconds.
  */
 const waitMs = 1_000;
-/** Time between two clients that are asked to reconnect, in milliseconds. Their TLS handshakes must not come at once. */
-const reconnectMs = 5;
 
 /**
  * Serves the most common requests of HTTP/1.1: those with a short head and a body of known length. Any other request
@@ -32,7 +30,6 @@ export class HttpFastPath implements FastPathHost {
   readonly #connections = new Set<FastPathConnection>();
   /** Stop the timers. Empty without connections. */
   #timers: readonly (() => void)[] = [];
-  #nextReconnectMs = 0;
 
   constructor(options: HttpFastPathOptions) {
     this.options = options;
@@ -57,21 +54,6 @@ export class HttpFastPath implements FastPathHost {
   /** From now on, each answer is the last on its connection. */
   leave(): void {
     this.isLeaving = true;
-  }
-
-  /**
-   * Asks the present clients to connect again, one after the other, by `Connection: close` in an answer. Clients that pipeline are not
-   * asked, because they would have to repeat requests.
-   */
-  reconnect(): void {
-    for (const connection of this.#connections) connection.reconnect();
-  }
-
-  admitsReconnect(): boolean {
-    const nowMs = performance.now();
-    if (nowMs < this.#nextReconnectMs) return false;
-    this.#nextReconnectMs = nowMs + reconnectMs;
-    return true;
   }
 
   /** Closes the connections without a pending request. */

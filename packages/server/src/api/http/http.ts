@@ -162,11 +162,6 @@ export class HttpApi {
     this.#fastPath.leave();
   }
 
-  /** As `HttpFastPath.reconnect`. */
-  reconnect(): void {
-    this.#fastPath.reconnect();
-  }
-
   /** Closes the connections without a pending request. */
   closeIdle(): void {
     this.#fastPath.closeIdle();

@@ -1,0 +1,27 @@
+import type { Logger } from '@dcache/base';
+import type { ResolvedOptions } from './options.js';
+
+/** A write in an I/O thread also wakes the main thread. With fewer cores than this, that costs more than the thread saves (ADR 96). */
+const minCores = 4;
+
+/** The number of I/O threads that a node starts on a machine with this number of cores. Warns if it has too few. */
+export function threadCount(
+  { ioThreads: threads, ioThreadsMode }: Pick<ResolvedOptions, 'ioThreads' | 'ioThreadsMode'>,
+  cores: number,
+  logger: Logger,
+): number {
+  const useful = cores < minCores ? 0 : Math.min(threads, cores - 1);
+  if (ioThreadsMode === 'auto' && useful < threads) {
+    logger.warn(
+      { threads, cores },
+      `starting ${useful} of ${threads} I/O threads, because more would make a node with ${cores} cores slower; --io-threads-mode always starts all`,
+    );
+    return useful;
+  }
+  if (threads >= cores)
+    logger.warn(
+      { threads, cores },
+      'more threads than cores make requests slower: give --io-threads at most one less than there are cores',
+    );
+  return threads;
+}
