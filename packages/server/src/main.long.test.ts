@@ -140,7 +140,8 @@ test('after SIGTERM, a node accepts connections but is not ready, until its drai
     await until('it is not ready', async () => !(await isReady()));
     assert.equal(await status('/key', 'PUT'), 200);
     assert.equal(await status('/key'), 200);
-    child.kill('SIGTERM');
+    // A signal right after the first one counts as the same.
+    await until('it has ended', async () => !child.kill('SIGTERM'));
     assert.deepEqual(await ended, [0, null]);
   } finally {
     child.kill('SIGKILL');

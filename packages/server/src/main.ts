@@ -12,6 +12,7 @@ import { formatConfiguration, loadConfiguration } from './settings/config.js';
 import { toOptions } from './settings/effective.js';
 import type { ServerOptions } from './settings/options.js';
 import { inDocumentedFlags } from './settings/settings.js';
+import { repeatedSignalMs } from './settings/signals.js';
 import { startMessage } from './start-message.js';
 import { version } from './version.js';
 
@@ -83,10 +84,11 @@ async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeo
 
 /**
  * Ends the process by a signal, also while the node is still starting. SIGTERM comes from a service manager and lets
- * the node drain first. SIGINT comes from a person and stops it at once, and so does a second signal.
+ * the node drain first. SIGINT comes from a person and stops it at once, and so does a later SIGTERM. No signal
+ * interrupts the stop itself, which includes the last upload of a backup.
  */
 function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
-  let isDraining = false;
+  let drainsSinceMs: number | undefined;
   let isStopping = false;
   const stop = (): void => {
     if (isStopping) return;
@@ -99,11 +101,11 @@ function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', () => {
-    if (isDraining) {
-      stop();
+    if (drainsSinceMs !== undefined) {
+      if (systemClock.monotonicMs() - drainsSinceMs >= repeatedSignalMs) stop();
       return;
     }
-    isDraining = true;
+    drainsSinceMs = systemClock.monotonicMs();
     server.drain().then(stop, (error) => end(logger, error));
   });
 }

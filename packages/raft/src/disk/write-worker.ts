@@ -190,8 +190,8 @@ function startWriter(): Writer {
     lock: new Uint8Array(new SharedArrayBuffer(lockBytes)),
   };
   const data: WorkerData = { role, mailbox };
-  // The worker does not need the flags of the process, and some would break it.
-  const options = { name: 'raft-log', workerData: data, execArgv: [] };
+  // The worker does not need the flags of the process, and some would break it. A module of --require would run again.
+  const options = { name: 'raft-log', workerData: data, execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } };
   const worker = new Worker(new URL('./write-worker.js', import.meta.url), options);
   worker.unref();
   const started: Writer = { worker, mailbox, lock: undefined, fail: undefined };

@@ -1,23 +1,23 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
-import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
 import { type Logger, silentLogger } from '@dcache/base';
 import { Accelerator } from './accelerate/accelerator.js';
 import { callSiteOf } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
 import { answerCredentials } from './credentials-link.js';
 import { beforeEnd } from './last-wish.js';
+import { leaving } from './leaving.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
 import { type Order, type Plan, planOf, type Question, type Report } from './plan.js';
 import { keepOrStart, type Reloadable } from './reload.js';
 import { Routes } from './routes.js';
 import { startThread } from './start-thread.js';
+import { threadEnvironment } from './thread-environment.js';
 
 /** Without a limit, the young objects of a busy thread take 48 MiB or more. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 
-/** Time limit for a node that leaves while its process ends, in milliseconds. It needs a second or two if the others respond. */
-const leaveMs = 20_000;
 /** Time limit for the status and the metrics, in milliseconds. */
 const answerMs = 2_000;
 
@@ -49,36 +49,43 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
     const { port1, port2: application } = new MessageChannel();
     this.#toNode = port1;
-    const given = { workerData: { plan, application }, transferList: [application] };
+    // Unlike the port of the thread itself, this one can be read while the event loop stands still.
+    const { port1: fromNode, port2: reports } = new MessageChannel();
+    const nextReport = (): Report | undefined => receiveMessageOnPort(fromNode)?.message;
+    const given = { workerData: { plan, application, reports }, transferList: [application, reports] };
     // The thread does not need the flags of the process, and some would break it.
-    const thread = startThread({ name: 'dcache', ...given, execArgv: [], resourceLimits });
+    const thread = startThread({ name: 'dcache', ...given, execArgv: [], env: threadEnvironment(), resourceLimits });
     this.#thread = thread;
     // A node without `listen` has no other members, and one without a backup nothing to upload.
-    if (plan.listen !== undefined || plan.backup !== undefined)
-      thread.once(
-        'exit',
-        beforeEnd(() => this.#leaveNow(plan.hasEnded)),
-      );
+    if (plan.listen !== undefined || plan.backup !== undefined) {
+      const expectEnd = (): void => thread.postMessage({ kind: 'expect-end' } satisfies Order);
+      const wish = leaving(plan, { expectEnd, abandon: () => this.abandon(), nextReport, logger: () => this.#logger });
+      thread.once('exit', beforeEnd(wish));
+    }
     let failure: Error | undefined;
     thread.on('error', (error: Error) => {
       failure ??= error;
     });
     this.#ended = new Promise((resolve) => thread.once('exit', () => resolve(failure)));
     this.#started = new Promise((resolve, reject) => {
-      // Others send messages in the name of the thread, too: `node --watch` reports each module that it loads.
-      thread.on('message', (report: Report | null) => {
-        if (report?.kind === 'log') this.#logger[report.level](report.fields, report.message);
-        else if (report?.kind === 'data-lost' || report?.kind === 'handed-over') this.emit(report.kind);
-        else if (report?.kind === 'backup') this.emit('backup', report.status);
-        else if (report?.kind === 'needs-credentials')
+      const take = (report: Report): void => {
+        if (report.kind === 'log') this.#logger[report.level](report.fields, report.message);
+        else if (report.kind === 'data-lost' || report.kind === 'handed-over') this.emit(report.kind);
+        else if (report.kind === 'backup') this.emit('backup', report.status);
+        else if (report.kind === 'needs-credentials')
           void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
-        else if (report?.kind === 'answer') this.#asked.get(report.id)?.(report.text);
-        else if (report?.kind === 'ended')
+        else if (report.kind === 'answer') this.#asked.get(report.id)?.(report.text);
+        else if (report.kind === 'ended')
           failure ??= report.error && Object.assign(report.error, report.code ? { code: report.code } : {});
-        else if (report?.kind === 'ready') {
+        else if (report.kind === 'ready') {
           this.port = report.port;
           resolve();
         }
+      };
+      fromNode.on('message', take);
+      // The end of the thread can overtake its last reports, which tell why it has ended.
+      thread.prependOnceListener('exit', () => {
+        for (let report = nextReport(); report; report = nextReport()) take(report);
       });
       thread.once('exit', () => {
         const error = failure ?? new Error('the thread of the embedded Redis has ended');
@@ -175,12 +182,6 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     const error = await this.#ended;
     // An earlier error was reported by its event.
     if (error && !hasEnded) throw error;
-  }
-
-  /** The thread leaves the cluster while the application is blocked, so that none of its code runs after the signal. */
-  #leaveNow(hasEnded: Int32Array): () => void {
-    this.abandon();
-    return () => void Atomics.wait(hasEnded, 0, 0, leaveMs);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -22,7 +22,7 @@ export interface Plan extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers
 
 /** What the application tells the worker thread. With `leave-now`, it does not wait for clients. */
 export type Order =
-  | { readonly kind: 'stop' | 'leave-now' }
+  | { readonly kind: 'stop' | 'leave-now' | 'expect-end' }
   | { readonly kind: 'credentials'; readonly credentials?: Credentials; readonly failure?: string }
   | { readonly kind: 'ask'; readonly id: number; readonly question: Question };
 

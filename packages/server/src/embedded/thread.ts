@@ -7,8 +7,11 @@ import { CredentialsLink } from './credentials-link.js';
 import { Instance } from './instance.js';
 import type { LogLevel, Order, Plan, Report } from './plan.js';
 
-const { plan, application } = workerData as { readonly plan: Plan; readonly application: MessagePort };
-const report = (message: Report): void => parentPort!.postMessage(message);
+const { plan, application, reports } = workerData as { readonly plan: Plan } & Record<
+  'application' | 'reports',
+  MessagePort
+>;
+const report = (message: Report): void => reports.postMessage(message);
 
 /** The options of the server that have other names here. */
 const renamed = { addr: 'listen', join: 'peers', bootstrapExpect: 'expect', rpcPort: 'streamPort', encrypt: 'secret' };

@@ -36,7 +36,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     });
     const kept = file === undefined ? 'The data is lost at the end; --file keeps it.' : `The data is kept in ${file}.`;
     for (const signal of ['SIGINT', 'SIGTERM'] as const)
-      process.once(signal, () => {
+      process.on(signal, () => {
         redis.stop().then(
           () => process.exit(0),
           (error: Error) => fail(error),

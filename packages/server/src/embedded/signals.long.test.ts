@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { describe, type TestContext, test } from 'node:test';
+import { eventually, FakeS3 } from '@dcache/testing';
+import { Application } from '#test/application.js';
+
+const credentials = "backupCredentials: async () => ({ accessKeyId: 'app', secretAccessKey: 's' })";
+
+/** An application with a write that only its last upload can save. */
+async function withUnsavedWrite(t: TestContext, code = '') {
+  const s3 = await FakeS3.start();
+  t.after(() => s3.stop());
+  const options = { backup: s3.url('p'), backupIntervalMs: 3_600_000, backupTakeoverMs: 1_000 };
+  const one = new Application(t, options, code, credentials);
+  await one.call('SET', 'first', 'v');
+  await one.call('BGSAVE');
+  await eventually('it has saved', async () => String(await one.call('INFO')).includes('rdb_bgsave_in_progress:0'));
+  await one.call('SET', 'last', 'v');
+  return { s3, one, restored: () => new Application(t, options, '', credentials).call('GET', 'last') };
+}
+
+describe('the end of a process', { concurrency: 3 }, () => {
+  test('signals during the last upload do not interrupt it', async (t) => {
+    const { s3, one, restored } = await withUnsavedWrite(t);
+    s3.fault = ({ method }) => {
+      if (method !== 'PUT') return undefined;
+      s3.fault = () => undefined;
+      for (const signal of ['SIGTERM', 'SIGHUP'] as const) void one.signal(signal);
+      return 503;
+    };
+    assert.equal(await one.signal('SIGTERM'), 'SIGTERM');
+    assert.equal(await restored(), 'v');
+  });
+
+  for (const [how, code] of [
+    ['a signal', ''],
+    ['process.exit', "process.on('SIGTERM', () => process.exit());"],
+  ])
+    test(`at ${how}, the logger and standard error learn of a failed last upload`, async (t) => {
+      const { s3, one } = await withUnsavedWrite(t, code);
+      s3.fault = ({ method }) => (method === 'PUT' ? 403 : undefined);
+      await one.signal('SIGTERM');
+      assert.match(one.output, /^the backup lacks the last writes/m);
+      assert.match(one.output, /^dcache: the backup lacks the last writes/m);
+    });
+});

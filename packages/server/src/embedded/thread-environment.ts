@@ -1,0 +1,15 @@
+/** The flags of Node.js that concern the connections of one thread. */
+const ofNetwork = /--dns-result-order[= ]+\w+|--no-network-family-autoselection|--tls-m(in|ax)-v[\d.]+/g;
+
+/**
+ * The variables for the thread of the node. Node.js applies `NODE_OPTIONS` to each thread, so a monitoring agent in `--require` or
+ * `--import` would run again, open its port twice, and trace each request to the storage.
+ */
+export function threadEnvironment(): NodeJS.ProcessEnv {
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
+  return {
+    ...process.env,
+    NODE_OPTIONS: flags.match(ofNetwork)?.join(' ') ?? '',
+    ...(flags.includes('--use-env-proxy') && { NODE_USE_ENV_PROXY: '1' }),
+  };
+}
