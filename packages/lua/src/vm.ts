@@ -206,7 +206,7 @@ export class Vm extends Memory {
       throw new Error(`the interpreter has called ${name}`);
     };
     const imports = WebAssembly.Module.imports(compiled).map(({ name }) => [name, provided[name] ?? refusing(name)]);
-    const { exports } = new WebAssembly.Instance(compiled, { host: Object.fromEntries(imports) });
+    const { exports } = instanceOf(compiled, { host: Object.fromEntries(imports) });
     // The copy has faster properties.
     const c = { ...exports } as unknown as CApi;
     this.see(c.memory.buffer);
@@ -223,5 +223,18 @@ export class Vm extends Memory {
     this.hasGrown = true;
     this.see(memory.buffer);
     return true;
+  }
+}
+
+/** V8 reserves about 10 GB of addresses for the memory of each instance, however little of it is used. */
+function instanceOf(...args: ConstructorParameters<typeof WebAssembly.Instance>): WebAssembly.Instance {
+  try {
+    return new WebAssembly.Instance(...args);
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    throw new RangeError(
+      'Lua cannot reserve its memory; under a limit of virtual memory (ulimit -v), set NODE_OPTIONS=--disable-wasm-trap-handler',
+      { cause },
+    );
   }
 }

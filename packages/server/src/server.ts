@@ -108,7 +108,9 @@ export class Server implements CommandHandler {
       raft: { clock: rawClock },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       makeStateMachine: (onStamp) =>
-        new Machine(storeOptions, onStamp, (founded) => this.#isRestoring || bounds.are(founded)),
+        new Machine(storeOptions, onStamp, (founded) =>
+          this.#isRestoring ? bounds.checkContainer(settings.asked.maxBytes ?? founded.maxBytes) : bounds.are(founded),
+        ),
       checkWrite: (command) => this.#backup?.checkWrite(command),
       connect: (to) => peersOf(to, localNode, security, { guard, clock, logger }),
       observeRead: (isHit) => metrics.observeRead(isHit),

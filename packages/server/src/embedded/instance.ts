@@ -9,7 +9,7 @@ import { SupersededError } from '../members/seniority.js';
 import { Server } from '../server.js';
 import { idAt, type WrittenOptions } from '../settings/program-options.js';
 import { ClientDoor } from './client-door.js';
-import { linkTo } from './owner-link.js';
+import { agreeWith, backupIdOf, linkTo } from './owner-link.js';
 import type { Plan, Question, Report } from './plan.js';
 import { type Answerer, answerSiblings, answersOf, askOwner } from './questions.js';
 import { SharedFolder } from './shared-folder.js';
@@ -88,18 +88,14 @@ export class Instance {
 
   /** Returns false if no other process serves. */
   async #followOwner(folder: SharedFolder): Promise<boolean> {
-    const { listen, secret, port } = this.#plan;
+    const { secret, port } = this.#plan;
     const owner = await folder.owner();
     const link = owner && (await linkTo(owner, secret));
     if (!link) return false;
-    if (owner.listen !== listen)
-      throw new Error(
-        `process ${owner.pid} uses dataDir ${folder.path} with listen ${owner.listen ?? 'unset'}; stop it first, or give each instance its own dataDir`,
-      );
-    if (port !== 0 && owner.port !== port)
-      throw new Error(
-        `process ${owner.pid} uses dataDir ${folder.path} with port ${owner.port || 'unset'}; stop it first, or give both the same port`,
-      );
+    if (!(await agreeWith(owner, this.#plan, folder.path, this.#logger))) {
+      link.close();
+      return false;
+    }
     folder.noteSibling();
     await this.#serve(port || (await this.#door.open(0)), link.relay, askOwner(owner.questions), link.closed);
     link.close();
@@ -111,7 +107,7 @@ export class Instance {
     const { signal } = this.#ending;
     if (folder) await checkNotSuperseded(folder.path);
     // Before the node joins a cluster, because the port may be in use.
-    const port = await this.#door.open(this.#plan.port);
+    const port = await this.#door.open(this.#plan.port, this.#plan.host);
     const fail = (error: Error): void => {
       this.#failure ??= error;
       this.#ending.abort();
@@ -151,9 +147,10 @@ export class Instance {
       if (signal.aborted) return;
       const answer = answersOf(server);
       if (folder) {
-        const { at: questions, close } = await answerSiblings(answer);
+        const { at: questions, close } = await answerSiblings(answer, this.#door);
         void this.#ended.then(close);
-        await folder.announce({ pid: process.pid, address: server.rpcAddr, listen, port: this.#plan.port, questions });
+        const options = { listen, port: this.#plan.port, backupId: backupIdOf(this.#plan) };
+        await folder.announce({ pid: process.pid, address: server.rpcAddr, ...options, questions });
       }
       await this.#serve(port, (socket) => server.acceptRedisClient(socket), answer, this.#ended);
       await folder?.withdraw();
@@ -190,6 +187,7 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
     join: peers,
     bootstrapExpect: expect,
     eviction: plan.eviction ?? 'none',
+    notifyKeyspaceEvents: plan.notifyKeyspaceEvents ?? '',
     maxValueBytes: maxLimits.maxValueBytes,
     // Only clients of HTTP and gRPC can watch.
     watchBytes: '256kb',

@@ -37,10 +37,46 @@ test('a fixed port moves with the node to the next user of its folder', async (t
   for (const { redis } of [first, second]) assert.equal(redis.url, `redis://127.0.0.1:${options.port}`);
   await second.client.set('job', '1');
   await assert.rejects(embedRedis({ port: options.port }), { code: 'address-in-use', message: /\(port\) is in use/ });
-  await assert.rejects(embedRedis({ ...options, port: await freePort() }), /give both the same port/);
   for (const port of [-1, 65_536, 1.5, Number.NaN]) await assert.rejects(embedRedis({ port }), /^\w+: port is /);
   await first.stop();
   assert.equal(await second.client.get('job'), '1');
+});
+
+test('the users of a folder keep their different ports, whichever of them runs the node', async (t) => {
+  const dataDir = join(folders, 'ports');
+  const all = [];
+  for (const port of [0, await freePort(), await freePort()]) all.push(await start(t, { dataDir, port }));
+  for (let count = 0; all.length > 0; await all.shift()!.stop())
+    for (const { client } of all) assert.equal(await client.incr('count'), ++count);
+});
+
+test('host opens the port at another address, for clients with the secret', {
+  skip: process.platform !== 'linux',
+}, async (t) => {
+  const options = { dataDir: join(folders, 'host'), port: await freePort(), secret };
+  const ping = async (host: string, password = secret): Promise<string> => {
+    const client = new Redis({
+      host,
+      port: options.port,
+      password,
+      retryStrategy: () => null,
+      enableReadyCheck: false,
+    });
+    return client
+      .on('error', () => {})
+      .ping()
+      .finally(() => client.disconnect());
+  };
+  await assert.rejects(embedRedis({ host: '0.0.0.0', port: options.port }), /needs a secret/);
+  await assert.rejects(embedRedis({ host: '0.0.0.0', secret }), /host needs port/);
+  await assert.rejects(embedRedis({ ...options, host: '0.0.0.0:6379' }), /without a port/);
+  const first = await start(t, options);
+  await assert.rejects(ping('127.0.0.2'), /closed/);
+  await start(t, { ...options, host: '0.0.0.0' });
+  assert.deepEqual([await ping('127.0.0.1'), await ping('127.0.0.2')], ['PONG', 'PONG']);
+  await first.stop();
+  await eventually('the second one has the port', () => ping('127.0.0.2').catch(() => false));
+  await assert.rejects(ping('127.0.0.2', ''), /NOAUTH/);
 });
 
 test('beside a process of version 0.3.0, the owner of a folder is announced in the file of that version', async (t) => {

@@ -24,6 +24,11 @@ export interface EmbeddedOptions {
   readonly backupCredentials?: CredentialsProvider | undefined;
   /** Port for clients on `127.0.0.1`. A fixed one also serves `dcache-client`. Default 0: a free port. */
   readonly port?: number | undefined;
+  /**
+   * Also opens `port` at this address, such as `'0.0.0.0'`, for workers on other machines of a private network. Needs `secret`. The
+   * traffic is not encrypted. Default none.
+   */
+  readonly host?: string | undefined;
   /** Address at which the instances meet, `host:port`, for TCP and UDP. Default none: this instance is alone. */
   readonly listen?: string | undefined;
   /** Address at which other instances reach this one, `host` or `host:port`. Default: that of `listen`, or of this machine. */
@@ -40,10 +45,12 @@ export interface EmbeddedOptions {
   readonly secret?: string | readonly (string | undefined)[] | undefined;
   /** TCP port on which the instances replicate, for firewalls. Default 0: a free port. */
   readonly streamPort?: number | undefined;
-  /** Memory limit of all keys, in bytes or as text such as `'64mb'`. Only a new cluster uses it. Default 1 GiB. */
+  /** Memory limit of all keys, in bytes or as text such as `'64mb'`. Only a new cluster uses it. Default 1 GiB, or less in a small container. */
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
   readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;
+  /** Keyspace notifications, in the letters of Redis, such as `'Ex'`. A `CONFIG SET` replaces it for the cluster. Default none. */
+  readonly notifyKeyspaceEvents?: string | undefined;
   /** Also serves HTTP on the port: the web UI under `/-/`, `/-/metrics`, and Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean | undefined;
   /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000. */

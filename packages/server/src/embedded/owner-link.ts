@@ -1,5 +1,8 @@
+import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { parseAddress } from '@dcache/base';
+import { type Logger, parseAddress } from '@dcache/base';
+import type { Plan } from './plan.js';
+import { askOwner } from './questions.js';
 import type { Owner } from './shared-folder.js';
 
 /** The way to the node that another process of this host runs. */
@@ -32,6 +35,36 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
     throw new Error(`process ${owner.pid} uses the same dataDir with another secret; stop it first`);
   return undefined;
+}
+
+export function backupIdOf({ backup = '' }: Plan): string {
+  return createHash('sha256').update(backup).digest('hex');
+}
+
+/**
+ * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if the owner has
+ * gone meanwhile. Throws if their options exclude each other.
+ */
+export async function agreeWith(owner: Owner, plan: Plan, path: string, logger: Logger): Promise<boolean> {
+  const { listen, port, host } = plan;
+  const uses = `process ${owner.pid} uses dataDir ${path}`;
+  if (owner.listen !== listen)
+    throw new Error(
+      `${uses} with listen ${owner.listen ?? 'unset'}; stop it first, or give each instance its own dataDir`,
+    );
+  if (owner.backupId === undefined) {
+    if (port === 0 || (owner.port === port && host === undefined)) return true;
+    throw new Error(`${uses} with an earlier version, which cannot open port ${port} for this process; stop it first`);
+  }
+  if (owner.backupId !== backupIdOf(plan))
+    logger.warn(
+      {},
+      `${uses} with another value of backup; only that of the process that runs the node counts, so give all the same`,
+    );
+  if (port === 0) return true;
+  const fault = await askOwner(owner.questions)(`open ${port} ${host ?? ''}`).catch(() => undefined);
+  if (fault) throw new Error(fault);
+  return fault !== undefined;
 }
 
 function relay(client: Socket, node: Socket): void {

@@ -1,3 +1,4 @@
+import { isIP } from 'node:net';
 import type { Credentials } from '@dcache/backup';
 import { ArgumentError, isLoopback, type Known, parseAddress, show, warnOfUnknownOptions } from '@dcache/base';
 import type { BackupStatus } from '../backup/hooks.js';
@@ -39,7 +40,7 @@ export type Report =
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-const known: Known<EmbeddedOptions> = {
+export const known: Known<EmbeddedOptions> = {
   dataDir: true,
   fsync: true,
   backup: true,
@@ -48,6 +49,7 @@ const known: Known<EmbeddedOptions> = {
   backupTakeoverMs: true,
   backupCredentials: true,
   port: true,
+  host: true,
   listen: true,
   advertise: true,
   peers: true,
@@ -56,6 +58,7 @@ const known: Known<EmbeddedOptions> = {
   streamPort: true,
   maxBytes: true,
   eviction: true,
+  notifyKeyspaceEvents: true,
   http: true,
   drainMs: true,
   logger: true,
@@ -66,12 +69,14 @@ const known: Known<EmbeddedOptions> = {
 export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   warnOfUnknownOptions('embedRedis', options, known);
   const { expect, streamPort, maxBytes, eviction, port = 0, http = false, drainMs = 5_000 } = options;
-  const [dataDir, listen, advertise, backup] = (['dataDir', 'listen', 'advertise', 'backup'] as const).map((name) => {
+  const texts = ['dataDir', 'host', 'listen', 'advertise', 'backup', 'notifyKeyspaceEvents'] as const;
+  const [dataDir, host, listen, advertise, backup, notifyKeyspaceEvents] = texts.map((name) => {
     const value = options[name] ?? '';
     if (typeof value !== 'string') throw new ArgumentError(`${name} takes a string, got a ${typeof value}`);
     return value || undefined;
   });
   const [secret, ...otherSecrets] = secretsOf(options.secret);
+  if (host !== undefined) checkHost(host, portOf(port), secret);
   const address = listen === undefined ? undefined : parseAddress(listen);
   if (listen !== undefined && !address)
     throw new ArgumentError(`listen is ${show(listen)}; it takes host:port, such as '0.0.0.0:7946'`);
@@ -99,6 +104,8 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   const own = {
     dataDir,
     fsync,
+    host,
+    notifyKeyspaceEvents,
     listen,
     advertise,
     secret,
@@ -108,9 +115,22 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     drainMs,
     hasSiblings,
     logsDetails,
-    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, hasCredentials: !!backupCredentials },
+    ...backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, hasCredentials: !!backupCredentials ,
   };
   return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
+}
+
+function checkHost(host: string, port: number, secret: string | undefined): void {
+  if (!isIP(host) && !/^[\w.-]+$/.test(host))
+    throw new ArgumentError(
+      `host is ${show(host)}; it takes an address of this machine without a port, such as '0.0.0.0'`,
+    );
+  if (!isLoopback(host) && secret === undefined)
+    throw new ArgumentError(
+      `host is ${show(host)}, which others can reach: it needs a secret as the password of clients`,
+    );
+  if (port === 0 && host !== '127.0.0.1')
+    throw new ArgumentError('host needs port: the fixed port to which the clients connect, such as 6379');
 }
 
 /** Without the missing ones. The errors do not show a secret. */

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import type { Server } from '../server.js';
+import type { ClientDoor } from './client-door.js';
 import type { Question } from './plan.js';
 
 /** Returns the text of an answer. */
@@ -27,15 +28,29 @@ export function answersOf(server: Server): Answerer {
   };
 }
 
-/** Answers one line, `KEY QUESTION`, on each connection. The port of the node cannot do it, because it may serve no HTTP. */
-export async function answerSiblings(answer: Answerer): Promise<{ readonly at: QuestionPort; close(): void }> {
+/**
+ * Answers one line on each connection: `KEY QUESTION`, or `KEY open PORT HOST`, whose answer is an error or empty. The port of the node
+ * cannot do it, because it may serve no HTTP.
+ */
+export async function answerSiblings(
+  answer: Answerer,
+  door: ClientDoor,
+): Promise<{ readonly at: QuestionPort; close(): void }> {
   const key = randomUUID();
+  const respond = async ([question, port, address]: readonly string[]): Promise<string> => {
+    if (question === 'status' || question === 'metrics') return answer(question);
+    if (question !== 'open') throw new Error('the question of a later version');
+    return door.open(Number(port), address).then(
+      () => '',
+      (error: Error) => error.message,
+    );
+  };
   const server = createServer((socket) => {
     socket.on('error', () => {}).setTimeout(silentMs, () => socket.destroy());
     socket.once('data', (line) => {
-      const question = (['status', 'metrics'] as const).find((one) => String(line) === `${key} ${one}\n`);
-      if (!question) return void socket.destroy();
-      answer(question).then(
+      const [given, ...words] = String(line).trimEnd().split(' ');
+      if (given !== key) return void socket.destroy();
+      respond(words).then(
         (body) => socket.end(JSON.stringify(body)),
         () => socket.destroy(),
       );
@@ -48,7 +63,9 @@ export async function answerSiblings(answer: Answerer): Promise<{ readonly at: Q
 }
 
 /** A process of version 0.3.0 has no such port. It has announced itself when it was ready. */
-export function askOwner(at: QuestionPort | undefined): Answerer {
+export function askOwner(
+  at: QuestionPort | undefined,
+): (question: Question | `open ${number} ${string}`) => Promise<string> {
   return async (question) => {
     if (!at) return question === 'status' ? '{"isReady":true}' : '';
     const socket = connect(at.port, host).setTimeout(silentMs, () => socket.destroy());

@@ -19,6 +19,8 @@ export interface Owner {
   readonly listen?: string | undefined;
   /** The fixed port for clients, or 0. Missing for version 0.3.0, like `questions`. */
   readonly port?: number;
+  /** A hash of the option `backup`, which also exists without one. Missing up to version 0.4.0, which opens no port for others. */
+  readonly backupId?: string;
   readonly questions?: QuestionPort;
   /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
   readonly hasSocketLock?: boolean;

@@ -1,5 +1,6 @@
 import type { Logger } from '@dcache/base';
 import type { Bounds } from '@dcache/state';
+import { containerWarning } from '../settings/container-memory.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 type Options = Pick<ResolvedOptions, 'id' | 'asked'> & Partial<Pick<ResolvedOptions, 'applyMaxBytes'>>;
@@ -12,10 +13,18 @@ export class FoundingBounds {
   readonly #options: Options;
   readonly #logger: Logger;
   #said = '';
+  #checkedBytes = 0;
 
   constructor(options: Options, logger: Logger) {
     this.#options = options;
     this.#logger = logger;
+  }
+
+  /** Warns once for each limit that this node has no memory for. The limit may come from a larger machine, or from a backup. */
+  checkContainer(maxBytes: number): void {
+    const warning = maxBytes === this.#checkedBytes ? undefined : containerWarning(maxBytes);
+    this.#checkedBytes = maxBytes;
+    if (warning) this.#logger.warn({ id: this.#options.id }, warning);
   }
 
   /**
@@ -24,6 +33,7 @@ export class FoundingBounds {
    */
   are({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;
+    this.checkContainer(maxBytes);
     const others: [flag: string, founded: string | number, own: string | number | undefined][] = [
       ['--max-bytes', maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
       ['--eviction', eviction, asked.eviction],

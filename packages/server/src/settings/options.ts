@@ -1,6 +1,7 @@
 import { type Address, isUnspecified, parseAddress } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
+import { fitToContainer } from './container-memory.js';
 import { parseEngine } from './engine-address.js';
 import { redisPorts, servesRedis } from './redis-ports.js';
 import { defaultOf, optionName, serverSettings } from './settings.js';
@@ -220,6 +221,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     zone: zone(filled.zone),
     join: filled.join.map((text) => address('join', text)),
     advertise: advertised(options.advertise),
+    maxBytes: options.maxBytes ?? fitToContainer(filled.maxBytes),
     asked: { maxBytes: options.maxBytes, eviction: options.eviction },
     skipEntry: filled.skipEntry.map(entryName),
     notifyKeyspaceEvents: events(filled.notifyKeyspaceEvents),

@@ -268,7 +268,8 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       range: [1_048_576, Number.MAX_SAFE_INTEGER],
       byDefault: '1gb',
       isFounders: true,
-      description: 'memory limit of all entries, set by the node that bootstraps the cluster',
+      description:
+        'memory limit of all entries, set by the node that bootstraps the cluster; by default at most a quarter of its container',
     },
     {
       name: 'eviction',

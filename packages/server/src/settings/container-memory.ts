@@ -1,0 +1,21 @@
+const mib = 1_048_576;
+
+/** The memory limit of the container or service, in bytes. Without one, Node.js reports 0 or a huge number. */
+function containerBytes(): number {
+  return process.constrainedMemory?.() || Number.POSITIVE_INFINITY;
+}
+
+/**
+ * Lowers the default limit of the keys to a quarter of the container. Keys take 1.4 times their limit, and twice that during a
+ * snapshot; Node.js and the application need the rest. Above the limit of the container, the system kills the process without a word.
+ */
+export function fitToContainer(maxBytes: number): number {
+  return Math.min(maxBytes, Math.max(1, Math.floor(containerBytes() / 4 / mib)) * mib);
+}
+
+/** A warning if keys of this size cannot fit into the container even without a snapshot. */
+export function containerWarning(maxBytes: number): string | undefined {
+  if (1.4 * maxBytes <= containerBytes()) return undefined;
+  const [keys, all, safe] = [maxBytes, containerBytes(), fitToContainer(maxBytes)].map((one) => Math.round(one / mib));
+  return `the keys may take ${keys} MiB (--max-bytes), but the container has ${all} MiB of memory, so the system may kill this process; give it more, or send CONFIG SET maxmemory ${safe}mb`;
+}
