@@ -161,7 +161,11 @@ const serverAsModule = {
     ].join(''),
   },
 };
-await build({ ...serverAsModule, entryPoints: { server: serverFile, ...programs } });
+await build({
+  ...serverAsModule,
+  entryPoints: { server: serverFile, ...programs },
+  plugins: [...common.plugins, threadFromText],
+});
 
 /** The server for tests has its own copy of the code, which uses no timers that a test can replace. */
 const testing = { entryPoints: { testing: testingFile }, inject: [join(root, 'scripts/real-time.js')] };

@@ -10,17 +10,23 @@ export class ConsoleLogger implements Logger {
   /** Undefined after the start, or when it takes long. */
   #held: string[] | undefined = [];
   readonly #timer = setTimeout(() => this.release(), patienceMs).unref();
+  readonly #reword: (message: string) => string;
+
+  constructor(reword = (message: string): string => message) {
+    this.#reword = reword;
+  }
 
   debug(): void {}
   info(): void {}
 
   warn(fields: object, message: string): void {
-    if (this.#held && ofWaiting.test(message)) this.#held.push(lineOf(fields, message));
-    else console.warn(lineOf(fields, message));
+    const line = lineOf(fields, this.#reword(message));
+    if (this.#held && ofWaiting.test(message)) this.#held.push(line);
+    else console.warn(line);
   }
 
   error(fields: object, message: string): void {
-    console.error(lineOf(fields, message));
+    console.error(lineOf(fields, this.#reword(message)));
   }
 
   /** Prints why the node has waited. */

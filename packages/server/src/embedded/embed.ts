@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
 import { type Logger, silentLogger } from '@dcache/base';
 import { Accelerator } from './accelerate/accelerator.js';
-import { callSiteOf } from './call-site.js';
+import { type CallSite, callSiteOf } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
 import { answerCredentials } from './credentials-link.js';
 import { beforeEnd } from './last-wish.js';
@@ -199,12 +199,21 @@ function isWorkerProcess(): boolean {
  * It keeps the process alive until `stop`. Rejects with an error that names the option if one cannot be used.
  * When a development server runs the calling module again, the result is the node of its earlier run.
  */
-export async function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
+export function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
+  return embedWith(options, callSiteOf(embedRedis));
+}
+
+/** `embedRedis` for a caller that is never reloaded, or that has other names for the options in the messages on the console. */
+export async function embedWith(
+  options: EmbeddedOptions,
+  site?: CallSite,
+  reword?: (message: string) => string,
+): Promise<EmbeddedRedis> {
   const { signal } = options;
   signal?.throwIfAborted();
   const plan = planOf(options, isWorkerProcess());
-  const redis = await keepOrStart(callSiteOf(embedRedis), plan, () => new Embedded(plan));
-  const onConsole = new ConsoleLogger();
+  const redis = await keepOrStart(site, plan, () => new Embedded(plan));
+  const onConsole = new ConsoleLogger(reword);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {

@@ -23,6 +23,8 @@ are bytes and milliseconds. A flag without <...> takes --flag, --no-flag or --fl
 Each flag can also be set in the environment, --rpc-port as DCACHE_RPC_PORT, and in the file of --conf (or DCACHE_CONF)
 as rpc-port. Flags win over the environment, the environment over the file. dcache config prints what holds and why.
 
+dcache run -- COMMAND runs an application with a Redis of its own, and dcache dev is a Redis for development. Both have --help.
+
 Three nodes on this machine:
   dcache --id node1 --http --grpc --bootstrap
   dcache --id node2 --http --grpc --serf-addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
@@ -45,14 +47,39 @@ export function normalizeArguments(args: readonly string[]): string[] {
 
 /** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
 export function parseCommandLine(args: readonly string[], version: string): CommandLine {
-  const program = new Command('dcache')
+  const program = newProgram('dcache', epilogue)
     .description('A distributed cache whose every node holds all data.')
     .version(version)
     .argument('[command]', 'config: print the effective settings and where each comes from; completion: for a shell')
     .argument('[shell]', `of completion: ${completionShells.join(', ')}`)
-    .option('--conf <file>', 'a configuration file: JSON, TOML, YAML, HCL, INI, dotenv, Java properties')
+    .option('--conf <file>', 'a configuration file: JSON, TOML, YAML, HCL, INI, dotenv, Java properties');
+  addFlags(program, settings, ({ group }) => groups[group]);
+  refuseTwice(program, 'conf');
+  program.parse(normalizeArguments(args), { from: 'user' });
+  const [command, shell] = program.args;
+  if (command === 'true' || command === 'false')
+    program.error(`error: '${command}' follows a space; a flag takes it after =, as in --in-memory=${command}`);
+  if (command !== undefined && command !== 'config' && command !== 'completion')
+    program.error(
+      `error: unknown command '${command}'; there are: config, completion, and as the first argument run and dev`,
+    );
+  if (command === 'completion' && !completionShells.includes(shell ?? ''))
+    program.error(`error: completion takes one of ${completionShells.join(', ')}`);
+  if (command !== 'completion' && shell !== undefined) program.error(`error: '${shell}' is one argument too many`);
+  const values = flagValues(program, settings);
+  return {
+    action: (command ?? 'run') as CommandLine['action'],
+    completion: command === 'completion' ? completionScript(shell!, completed()) : '',
+    flags: { source: 'flag', values, placeOf: (name) => `--${name}` },
+    conf: program.getOptionValue('conf') as string | undefined,
+  };
+}
+
+/** A parser that prints each error as one line without secrets, and throws instead of ending the process. */
+export function newProgram(name: string, afterHelp: string): Command {
+  return new Command(name)
     .helpOption('-h, --help', 'show this help')
-    .addHelpText('after', epilogue)
+    .addHelpText('after', afterHelp)
     .configureOutput({
       outputError: (text, write) =>
         write(
@@ -64,37 +91,29 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     })
     .allowExcessArguments(false)
     .exitOverride();
-  for (const setting of settings) {
-    const { name, kind, placeholder, description, group } = setting;
+}
+
+export function addFlags(program: Command, flags: readonly Setting[], headingOf: (flag: Setting) => string): void {
+  for (const setting of flags) {
+    const { name, kind, placeholder, description } = setting;
     const shown = `${description} (default ${shownDefault(setting)})`;
     const flag = new Option(kind === 'boolean' ? `--${name}` : `--${name} <${placeholder}>`, shown);
-    flag.helpGroup(groups[group]);
+    flag.helpGroup(headingOf(setting));
     if (kind === 'list') flag.argParser(collect);
     else refuseTwice(program, name, kind === 'boolean');
     program.addOption(flag);
     if (kind === 'boolean') program.addOption(new Option(`--no-${name}`).hideHelp());
   }
-  refuseTwice(program, 'conf');
-  program.parse(normalizeArguments(args), { from: 'user' });
-  const [command, shell] = program.args;
-  if (command === 'true' || command === 'false')
-    program.error(`error: '${command}' follows a space; a flag takes it after =, as in --in-memory=${command}`);
-  if (command !== undefined && command !== 'config' && command !== 'completion')
-    program.error(`error: unknown command '${command}'; there are: config, completion`);
-  if (command === 'completion' && !completionShells.includes(shell ?? ''))
-    program.error(`error: completion takes one of ${completionShells.join(', ')}`);
-  if (command !== 'completion' && shell !== undefined) program.error(`error: '${shell}' is one argument too many`);
+}
+
+/** The flags that the parsed command line has, by their names. */
+export function flagValues(program: Command, flags: readonly Setting[]): Map<string, Written> {
   const values = new Map<string, Written>();
-  for (const { name } of settings) {
+  for (const { name } of flags) {
     const value = program.getOptionValue(camelCase(name)) as boolean | Written | undefined;
     if (value !== undefined) values.set(name, typeof value === 'boolean' ? String(value) : value);
   }
-  return {
-    action: (command ?? 'run') as CommandLine['action'],
-    completion: command === 'completion' ? completionScript(shell!, completed()) : '',
-    flags: { source: 'flag', values, placeOf: (name) => `--${name}` },
-    conf: program.getOptionValue('conf') as string | undefined,
-  };
+  return values;
 }
 
 function completed(): CompletedCommand {
@@ -109,7 +128,11 @@ function completed(): CompletedCommand {
     name: 'dcache',
     description: '',
     flags: [...flags, conf],
-    commands: [command('config', 'print the effective settings'), command('completion', 'complete this command line')],
+    commands: [
+      command('run', 'run a command with a Redis of its own'),
+      command('config', 'print the effective settings'),
+      command('completion', 'complete this command line'),
+    ],
   };
 }
 

@@ -1,5 +1,6 @@
 import type { SourceValues } from './effective.js';
 import { settings } from './settings.js';
+import type { Setting } from './table.js';
 import type { Written } from './values.js';
 
 /** The variable for a setting: `DCACHE_RPC_PORT` for `rpc-port`. */
@@ -33,6 +34,7 @@ const bare = (name: string): string => name.replaceAll('_', '').toUpperCase();
 export function readEnvironment(
   environment: NodeJS.ProcessEnv,
   where = 'the environment',
+  program: { readonly name: string; readonly settings: readonly Setting[] } = { name: 'dcache', settings },
 ): SourceValues & { readonly warnings: readonly string[] } {
   const values = new Map<string, Written>();
   const places = new Map<string, string>();
@@ -41,7 +43,7 @@ export function readEnvironment(
     if (!/^DCACHE_/i.test(variable) || isOfOthers(variable) || value === undefined) continue;
     // For a service named dcache-rpc, the runtime sets DCACHE_RPC_PORT=tcp://….
     if (isServiceLink(variable, value)) continue;
-    const setting = settings.find(({ name, alias }) =>
+    const setting = program.settings.find(({ name, alias }) =>
       [name, alias].some((one) => one && variableName(one) === variable),
     );
     if (setting) {
@@ -51,11 +53,11 @@ export function readEnvironment(
       places.set(setting.name, variable);
       continue;
     }
-    const meant = settings.find((one) => bare(variableName(one.name)) === bare(variable));
+    const meant = program.settings.find((one) => bare(variableName(one.name)) === bare(variable));
     if (meant)
       throw new TypeError(`${where} has the unknown variable ${variable}; there is ${variableName(meant.name)}`);
     warnings.push(
-      `the variable ${variable} is not a setting of dcache and has no effect; dcache --help lists the flags`,
+      `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,
     );
   }
   return { source: 'environment', values, placeOf: (name) => places.get(name) ?? variableName(name), warnings };

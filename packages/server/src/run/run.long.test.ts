@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, describe, type TestContext, test } from 'node:test';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { eventually, freePort } from '@dcache/testing';
+
+const bin = fileURLToPath(new URL('../../bin/dcache.js', import.meta.url));
+const cwd = mkdtempSync(join(tmpdir(), 'dcache-run-'));
+after(() => rmSync(cwd, { recursive: true, force: true }));
+
+/** A command whose code has a client in `redis`. */
+function node(code: string): string[] {
+  const source = `import { Redis } from ${JSON.stringify(import.meta.resolve('ioredis'))};
+    const redis = new Redis(process.env.REDIS_URL, { maxRetriesPerRequest: null }).on('error', () => {});
+    ${code}`;
+  return ['--', process.execPath, '--input-type=module', '-e', source];
+}
+
+/** Starts `dcache run` in a process group of its own. `ended` also waits for all processes that share its output. */
+function run(t: TestContext, args: readonly string[], env = {}) {
+  const options = { cwd, env: { PATH: process.env['PATH'], ...env }, detached: true };
+  const child = spawn(process.execPath, [bin, 'run', ...args], options);
+  t.after(() => child.kill('SIGKILL'));
+  const ended = new Promise((resolve) => child.once('close', (code, signal) => resolve(signal ?? code)));
+  const prints = (text: string): Promise<unknown> => eventually(`it prints ${text}`, () => one.out.includes(text));
+  const one = { child, ended, prints, out: '', err: '' };
+  child.stdout.on('data', (text) => (one.out += text));
+  child.stderr.on('data', (text) => (one.err += text));
+  return one;
+}
+
+describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, () => {
+  test('the command gets the address and the input, and gives its output and exit code', async (t) => {
+    const [port, secret] = [await freePort(), 'a/secret$&with{port}'];
+    const script = 'cat; echo "$REDIS_HOST $REDIS_PORT $REDIS_PASSWORD $BROKER"; exit 7';
+    const one = run(t, [`--port=${port}`, '--env', 'BROKER={url}/1', '--', 'sh', '-c', script], {
+      DCACHE_SECRET: secret,
+    });
+    one.child.stdin.end('input ');
+    assert.equal(await one.ended, 7);
+    assert.equal(
+      one.out,
+      `input 127.0.0.1 ${port} ${secret} redis://:${encodeURIComponent(secret)}@127.0.0.1:${port}/1\n`,
+    );
+    assert.match(one.err, /^dcache: the data is only in memory.*\n$/);
+  });
+
+  test('a signal reaches the command once, whether it is sent to the group or to the wrapper', async (t) => {
+    const code = `for (const name of ['SIGINT', 'SIGUSR1', 'SIGHUP']) process.on(name, () => console.log(name));
+      console.log(await redis.ping());`;
+    const one = run(t, node(code));
+    await one.prints('PONG');
+    process.kill(-one.child.pid!, 'SIGINT');
+    await one.prints('SIGINT');
+    for (const signal of ['SIGUSR1', 'SIGHUP'] as const) {
+      one.child.kill(signal);
+      await one.prints(signal);
+    }
+    one.child.kill('SIGINT');
+    await one.prints('SIGHUP\nSIGINT');
+    one.child.kill('SIGTERM');
+    assert.equal(await one.ended, 'SIGTERM');
+    assert.equal(one.out, 'PONG\nSIGINT\nSIGUSR1\nSIGHUP\nSIGINT\n');
+  });
+
+  test('what the command writes after SIGTERM is in the backup', async (t) => {
+    const flags = ['--backup', pathToFileURL(join(cwd, 'backup')).href, '--backup-interval', '1h'];
+    const code = `process.on('SIGTERM', () => setTimeout(() => redis.set('job', 'done').then(() => process.exit()), 300));
+      console.log(await redis.ping());`;
+    const first = run(t, [...flags, ...node(code)]);
+    await first.prints('PONG');
+    process.kill(-first.child.pid!, 'SIGTERM');
+    assert.equal(await first.ended, 0);
+    const next = run(t, [...flags, ...node("console.log(await redis.get('job')); redis.quit();")]);
+    assert.deepEqual([await next.ended, next.out], [0, 'done\n']);
+  });
+
+  test('a kill of the wrapper ends its command, and another command of the folder keeps the port', async (t) => {
+    const code = "process.stdin.on('data', async () => console.log(await redis.incr('count')));";
+    const args = ['--data-dir', 'shared', '--port', String(await freePort()), ...node(code)];
+    const count = (one: ReturnType<typeof run>, to: string) => one.child.stdin.write('\n') && one.prints(to);
+    const web = run(t, args);
+    await count(web, '1');
+    const worker = run(t, args);
+    await count(worker, '2');
+    web.child.kill('SIGKILL');
+    await web.ended;
+    await count(worker, '3');
+  });
+
+  test('the command is stopped with a reason when its node ends', async (t) => {
+    const leave =
+      "fetch('http://127.0.0.1:' + process.env.REDIS_PORT + '/-/leave', { method: 'POST' }).catch(() => {});";
+    const one = run(t, ['--http', ...node(leave)]);
+    assert.equal(await one.ended, 125);
+    assert.match(one.err, /because its Redis has failed: the node has left/);
+  });
+
+  test('a mistake ends it before the command starts', async (t) => {
+    writeFileSync(join(cwd, 'file'), '');
+    for (const [line, code, message] of [
+      ['--data-dri x -- echo', 125, /unknown option.*--data-dir/],
+      ['--data-dir file/x -- echo', 125, /--data-dir \S+ cannot be used/],
+      ['--data-dir unused -- no-such-command', 127, /no-such-command: command not found/],
+      ['--data-dir unused -- ./file', 126, /cannot be run/],
+    ] as const) {
+      const one = run(t, line.split(' '));
+      assert.deepEqual([await one.ended, one.out], [code, '']);
+      assert.match(one.err, message);
+    }
+    assert.equal(existsSync(join(cwd, 'unused')), false);
+  });
+
+  test('a preloaded module does not run in the threads of the node', async (t) => {
+    writeFileSync(join(cwd, 'agent.cjs'), "require('node:fs').writeSync(1, 'agent ');");
+    const NODE_OPTIONS = '--require ./agent.cjs --import ./agent.cjs --dns-result-order=ipv4first';
+    const one = run(t, ['--data-dir', 'preloaded', '--', 'true'], { NODE_OPTIONS });
+    assert.deepEqual([await one.ended, one.out], [0, 'agent ']);
+  });
+});
