@@ -115,7 +115,7 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     drainMs,
     hasSiblings,
     logsDetails,
-    ...backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, hasCredentials: !!backupCredentials ,
+    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, hasCredentials: !!backupCredentials },
   };
   return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
 }

@@ -92,11 +92,15 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
   });
 
   test('the command is stopped with a reason when its node ends', async (t) => {
-    const leave =
-      "fetch('http://127.0.0.1:' + process.env.REDIS_PORT + '/-/leave', { method: 'POST' }).catch(() => {});";
-    const one = run(t, ['--http', ...node(leave)]);
+    const args = ['--data-dir', 'failing', ...node('console.log(await redis.ping());')];
+    const holder = run(t, args);
+    await holder.prints('PONG');
+    const one = run(t, args);
+    await one.prints('PONG');
+    writeFileSync(join(cwd, 'failing/dcache.json'), 'damaged');
+    holder.child.kill('SIGKILL');
     assert.equal(await one.ended, 125);
-    assert.match(one.err, /because its Redis has failed: the node has left/);
+    assert.match(one.err, /because its Redis has failed: .*dcache\.json/);
   });
 
   test('a mistake ends it before the command starts', async (t) => {
