@@ -18,8 +18,12 @@ export class Bench {
 
   /** Starts a process. Its error output is shown unless `quiet`. */
   start(command, args, quiet = false) {
-    const child = spawn(command, args, { stdio: ['ignore', 'ignore', quiet ? 'ignore' : 'inherit'] });
-    this.#children.push(child);
+    return this.adopt(spawn(command, args, { stdio: ['ignore', 'ignore', quiet ? 'ignore' : 'inherit'] }));
+  }
+
+  /** Lets `end` send `signal` to a process. */
+  adopt(child, signal = 'SIGKILL') {
+    this.#children.push({ child, signal });
     return child;
   }
 
@@ -58,8 +62,9 @@ export class Bench {
   }
 
   end() {
-    for (const child of this.#children) child.kill('SIGKILL');
-    rmSync(this.folder, { recursive: true, force: true });
+    // Clients first, so that they do not report their lost servers.
+    for (const { child, signal } of this.#children.toReversed()) child.kill(signal);
+    rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
@@ -80,6 +85,17 @@ function statusByTls(port, ca) {
 
 export function median(numbers) {
   return [...numbers].sort((a, b) => a - b)[Math.floor(numbers.length / 2)];
+}
+
+/** The median time of `count` calls, one after the other, in microseconds. */
+export async function medianUs(count, call) {
+  const times = [];
+  while (times.length < count) {
+    const startMs = performance.now();
+    await call();
+    times.push(1_000 * (performance.now() - startMs));
+  }
+  return median(times);
 }
 
 /** Returns what a process prints on stdout until it ends. */

@@ -5,7 +5,8 @@ import { fileURLToPath } from 'node:url';
 
 /** Name of the file -> the question that it answers. */
 const benchmarks = {
-  'one-caller': 'How long does one caller wait for a read, a write and a web request, beside redis-server?',
+  application: 'How long do pages and jobs take with an embedded node, beside Redis and PostgreSQL?',
+  'one-caller': 'How long does one caller wait for three servers, beside redis-server with replicas?',
   server: 'How fast are HTTP and gRPC, beside bare servers and etcd? With `versions`: on which Node.js?',
   resp: 'How many Redis commands does a cluster serve, beside redis-server with replicas?',
   'resp-writes': 'How much processor time does a Redis write cost each node?',
@@ -34,7 +35,7 @@ const benchmarks = {
   raft: 'How many durable writes does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
-const usesBundle = ['embedded', 'one-caller'];
+const usesBundle = ['application', 'embedded', 'one-caller'];
 const collectsGarbage = ['bcache', 'snapshot'];
 
 function run(command, args, cwd) {

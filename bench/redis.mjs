@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { eventually, freePort } from '@dcache/testing';
 
-/** Starts a server without files, which ends with `bench`. The result has the fields of a node. */
-export async function startRedis(bench) {
+/** Starts a server without snapshots, which ends with `bench`. The result has the fields of a node. */
+export async function startRedis(bench, flags = [], program = 'redis-server') {
   const rpc = await freePort();
-  const child = bench.start('redis-server', ['--port', String(rpc), '--save', '', '--bind', '127.0.0.1']);
+  const child = bench.start(program, ['--port', String(rpc), '--save', '', '--bind', '127.0.0.1', ...flags]);
   await eventually('Redis answers', () => ask(rpc, ['PING']));
   return { rpc, child };
 }
