@@ -6,8 +6,8 @@ import type { RawNode } from './core/raw-node.js';
 import { CoreLoop } from './core-loop.js';
 import { RaftError } from './errors.js';
 import { FullDiskPolicy } from './full-disk-policy.js';
-import { Handover } from './handover.js';
 import { Histogram } from './histogram.js';
+import { LeaderTransfer } from './leader-transfer.js';
 import { Lease } from './lease.js';
 import { bestSuccessor } from './membership.js';
 import type { ResolvedOptions } from './options.js';
@@ -40,7 +40,7 @@ export class Driver<Reply> {
   /** The lease that a leader lends, and the one with which a voter reads. */
   readonly lease: Lease;
   readonly readLease: ReadLease;
-  readonly handover: Handover;
+  readonly leaderTransfer: LeaderTransfer;
   readonly fullDisk: FullDiskPolicy;
   /** The leader may have failed, or the members have changed. */
   onUnrest: () => void = () => {};
@@ -76,7 +76,7 @@ export class Driver<Reply> {
       members: () => this.applier.state.confState,
       startRound: () => this.reads.startRound(),
     });
-    this.handover = new Handover(options.clock);
+    this.leaderTransfer = new LeaderTransfer(options.clock);
     this.fullDisk = new FullDiskPolicy({
       ...options,
       electionTimeoutMs: this.electionTimeoutMs,
@@ -212,7 +212,7 @@ export class Driver<Reply> {
       this.supplies.tick();
       this.exchange.tick();
       this.proposals.tick();
-      this.handover.tick();
+      this.leaderTransfer.tick();
       this.fullDisk.look();
       this.#leaveIfStuck();
       this.#passOn();
@@ -265,7 +265,7 @@ export class Driver<Reply> {
     const why = cause === undefined ? 'the node was stopped' : `the node has ended: ${cause.message}`;
     this.proposals.failAll(why, cause);
     this.reads.failAll(new RaftError('stopped', why, { cause }));
-    this.handover.fail(new RaftError('stopped', why, { cause }));
+    this.leaderTransfer.fail(new RaftError('stopped', why, { cause }));
     this.supplies.end();
     this.#loop?.stop();
     this.exchange.stop();
@@ -408,7 +408,7 @@ export class Driver<Reply> {
     const { term } = this.core;
     if (before.role === Role.leader && soft.role !== Role.leader) {
       this.proposals.leadershipEnded(this.#handedOverTerm);
-      this.handover.succeed();
+      this.leaderTransfer.succeed();
     }
     // Check the disk before the first write: a node with a full disk can become leader if no other can.
     if (soft.role === Role.leader) this.fullDisk.look();

@@ -219,7 +219,7 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
   async transferLeadership(to?: NodeId, { mayBeFull = false }: { readonly mayBeFull?: boolean } = {}): Promise<void> {
     this.#assertRunning();
     if (this.#driver.core.role !== Role.leader) throw notLeader(this.#driver.core);
-    if (this.#driver.handover.isUnderWay) throw new RaftError('busy', 'a leadership transfer is already in progress');
+    if (this.#driver.leaderTransfer.isUnderWay) throw new RaftError('busy', 'a leadership transfer is already in progress');
     const status = this.#driver.core.status();
     const target = to ?? bestSuccessor(status);
     const { voters } = this.#driver.applier.state.confState;
@@ -229,7 +229,7 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     const short = mayBeFull ? undefined : successorRefusal(status, target, to !== undefined);
     if (short !== undefined) throw short;
     const waitMs = this.#driver.transfer(target);
-    await this.#driver.handover.begin(waitMs + 2 * this.#driver.electionTimeoutMs);
+    await this.#driver.leaderTransfer.begin(waitMs + 2 * this.#driver.electionTimeoutMs);
   }
 
   /**

@@ -157,9 +157,9 @@ export class Server implements CommandHandler {
       canServe: () => group.hasLeader,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
-      takeOver: async () => {
+      forceQuorum: async () => {
         requests.check();
-        await group.takeOver();
+        await group.forceQuorum();
       },
       onResp: (resp) => application && new ApplicationLink({ ...basis, port: application, sharing, group, resp }),
       ...(hasThreads && {
@@ -178,7 +178,7 @@ export class Server implements CommandHandler {
       resign: () => {
         this.#readiness.stop();
         // A node that still waits for others must not found a cluster now.
-        return group.status() ? group.departure.handOver() : localNode.stop();
+        return group.status() ? group.departure.transferLeadership() : localNode.stop();
       },
       linger: (signal) => waitUntilSpared(basis, group, localNode, signal),
       interrupt: () => {

@@ -33,7 +33,7 @@ export async function depart(
     await attempt('leave', () => serf.leave(), logger);
   } else if (log?.isDurable && !leavesForGood) {
     group.rest();
-    await group.departure.handOver();
+    await group.departure.transferLeadership();
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
   } else {
     const result = await group.leave();

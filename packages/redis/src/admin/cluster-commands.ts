@@ -54,9 +54,10 @@ function cluster(args: Arguments, asker: Asker): RespReply {
 
 /** Only an operator's last resort is supported, and not in scripts. */
 function clusterSession(args: Arguments, asker: Asker): RespReply | Promise<RespReply> {
-  const { takeOver } = asker.server;
-  if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !takeOver) return cluster(args, asker);
-  return takeOver().then(() => ok);
+  const { forceQuorum } = asker.server;
+  if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
+    return cluster(args, asker);
+  return forceQuorum().then(() => ok);
 }
 
 const isFailover = (args: Arguments): boolean => word(args[1]) === 'FAILOVER';

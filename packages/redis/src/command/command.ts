@@ -424,7 +424,7 @@ export interface RespServer extends Topology {
   /** How many connections of all protocols were refused because of a limit. */
   readonly refusedClients?: (() => number) | undefined;
   /** Lets the remaining nodes continue after a majority is gone for good. Undefined on a node without a log. */
-  readonly takeOver?: (() => Promise<void>) | undefined;
+  readonly forceQuorum?: (() => Promise<void>) | undefined;
   /** Undefined on a node without a backup. */
   readonly backup?: RespBackup | undefined;
   /** Settings for `OBJECT ENCODING`. */

@@ -46,7 +46,7 @@ export interface RespApiOptions
       | 'clock'
       | 'metrics'
       | 'refusedClients'
-      | 'takeOver'
+      | 'forceQuorum'
       | 'backup'
     >,
     Partial<

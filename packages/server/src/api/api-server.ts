@@ -54,7 +54,7 @@ export interface ApiServerOptions extends Omit<NodeBasis, 'tracing'> {
   /** Whether the node has a leader, or reaches its engine. */
   readonly canServe: () => boolean;
   /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
-  readonly takeOver?: () => Promise<void>;
+  readonly forceQuorum?: () => Promise<void>;
   /** Returns the log if it is on disk. */
   readonly disk?: () => RespDisk | undefined;
   /** For `BGSAVE` and `LASTSAVE`. Undefined without a backup. */
@@ -149,9 +149,9 @@ export class ApiServer {
   }
 
   #respParts(maxConnections: number): NonNullable<ProtocolParts['resp']> {
-    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, takeOver, backup } = this.#options;
+    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, forceQuorum, backup } = this.#options;
     return {
-      ...{ data, relay, canServe, takeOver, backup },
+      ...{ data, relay, canServe, forceQuorum, backup },
       status: () => diagnostics.status(),
       // The nodes do not agree on their ranges of ids. Among a million, two hardly ever choose the same.
       firstClientId: (settings.standalone ? 0 : randomInt(2 ** 20)) * 2 ** 32 + 1,

@@ -139,11 +139,11 @@ describe('deployments', { concurrency: 3 }, () => {
 
     test(`after a majority ${where} is gone, one command lets the last instance continue`, async (t) => {
       const { all, add, servesAt } = await startCluster(t, { isDurable });
-      const takeOver = (): Promise<unknown> => all[2].call('CLUSTER', 'FAILOVER', 'TAKEOVER');
-      await assert.rejects(takeOver(), /has a leader/);
+      const forceQuorum = (): Promise<unknown> => all[2].call('CLUSTER', 'FAILOVER', 'TAKEOVER');
+      await assert.rejects(forceQuorum(), /has a leader/);
       await servesAt(all[2]);
       await Promise.all([all[0].signal('SIGKILL'), all[1].signal('SIGKILL')]);
-      await eventually('the command succeeds', () => takeOver().then(Boolean, () => false));
+      await eventually('the command succeeds', () => forceQuorum().then(Boolean, () => false));
       await servesAt(all[2]);
       await servesAt(await add());
     });

@@ -14,12 +14,12 @@ import { VoterClocks } from '../log/voter-clocks.js';
 import { wakingClock } from '../log/waking-clock.js';
 import { Departure, type DepartureResult } from '../members/departure.js';
 import { Farewells } from '../members/farewells.js';
+import { forceQuorum } from '../members/forced-quorum.js';
 import { Membership } from '../members/membership.js';
 import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
 import { Recovery } from '../members/recovery.js';
-import { takeOver } from '../members/takeover.js';
 import { NearCaches } from '../near/near-caches.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
@@ -67,8 +67,8 @@ export class Group {
   readonly departure: Departure;
   readonly farewells: Farewells;
   readonly recovery: Recovery;
-  /** See `takeover.ts`. */
-  readonly takeOver: () => Promise<void>;
+  /** See `forced-quorum.ts`. */
+  readonly forceQuorum: () => Promise<void>;
   readonly quorum: QuorumWatch;
   readonly nearbyLog: NearbyLog;
   readonly near: NearCaches;
@@ -173,7 +173,7 @@ export class Group {
       logger,
     });
     this.recovery = recovery;
-    this.takeOver = () => takeOver({ log, recovery, members, clock });
+    this.forceQuorum = () => forceQuorum({ log, recovery, members, clock });
     this.quorum = new QuorumWatch({
       look: () => {
         farewells.spread();

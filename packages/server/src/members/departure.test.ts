@@ -192,7 +192,7 @@ test('a failed leadership transfer is repeated after pauses, and one that hangs 
   assert.ok(failing.state.transfers >= 5 && failing.state.transfers <= 13, `${failing.state.transfers} tries`);
 
   const stopping = make([1, 2, 3], 1);
-  await stopping.departure.handOver();
+  await stopping.departure.transferLeadership();
   assert.deepEqual(stopping.state.transferArguments, [undefined, { mayBeFull: true }], 'reads go on under a full disk');
   const hanging = make([1, 2], 1);
   hanging.state.transfer = () => new Promise(() => {});
@@ -208,13 +208,13 @@ test('a durable node only transfers its leadership, if it has it and another vot
     [[1], 1, 0],
   ] as const) {
     const { asked, state, departure } = make([...voters], leader);
-    await departure.handOver();
+    await departure.transferLeadership();
     assert.equal(state.transfers, transfers);
     assert.deepEqual(asked, []);
   }
   const hanging = make([1, 2], 1);
   hanging.state.transfer = () => new Promise(() => {});
-  assert.ok((await run(hanging.clock, hanging.departure.handOver())).tookMs <= 3_000);
+  assert.ok((await run(hanging.clock, hanging.departure.transferLeadership())).tookMs <= 3_000);
 });
 
 test('a late or empty response does not count as a confirmation', async () => {

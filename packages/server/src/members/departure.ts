@@ -88,7 +88,7 @@ export class Departure {
    * Transfers the leadership to another voter, if this node is the leader and another voter can take over. Never
    * rejects.
    */
-  async handOver(): Promise<void> {
+  async transferLeadership(): Promise<void> {
     if (this.#log.leader() === this.#log.id && !this.#isLastVoter()) await this.#transfer(leaveTimeoutMs);
   }
 

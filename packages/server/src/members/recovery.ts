@@ -83,7 +83,7 @@ export class Recovery {
   }
 
   /**
-   * The same for an operator who has declared that only these nodes are left (`takeover.ts`). Returns what prevents this node from
+   * The same for an operator who has declared that only these nodes are left (`forced-quorum.ts`). Returns what prevents this node from
    * leading them.
    */
   force(remaining: ReadonlySet<number>): string | undefined {

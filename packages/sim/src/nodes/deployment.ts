@@ -148,7 +148,7 @@ class Deployment {
       case 'split':
         return this.fleets.length === 1 && this.#split();
       case 'takeover':
-        return running.length >= 3 && this.#takeOver(some(1 + scheduler.below(Math.floor(running.length / 2))));
+        return running.length >= 3 && this.#forceQuorum(some(1 + scheduler.below(Math.floor(running.length / 2))));
     }
   }
 
@@ -198,7 +198,7 @@ class Deployment {
   }
 
   /** All other instances are lost for good. If they were a majority, an operator lets these continue. */
-  async #takeOver(survivors: readonly Member[]): Promise<boolean> {
+  async #forceQuorum(survivors: readonly Member[]): Promise<boolean> {
     const { fleet } = this;
     await this.#writes('the step before a takeover');
     // Only the writes that have reached a survivor are promised.
@@ -210,7 +210,7 @@ class Deployment {
     await fleet.sleep(5_000);
     const isNeeded = fleet.cluster.leader() === undefined;
     if (isNeeded) fleet.acknowledged.splice(0, Number.POSITIVE_INFINITY, ...promised);
-    if (isNeeded) await this.#scheduler.pick(survivors).node!.group.takeOver();
+    if (isNeeded) await this.#scheduler.pick(survivors).node!.group.forceQuorum();
     await this.#start(1);
     return isNeeded;
   }

@@ -65,7 +65,7 @@ export class Fleet {
     member.isLeaving = true;
     this.cluster.note(`node ${member.id} is told to stop`);
     await this.sleep(drainMs);
-    await group.departure.handOver();
+    await group.departure.transferLeadership();
     const result = await group.leave();
     this.cluster.note(`node ${member.id} has left: ${result}`);
     this.cluster.count(`departure ${result}`);

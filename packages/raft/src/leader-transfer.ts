@@ -2,7 +2,7 @@ import type { Clock } from '@dcache/base';
 import { RaftError } from './errors.js';
 
 /** Waits for the end of a leadership transfer. Only one can be in progress. (Thesis §3.10) */
-export class Handover {
+export class LeaderTransfer {
   readonly #clock: Clock;
   #waiting: { readonly resolve: () => void; readonly reject: (error: RaftError) => void } | undefined;
   #deadlineMs = 0;

@@ -4,7 +4,7 @@ import type { ReplicatedLog } from '../log/replicated-log.js';
 import type { GossipMember } from './membership-view.js';
 import type { Recovery } from './recovery.js';
 
-export interface TakeoverParts {
+export interface ForcedQuorumOptions {
   readonly log: Pick<ReplicatedLog, 'id' | 'leader' | 'status'>;
   readonly recovery: Pick<Recovery, 'survey' | 'force'>;
   /** The members of this cluster in gossip. */
@@ -21,7 +21,7 @@ const againMs = 250;
  * Lets the nodes that answer continue with their data, because an operator knows that the others are gone for good. The one with the
  * newest log leads. Resolves when it has removed the lost voters. Rejects with a `DcacheError`. (ADR 142)
  */
-export async function takeOver({ log, recovery, members, clock }: TakeoverParts): Promise<void> {
+export async function forceQuorum({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<void> {
   const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
   const remaining = new Set([log.id]);
   for (const endMs = clock.monotonicMs() + surveyMs; clock.monotonicMs() < endMs; await pause(clock, againMs)) {
