@@ -37,7 +37,7 @@ test('a new node has the data, times, functions and limits of one that has stopp
   assert.deepEqual(await next.redis.config('GET', 'maxmemory'), ['maxmemory', `${3 * 2 ** 30}`]);
   await next.saved();
   await eventually('it only looks for a successor', () =>
-    site.s3.calls.slice(-10).every(({ method, key }) => method === 'GET' && key === 'p/handover'),
+    site.s3.calls.slice(-10).every(({ method }) => method === 'GET'),
   );
   await next.stop();
 
@@ -82,7 +82,7 @@ test('a cluster of three hands over every acknowledged write, although its leade
     });
   }
   // A follower keeps its entries for ten seconds.
-  if (performance.now() - startMs < 10_000) for (const { log } of old) assert.doesNotMatch(log, /uploads a snapshot/);
+  if (performance.now() - startMs < 10_000) for (const { log } of old) assert.doesNotMatch(log, /uploaded a snapshot/);
 
   // The leader that has sealed the log cannot upload the rest. Its successor must, and must take no write.
   const sealer = (): BackedNode | undefined => old.find(({ log }) => log.includes('stops taking writes'));
@@ -185,11 +185,13 @@ test('the data of a disk gets into a new backup, is never replaced, and a restor
   await again.redis.set('later', 'v');
   await again.stop();
   const copy = await site.start('a', disk('copy'));
-  await eventually('the copy is refused', () => /has a later history/.test(copy.log));
+  assert.match(copy.log, /has a later history.*is now in \S+copy.replaced-/s);
+  assert.equal(await copy.redis.get('later'), 'v');
   await copy.stop();
 
+  await (await site.start('c', { ...disk('c'), backup: '' })).stop();
+  await assert.rejects(site.start('c', disk('c')), /has the backup of cluster.*nothing was changed/);
   await (await site.start('b', { ...disk('b'), backupTakeoverMs: 100 })).stop();
-  await assert.rejects(site.start('a', disk('a')), /has taken over the backup.*nothing was changed/);
   site.cutOff('b');
   const restarted = await site.start('b', disk('b'));
   assert.deepEqual(await restarted.redis.mget('k', 'later'), ['of the disk', 'v']);

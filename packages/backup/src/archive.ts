@@ -1,8 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { setImmediate as turn } from 'node:timers/promises';
-import { equalBytes, utf8 } from '@dcache/base';
+import { equalBytes, fromUtf8, utf8 } from '@dcache/base';
 import { BackupError, isDamage } from './errors.js';
-import { type Decoded, decodeObject, encodeObject, hashOf, type RecordHeader, type Snapshot } from './record.js';
+import { type Decoded, decodeObject, encodeObject, hashOf, type RecordHeader, type Snapshot, turn } from './record.js';
 import { type ObjectStorage, sizeOf } from './storage.js';
 
 /*
@@ -12,18 +11,25 @@ import { type ObjectStorage, sizeOf } from './storage.js';
  *   snapshots/SEQUENCE-TIME-ID tells that the snapshot ID has the state after this record, so a reader can begin here
  *   parts/ID-NUMBER            a part of a snapshot
  *   handover                   the cluster that has last asked to become the writer
+ *   standby, heartbeat         signals: a standby shows that it waits, and the writer that it runs (ADR 160)
  */
 export const padded = (value: number): string => String(value).padStart(16, '0');
 export const recordName = (sequence: number): string => `log/${padded(sequence)}`;
 export const partName = (id: string, part: number): string => `parts/${id}-${String(part).padStart(6, '0')}`;
 const requestName = 'handover';
 
+/** An object that shows life by changing. Its readers use their own clocks, so it contains no time. */
+export type Signal = 'standby' | 'heartbeat';
+
 /** Approximate size of a part. Parts are separate objects, so the limits and leftovers of multipart uploads do not apply. */
 const partBytes = 8 * 1_048_576;
 /** While a snapshot is read, other tasks get a turn after this much. */
 const sliceBytes = 131_072;
-/** A request takes about as long as this many bytes. */
-const requestWeight = 262_144;
+/**
+ * What a record counts towards the next snapshot, beyond its size. With a record every 5 s, snapshots then add at most 4 GiB of uploads a
+ * month. A higher weight shortens a start, and raises that traffic in proportion.
+ */
+const requestWeight = 16_384;
 const maxPredecessors = 16;
 
 /** The last record. */
@@ -32,11 +38,14 @@ export interface Head extends RecordHeader {
 }
 
 /** What a writer decides about its next record. */
-export interface Addition extends Pick<RecordHeader, 'cluster' | 'term' | 'timeMs' | 'position' | 'snapshot'> {
+export interface Addition
+  extends Pick<RecordHeader, 'cluster' | 'term' | 'leader' | 'takeoverMs' | 'timeMs' | 'position' | 'snapshot'> {
   readonly entries?: readonly Uint8Array[];
   readonly isReleased?: boolean;
   /** A snapshot of the state after this record will follow. */
   readonly isCheckpoint?: boolean;
+  /** The time of the record may be lower than that of the one before. Needs `snapshot`. */
+  readonly setsTimeBack?: boolean;
 }
 
 /** An object in `snapshots`, as far as its name tells. */
@@ -44,8 +53,8 @@ export interface Checkpoint {
   readonly name: string;
   readonly sequence: number;
   readonly timeMs: number;
-  /** The time in the names of its parts. */
-  readonly uploadMs: number;
+  /** As in `Snapshot`. */
+  readonly id: string;
 }
 
 /** Reads and writes the objects of one backup. All methods reject with a `BackupError`. */
@@ -65,10 +74,9 @@ export class Archive {
   async checkpoints(): Promise<Checkpoint[]> {
     const found: Checkpoint[] = [];
     for await (const file of this.storage.list('snapshots')) {
-      const match = /^(\d{16})-(\d{16})-(\d{16})-\w+$/.exec(file);
-      if (!match) continue;
-      const [sequence, timeMs, uploadMs] = match.slice(1).map(Number) as [number, number, number];
-      found.push({ name: `snapshots/${file}`, sequence, timeMs, uploadMs });
+      const match = /^(\d{16})-(\d{16})-(\d{16}-\w+)$/.exec(file);
+      if (match)
+        found.push({ name: `snapshots/${file}`, sequence: Number(match[1]), timeMs: Number(match[2]), id: match[3]! });
     }
     return found;
   }
@@ -84,7 +92,13 @@ export class Archive {
   /** Undefined for an empty place. */
   async head(): Promise<Head | undefined> {
     const sequence = await this.lastSequence();
-    return sequence === 0 ? undefined : headOf(await this.record(sequence));
+    if (sequence === 0) return undefined;
+    return this.record(sequence).then(headOf, async (error) => {
+      // A snapshot has a copy of the header of its record.
+      const checkpoint = isDamage(error) ? (await this.checkpoints()).at(-1) : undefined;
+      if (checkpoint?.sequence !== sequence) throw error;
+      return (await this.read<Head>(checkpoint.name)).header;
+    });
   }
 
   async record(sequence: number): Promise<Decoded<RecordHeader>> {
@@ -115,13 +129,17 @@ export class Archive {
     const { cluster, position, snapshot, entries = [], isReleased = false } = addition;
     const isSame = head?.cluster === cluster;
     const earlier = head?.predecessors ?? [];
+    const revisions = head?.revisions ?? [];
+    // A follower adds records in the name of the last leader.
+    const { term, leader, takeoverMs } = isSame && head.term > addition.term ? head : addition;
     const header: RecordHeader = {
       sequence: (head?.sequence ?? 0) + 1,
       previous: head?.hash ?? '',
       cluster,
       predecessors: isSame || !head ? earlier : [head.cluster, ...earlier].slice(0, maxPredecessors),
-      term: Math.max(addition.term, isSame ? head.term : 0),
-      timeMs: Math.max(addition.timeMs, head?.timeMs ?? 0),
+      revisions: isSame || !head ? revisions : [head.position.revision, ...revisions].slice(0, maxPredecessors),
+      ...{ term, leader, takeoverMs },
+      timeMs: addition.setsTimeBack ? addition.timeMs : Math.max(addition.timeMs, head?.timeMs ?? 0),
       position,
       weight: snapshot || addition.isCheckpoint ? 0 : (head?.weight ?? 0) + sizeOf(entries) + requestWeight,
       isReleased,
@@ -143,16 +161,22 @@ export class Archive {
     const parts: string[] = [];
     let bytes = 0;
     let sending: Promise<void> | undefined;
-    for await (const part of inParts(chunks)) {
-      const sha256 = (await hashOf(part)).digest('hex');
+    try {
+      for await (const part of inParts(chunks)) {
+        const sha256 = (await hashOf(part)).digest('hex');
+        await sending;
+        sending = this.storage.put(partName(id, parts.length), { chunks: part, sha256 });
+        // The next `await` reports the error.
+        sending.catch(() => {});
+        parts.push(sha256);
+        bytes += sizeOf(part);
+      }
       await sending;
-      sending = this.storage.put(partName(id, parts.length), { chunks: part, sha256 });
-      // The next `await` reports the error.
-      sending.catch(() => {});
-      parts.push(sha256);
-      bytes += sizeOf(part);
+    } catch (error) {
+      // On a full volume, these parts would take the room that the retention frees.
+      await Promise.allSettled(parts.slice(0, -1).map((_, part) => this.storage.delete(partName(id, part))));
+      throw error;
     }
-    await sending;
     return { id, bytes, parts };
   }
 
@@ -179,6 +203,16 @@ export class Archive {
 
   withdrawRequest(): Promise<void> {
     return this.storage.delete(requestName);
+  }
+
+  /** The present content of a signal. Undefined if it does not exist. */
+  async signal(name: Signal): Promise<string | undefined> {
+    const bytes = await this.storage.get(name);
+    return bytes && fromUtf8(bytes);
+  }
+
+  renew(name: Signal): Promise<void> {
+    return this.storage.put(name, { chunks: [utf8(randomBytes(8).toString('hex'))] });
   }
 
   /** Refuses a storage that ignores the condition of a write. Asks it once. */

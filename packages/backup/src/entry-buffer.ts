@@ -45,8 +45,8 @@ export class EntryBuffer {
   }
 
   /** The buffer has the entries after this one. */
-  get startIndex(): number {
-    return this.#start.index;
+  get start(): Place {
+    return this.#start;
   }
 
   /** The last entry, or the snapshot if none has followed it. */

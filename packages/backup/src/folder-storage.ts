@@ -20,8 +20,10 @@ export class FolderStorage implements ObjectStorage {
   readonly url: string;
   readonly #root: string;
   readonly #signal: AbortSignal | undefined;
-  /** Operations wait in two lanes. So a volume that hangs holds only two of the four threads that Node.js has for files and DNS. */
-  readonly #lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
+  /** Two operations run at a time. So a volume that hangs holds only two of the four threads that Node.js has for files and DNS. */
+  #freeLanes = 2;
+  /** One queue for both lanes, so that a heartbeat never waits behind a long write. */
+  readonly #waiting: (() => void)[] = [];
   #isTidy = false;
 
   constructor(root: string, signal?: AbortSignal) {
@@ -92,22 +94,19 @@ export class FolderStorage implements ObjectStorage {
   }
 
   async #run<Value>(what: string, run: () => Promise<Value>): Promise<Value> {
+    if (--this.#freeLanes < 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
-      const running = this.#lanes.shift()!.then(() => {
-        this.#signal?.throwIfAborted();
-        return run();
-      });
-      // The lane must not keep the result.
-      this.#lanes.push(running.then(nothing, nothing));
-      return await running;
+      this.#signal?.throwIfAborted();
+      return await run();
     } catch (cause) {
       const advice = codeOf(cause) === 'ENOENT' ? `; the folder ${dirname(this.#root)} must exist` : '';
       throw new BackupError('storage', `${this.url}: cannot ${what}: ${(cause as Error).message}${advice}`, { cause });
+    } finally {
+      this.#freeLanes++;
+      this.#waiting.shift()?.();
     }
   }
 }
-
-function nothing(): void {}
 
 async function makeFolder(path: string): Promise<void> {
   try {

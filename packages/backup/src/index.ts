@@ -8,11 +8,14 @@
  * const { entries, timeMs } = await rebuild(new Archive(openStorage('file:///var/backups/cache')));
  * ```
  *
- * Reading order: `record.ts` (the format), `archive.ts` (the objects), `replay.ts`, `takeover.ts` (one writer), `storage.ts`.
+ * Reading order: `record.ts` (the format), `archive.ts` (the objects), `replay.ts`, `claim.ts` (one writer), `storage.ts`.
  */
 export { type Addition, Archive, type Checkpoint, type Head } from './archive.js';
+export { audit } from './audit.js';
+export { type Claim, claim, claimAfter, isRequest } from './claim.js';
 export { EntryBuffer } from './entry-buffer.js';
 export { BackupError, type BackupErrorCode } from './errors.js';
+export { hedged } from './hedged-storage.js';
 export { listBackup, type Rebuilt, rebuild, type SavedState, verifyObjects } from './inspect.js';
 export { openStorage, type StorageOptions } from './open-storage.js';
 export type { Position, Snapshot } from './record.js';
@@ -20,4 +23,3 @@ export { formatTime, Replay, type ReplayOptions } from './replay.js';
 export { prune } from './retention.js';
 export { firstPosition, rewind, skippedRevisions } from './rewind.js';
 export type { Content, Credentials, CredentialsProvider, ObjectStorage } from './storage.js';
-export { takeOver } from './takeover.js';

@@ -1,5 +1,4 @@
 import { createHash, type Hash } from 'node:crypto';
-import { setImmediate as turn } from 'node:timers/promises';
 import { ByteReader, ByteWriter, equalBytes, fromUtf8, utf8 } from '@dcache/base';
 import { stampOfEntry } from '@dcache/protocol/commands';
 import { BackupError } from './errors.js';
@@ -23,6 +22,9 @@ const version = 1;
 const hashBytes = 32;
 /** After hashing this much, other tasks get a turn. */
 const sliceBytes = 1_048_576;
+
+/** Lets other tasks run. It uses the global function, whose calls a simulation can wait for. */
+export const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** A place in the log of a cluster, and the state there. */
 export interface Position {
@@ -53,9 +55,15 @@ export interface RecordHeader {
   readonly cluster: string;
   /** The latest earlier writers, so that they can tell that they were replaced. */
   readonly predecessors: readonly string[];
+  /** The last revision that each predecessor has uploaded, so that it can tell whether it has lost writes. Version 0.4.0 drops them. */
+  readonly revisions?: readonly number[] | undefined;
   /** The highest Raft term of the writer. */
   readonly term: number;
-  /** The record has all writes that the writer knew at this time. Never lower than that of the record before. */
+  /** A random id of the process that has led in that term. Copies of a disk have all other ids in common. Not in version 0.4.0. */
+  readonly leader?: string | undefined;
+  /** The time within which the writer answers a standby, in milliseconds. Version 0.4.0 does not answer. */
+  readonly takeoverMs?: number | undefined;
+  /** The record has all writes that the writer knew at this time. Only lower than that of the record before if a clock was wrong. */
   readonly timeMs: number;
   /** The state after this record. Without entries, a higher revision than before means that revisions are skipped. */
   readonly position: Position;

@@ -5,13 +5,13 @@ import { fromUtf8, utf8 } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import { type Addition, Archive, type Head } from './archive.js';
+import { claim } from './claim.js';
 import { EntryBuffer } from './entry-buffer.js';
 import { listBackup, rebuild, verifyObjects } from './inspect.js';
 import { encodeObject, hashOf, type Position } from './record.js';
 import { prune } from './retention.js';
 import { rewind } from './rewind.js';
 import type { Content, ObjectStorage } from './storage.js';
-import { takeOver } from './takeover.js';
 
 class MemoryStorage implements ObjectStorage {
   readonly url = 'memory://';
@@ -105,6 +105,9 @@ async function lastAt(storage: ObjectStorage, untilMs?: number): Promise<number>
   return last;
 }
 
+/** The retention of a writer that has run all the time. */
+const since = (nowMs: number) => ({ nowMs: nowMs + 100_000, ranMs: nowMs + 100_000, retentionMs: 100_000 });
+
 test('a backup gives the state of each time, to the entry', async () => {
   const { storage } = await history();
   assert.equal(await lastAt(storage), 14);
@@ -143,7 +146,7 @@ test('a cut, changed, missing or exchanged object gives a named earlier state or
 
 test('a backup without its log or without its snapshots is damaged, not empty', async () => {
   const { storage, archive, head } = await history();
-  await prune(archive, head!, 10_000);
+  await prune(archive, head!, since(10_000));
   for (const folder of ['log', 'snapshots', 'parts']) {
     const rest = new MemoryStorage([...storage.objects].filter(([name]) => !name.startsWith(folder)));
     if (folder === 'log') assert.equal(await lastAt(rest), 10);
@@ -171,11 +174,11 @@ test('the check finds damage that the latest state does not need', async () => {
 test('old objects are deleted, and every state since the given time stays', async () => {
   const { storage, archive, head } = await history();
   await storage.put('log/.DS_Store', { chunks: [] });
-  assert.equal(await prune(archive, head!, 5_999), 0);
-  assert.equal(await prune(archive, head!, 7_000), 4);
+  assert.equal(await prune(archive, head!, since(5_999)), 0);
+  assert.equal(await prune(archive, head!, since(7_000)), 4);
   assert.equal(await lastAt(storage, 7_000), 7);
   await assert.rejects(lastAt(storage, 5_000), { code: 'not-found' });
-  await prune(archive, head!, Number.MAX_SAFE_INTEGER);
+  await prune(archive, head!, since(Number.MAX_SAFE_INTEGER));
   assert.deepEqual([await lastAt(storage), storage.objects.size], [14, 6]);
 });
 
@@ -184,7 +187,7 @@ test('of two new writers each gets its turn, and the old one is shut out', async
   const { archive, position } = writer;
   const take = (cluster: string): Promise<Head> => {
     const begin = async () => ({ cluster, term: 0, timeMs: 0, position });
-    return takeOver(archive, { cluster, takeoverMs: 150, follow: () => archive.head(), begin });
+    return claim(archive, { cluster, takeoverMs: 150, follow: () => archive.head(), begin });
   };
   const [first, second] = (await Promise.all([take('b'), take('c')])).sort((a, b) => a.sequence - b.sequence);
   assert.deepEqual(second!.predecessors, [first!.cluster, 'a']);

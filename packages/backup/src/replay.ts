@@ -1,8 +1,7 @@
-import { setImmediate as turn } from 'node:timers/promises';
 import type { CacheStateMachine } from '@dcache/state';
 import { type Archive, type Checkpoint, type Head, headOf, recordName } from './archive.js';
 import { BackupError, isDamage } from './errors.js';
-import { type Decoded, entriesIn, type RecordHeader, type Snapshot } from './record.js';
+import { type Decoded, entriesIn, type RecordHeader, type Snapshot, turn } from './record.js';
 
 export interface ReplayOptions {
   /** Leaves out all writes after this time. Default none. */
@@ -15,7 +14,7 @@ export interface ReplayOptions {
 
 /** Records are read ahead up to this size and number. */
 const aheadBytes = 16 * 1_048_576;
-const aheadRecords = 16;
+const aheadRecords = 32;
 /** Other tasks get a turn after this much. */
 const sliceBytes = 262_144;
 
@@ -33,6 +32,8 @@ export class Replay {
   readonly #options: ReplayOptions;
   readonly #untilMs: number;
   #hasEnded = false;
+  /** The names of the snapshots that existed when the replay began. */
+  #began = '';
 
   constructor(archive: Archive, machine: CacheStateMachine, options: ReplayOptions = {}) {
     this.#archive = archive;
@@ -53,6 +54,11 @@ export class Replay {
       await this.#applyThrough(last);
     } catch (error) {
       if (!isDamage(error)) throw error;
+      // The writer may have pruned what this replay needs, or repaired the backup. Both change its snapshots.
+      if (namesOf(await this.#archive.checkpoints()) !== this.#began) {
+        this.head = undefined;
+        return this.run();
+      }
       const time = this.head && formatTime(this.head.timeMs);
       const rest = time
         ? `The state of ${time} is intact: dcache-client backup-restore --at ${time} restores it`
@@ -64,8 +70,12 @@ export class Replay {
   /** Restores the latest snapshot that is intact. */
   async #begin(): Promise<void> {
     const all = await this.#archive.checkpoints();
+    this.#began = namesOf(all);
+    const usable = all.filter(({ timeMs }) => timeMs <= this.#untilMs);
+    // After a wrong clock, the order of the times is not that of the records.
+    if (Number.isFinite(this.#untilMs)) usable.sort((a, b) => a.timeMs - b.timeMs);
     let damage: BackupError | undefined;
-    for (const checkpoint of all.filter(({ timeMs }) => timeMs <= this.#untilMs).reverse())
+    for (const checkpoint of usable.reverse())
       try {
         return await this.#beginAt(checkpoint);
       } catch (error) {
@@ -114,7 +124,7 @@ export class Replay {
   async #apply(record: Decoded<RecordHeader>): Promise<void> {
     const { sequence, previous, snapshot, timeMs } = record.header;
     if (previous !== (this.head?.hash ?? '')) throw this.#foreign(recordName(sequence));
-    this.#hasEnded = snapshot !== undefined && timeMs > this.#untilMs;
+    this.#hasEnded = snapshot !== undefined && Math.max(timeMs, this.head?.timeMs ?? 0) > this.#untilMs;
     if (this.#hasEnded) return;
     if (snapshot) await this.#restore(snapshot);
     let turnAt = sliceBytes;
@@ -167,6 +177,8 @@ export class Replay {
     return new BackupError('damaged', `${this.#archive.url}/${name} does not belong to the objects before it`);
   }
 }
+
+const namesOf = (checkpoints: readonly Checkpoint[]): string => checkpoints.map(({ name }) => name).join();
 
 function undefinedIfDamaged(error: unknown): undefined {
   if (!isDamage(error)) throw error;

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import type { CacheStateMachine } from '@dcache/state';
 import { type Archive, type Head, headOf } from './archive.js';
+import { type Claim, claim, defaultTakeoverMs } from './claim.js';
 import { isDamage } from './errors.js';
 import type { Position } from './record.js';
-import { defaultTakeoverMs, type Takeover, takeOver } from './takeover.js';
 
 /**
  * If a state lacks writes that clients have seen, its next writes get revisions from this much later. So no revision and no session gets
@@ -23,7 +23,7 @@ export function firstPosition(machine: CacheStateMachine): Position {
 export async function rewind(
   archive: Archive,
   machine: CacheStateMachine,
-  options: Partial<Pick<Takeover, 'takeoverMs' | 'onWait'>> = {},
+  options: Partial<Pick<Claim, 'takeoverMs' | 'onWait'>> = {},
 ): Promise<void> {
   const cluster = `restore-${randomBytes(4).toString('hex')}`;
   const follow = (): Promise<Head | undefined> => lastReadable(archive);
@@ -34,7 +34,7 @@ export async function rewind(
   const snapshot = await archive.upload(view.chunks(), timeMs).finally(() => view.close());
   const position = firstPosition(machine);
   const begin = async () => ({ cluster, term: 0, timeMs: Date.now(), position, snapshot, isReleased: true });
-  await takeOver(archive, { takeoverMs: defaultTakeoverMs, ...options, cluster, follow, begin });
+  await claim(archive, { takeoverMs: defaultTakeoverMs, ...options, cluster, follow, begin });
 }
 
 /** If the last record is damaged, this returns what an earlier one tells about its writer, with the sequence of the last. */

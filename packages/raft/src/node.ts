@@ -219,7 +219,8 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
   async transferLeadership(to?: NodeId, { mayBeFull = false }: { readonly mayBeFull?: boolean } = {}): Promise<void> {
     this.#assertRunning();
     if (this.#driver.core.role !== Role.leader) throw notLeader(this.#driver.core);
-    if (this.#driver.leaderTransfer.isUnderWay) throw new RaftError('busy', 'a leadership transfer is already in progress');
+    if (this.#driver.leaderTransfer.isUnderWay)
+      throw new RaftError('busy', 'a leadership transfer is already in progress');
     const status = this.#driver.core.status();
     const target = to ?? bestSuccessor(status);
     const { voters } = this.#driver.applier.state.confState;

@@ -1,6 +1,7 @@
 import type { Logger } from '@dcache/base';
 import type { AgentRpc } from '@dcache/serf';
 import type { ApiServer } from './api/api-server.js';
+import type { NodeBackup } from './backup/node-backup.js';
 import type { Group } from './group/group.js';
 import type { LocalNode } from './members/local-node.js';
 import type { Security } from './security/security.js';
@@ -20,28 +21,33 @@ const noCluster = 'stops; it did not belong to a cluster';
  * with a log on disk hands over leadership and stays a member. The last voter only stops.
  */
 export async function depart(
-  group: Group,
-  localNode: LocalNode,
+  { group, localNode, backup }: Pick<Started, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
   logger: Logger,
   leavesForGood: boolean,
 ): Promise<void> {
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
-  if (group.status() === undefined) {
-    // It has still waited for the nodes of `--bootstrap-expect`.
+  if (group.status() === undefined || backup?.succession.standsBy) {
+    // Without a status, it has still waited for the nodes of `--bootstrap-expect`.
     logger.info({ id: name }, noCluster);
-    await attempt('leave', () => serf.leave(), logger);
+    await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesForGood) {
     group.rest();
     await group.departure.transferLeadership();
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
+    await backup?.finish();
   } else {
     const result = await group.leave();
     if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeeded);
     else logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
     // Also the last voter: a member that was silent continues with its farewell.
     const isNeeded = result !== 'left' && !log?.isDurable;
-    await Promise.all([attempt('leave', () => serf.leave(), logger), isNeeded && group.farewells.deliver()]);
+    // The last upload does not wait for gossip, because the host may kill the process soon.
+    await Promise.all([
+      backup?.finish(),
+      attempt('leave', () => serf.leave(), logger),
+      isNeeded && group.farewells.deliver(),
+    ]);
   }
 }
 

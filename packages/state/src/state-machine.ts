@@ -114,6 +114,15 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.revision = revision;
   }
 
+  /** Lowers the log time of a state that is not replicated. With `keepsTtls`, keys keep their remaining time instead of their expiry time. */
+  setTimeBack(stampMs: number, keepsTtls: boolean): void {
+    this.store.setTimeBack(stampMs, keepsTtls ? this.stampMs - stampMs : 0);
+    this.#content.stampMs = stampMs;
+    // Both tables expire in the order of their times, so an entry of the future would keep all later ones.
+    this.#sessions = new SessionTable();
+    this.#idempotency = new IdempotencyTable();
+  }
+
   /**
    * The index of the last entry that is in the state, as in `Change.index`. Internal entries of Raft do not count.
    */

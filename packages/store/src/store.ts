@@ -318,6 +318,20 @@ export class Store extends CollectionStore {
     return advance(this.engine, nowMs, budget);
   }
 
+  /** Lowers log time, and the expiry time of each entry by `shiftMs`. Only for a store that is not replicated yet. */
+  setTimeBack(nowMs: number, shiftMs: number): void {
+    // Expired entries would return otherwise.
+    this.advance(this.nowMs);
+    this.engine.nowMs = nowMs;
+    this.advance(nowMs);
+    let page: ScanPage | undefined;
+    while (shiftMs > 0 && (!page || page.cursor !== undefined)) {
+      page = this.scan({ limit: 1_000, cursor: page?.cursor });
+      for (const { key, revision, expiresAtMs } of page.entries)
+        if (expiresAtMs > 0) this.expire(key, { revision, expiresAtMs: expiresAtMs - shiftMs });
+    }
+  }
+
   /** The earliest expiry time of all entries, in log time. It can be in the past. Undefined if no entry expires. */
   nextKeyExpiryMs(): number | undefined {
     const { first, firstMs } = this.engine.expiry;

@@ -149,7 +149,8 @@ export class ApiServer {
   }
 
   #respParts(maxConnections: number): NonNullable<ProtocolParts['resp']> {
-    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, forceQuorum, backup } = this.#options;
+    const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, forceQuorum, backup } =
+      this.#options;
     return {
       ...{ data, relay, canServe, forceQuorum, backup },
       status: () => diagnostics.status(),

@@ -8,6 +8,8 @@ import type { NodeBasis } from '../node-basis.js';
 
 /** Time from a read of the application to the request for its report, in milliseconds. */
 const reportMs = 50;
+/** The ports whose application has asked for the store. It asks only once. */
+const opened = new WeakSet<MessagePort>();
 
 export interface ApplicationLinkParts extends Pick<NodeBasis, 'metrics' | 'clock'> {
   readonly port: MessagePort;
@@ -31,8 +33,10 @@ export class ApplicationLink {
     parts.resp.onAttention = (isOn) => {
       this.#numbers.store(Shared.needsAll, Number(isOn));
     };
-    parts.port.on('message', (message: ToNode) => this.#take(message));
+    // A standby that resumes is a new node with a new store. The lease of the old one has ended for good.
+    parts.port.removeAllListeners('message').on('message', (message: ToNode) => this.#take(message));
     parts.port.unref();
+    if (opened.has(parts.port)) this.#start();
   }
 
   #take(message: ToNode): void {
@@ -50,6 +54,7 @@ export class ApplicationLink {
 
   #start(): void {
     const { sharing, group, metrics } = this.#parts;
+    opened.add(this.#parts.port);
     const { port1, port2: storePort } = new MessageChannel();
     const memory = { lease: group.leaseTable.memory, numbers: this.#memory };
     const store = sharing.open(port1);

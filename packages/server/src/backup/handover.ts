@@ -1,39 +1,30 @@
-import type { Archive } from '@dcache/backup';
-import type { Clock, Logger } from '@dcache/base';
-import { type Command, CommandType, DcacheError } from '@dcache/protocol/commands';
-import { ownHead, type Uploader, type UploadingNode } from './uploader.js';
-
-export interface HandoverParts {
-  readonly archive: Archive;
-  readonly uploader: Uploader;
-  readonly node: Pick<UploadingNode, 'cluster' | 'leaderTerm' | 'catchUp'>;
-  /** Appends a command to the log of this leader. */
-  readonly append: (command: Command) => Promise<unknown>;
-  readonly takeoverMs: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+import { CommandType, DcacheError } from '@dcache/protocol/commands';
+import type { BackupBasis } from './basis.js';
 
 /** A cluster that has given way takes writes again if its successor has not come after this many times `takeoverMs`. */
-const resumeAfter = 3;
+const abandonedAfter = 3;
 
 /**
- * The part of the old writer in a handover (ADR 157): it seals the log, uploads the rest and releases the backup. The seal is an entry of
- * the log, so that a new leader takes no writes either.
+ * The steps of the old writer in a handover (ADR 157). The seal is an entry of the log, so that a new leader takes no writes either.
+ *
+ *   open      takes writes. `release` leads to
+ *   sealing   this leader has proposed the seal, and refuses writes. Earlier ones are still acknowledged
+ *   sealed    the seal is applied, so the state has all acknowledged writes. The upload of the rest leads to
+ *   released  a successor may claim the backup at any moment. `reopen` leads back to open, unless one has
  */
 export class Handover {
-  readonly #parts: HandoverParts;
+  readonly #basis: BackupBasis;
   #hasSeal = false;
   /** The term in which this leader has proposed a seal. No write may follow it. */
   #sealingTerm: number | undefined;
   #releasedMs: number | undefined;
 
-  constructor(parts: HandoverParts) {
-    this.#parts = parts;
+  constructor(basis: BackupBasis) {
+    this.#basis = basis;
   }
 
   get isSealed(): boolean {
-    return this.#hasSeal || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#parts.node.leaderTerm());
+    return this.#hasSeal || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#basis.node.leaderTerm());
   }
 
   /** Call it for each applied seal. */
@@ -42,43 +33,29 @@ export class Handover {
     this.#releasedMs = undefined;
   }
 
-  /** Throws a `DcacheError` for a command that may not enter the log now. */
-  check({ type }: Command): void {
-    if (this.isSealed && type !== CommandType.seal)
-      throw new DcacheError('not-ready', 'this cluster hands its data over to a new one, and takes no more writes');
-  }
-
-  /** Call it periodically. Rejects with a `ForeignBackupError` when the successor has come. */
-  async look(): Promise<void> {
-    const { archive, uploader, node, takeoverMs, clock, logger } = this.#parts;
-    const cluster = node.cluster();
-    const isLeader = node.leaderTerm() !== undefined;
-    const requester = isLeader ? await archive.requester() : undefined;
-    const isAsked = requester !== undefined && requester !== cluster;
-    if (!isAsked && !this.isSealed) return;
-    if (!ownHead(archive, await archive.head(), cluster) && !this.isSealed) return;
-    if (!isLeader) return;
+  /** Call it on the leader at each poll that finds a request. */
+  async release(): Promise<void> {
+    const { chain, uploader, lease, timing, clock, logger } = this.#basis;
+    const { requester } = chain;
     if (!this.isSealed)
       logger.warn({ requester }, `cluster ${requester} asks for the backup, so this cluster stops taking writes`);
-    const isAbandoned = clock.monotonicMs() - (this.#releasedMs ?? Number.POSITIVE_INFINITY) > resumeAfter * takeoverMs;
-    uploader.forgetHead();
-    if (!isAsked || isAbandoned) return this.#resume();
-    await this.seal();
-    await uploader.upload({ isReleased: true });
+    // The next poll finds no request, unless its instance still runs and asks again.
+    if (this.#releasedMs !== undefined && clock.monotonicMs() - this.#releasedMs > abandonedAfter * timing.takeoverMs)
+      return chain.archive.withdrawRequest();
+    await lease.showLife(this.seal().then(() => uploader.upload({ isReleased: true })));
     this.#releasedMs ??= clock.monotonicMs();
   }
 
   /** Resolves when all writes that this leader has accepted are applied. */
   async seal(): Promise<void> {
     if (this.#hasSeal) return;
-    this.#sealingTerm = this.#parts.node.leaderTerm();
+    this.#sealingTerm = this.#basis.node.leaderTerm();
     await this.#append(true);
   }
 
   /** The record comes first: if it gets in, no successor has come, and a later one must ask again. */
-  async #resume(): Promise<void> {
-    const { archive, uploader, logger } = this.#parts;
-    await archive.withdrawRequest();
+  async reopen(): Promise<void> {
+    const { uploader, logger } = this.#basis;
     if (!(await uploader.upload({ isForced: true }))) return;
     await this.#append(false);
     this.#sealingTerm = undefined;
@@ -87,12 +64,13 @@ export class Handover {
   }
 
   async #append(isSealed: boolean): Promise<void> {
+    const { group, node } = this.#basis;
     try {
-      await this.#parts.append({ type: CommandType.seal, isSealed });
+      await group.groupCommit.append({ type: CommandType.seal, isSealed });
     } catch (error) {
       // A member of version 0.3.0 cannot read a seal. Then only this leader refuses writes, after those that it has accepted.
       if (!(error instanceof DcacheError && error.code === 'unsupported')) throw error;
-      await this.#parts.node.catchUp();
+      await node.catchUp();
     }
   }
 }

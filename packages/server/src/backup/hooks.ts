@@ -16,6 +16,10 @@ export interface BackupHooks {
   readonly credentials?: CredentialsProvider | undefined;
   /** Called on the leader after each upload, and at each interval while uploads fail or are late. */
   readonly onStatus?: (status: BackupStatus) => void;
-  /** Called once when another cluster has taken over the backup. This node refuses all requests from then on. */
+  /** Called when another cluster has taken over the backup. This node refuses all requests, and stands by. */
   readonly onHandedOver?: () => void;
+  /** Called when a standby serves again, with the data of its successor or of the backup. It has closed all connections before. */
+  readonly onResumed?: () => void;
+  /** Called when the data goes on from a state that may lack acknowledged writes. Also during the start. */
+  readonly onWritesLost?: () => void;
 }

@@ -1,37 +1,86 @@
 import {
-  type Archive,
+  type Addition,
   BackupError,
+  type Claim,
+  claim,
+  claimAfter,
   firstPosition,
   formatTime,
+  type Head,
+  prune,
   Replay,
   skippedRevisions,
-  takeOver,
 } from '@dcache/backup';
-import { inTime } from '@dcache/base';
-import type { NodeBasis } from '../node-basis.js';
-import type { BufferingMachine } from './buffering-machine.js';
-import { ForeignBackupError, ownHead } from './uploader.js';
+import type { BackupBasis } from './basis.js';
 
 /** Interval of the progress in the log, in milliseconds. */
 const progressMs = 2_000;
-/** How long a node with data on its disk waits for the storage at its start, in milliseconds. */
-const checkMs = 3_000;
-
-type Basis = Pick<NodeBasis, 'settings' | 'clock' | 'logger'>;
+/** Log time may be this far ahead of a founder's clock, in milliseconds. It runs at half speed then, so they meet in twice that time. */
+const maxAheadMs = 60_000;
 
 /**
  * For the node that founds `cluster`: gives its state machine the latest state of the backup, and makes the cluster the writer. Returns
- * false if the place was empty. Rejects if it cannot tell, so that a cluster never begins empty by mistake.
+ * false if the place was empty. Rejects if it cannot tell, so that a cluster never begins empty by mistake. A standby gives the hash of
+ * the record after which it resumes, and gets the code `foreign` if another instance was first.
  */
-export async function startFromBackup(
-  archive: Archive,
-  machine: BufferingMachine,
-  cluster: string,
-  { settings, clock, logger }: Basis,
-): Promise<boolean> {
+export async function startFromBackup(basis: BackupBasis, cluster: string, after?: string): Promise<boolean> {
+  const { chain, machine, lease, hooks, timing, clock, logger } = basis;
+  const { archive } = chain;
   const { url } = archive;
+  let replay = replayOf(basis);
+  let hasWaited = false;
+  let setsTimeBack = false;
+  const options: Claim = {
+    ...{ cluster, clock, takeoverMs: timing.takeoverMs },
+    follow: async () => {
+      // The state is no longer that of a record, so no further record fits it.
+      if (setsTimeBack) replay = replayOf(basis);
+      await replay.run();
+      if (replay.head || !basis.settings.backupRequired) return replay.head;
+      throw new BackupError('not-found', `${url} is empty; check the place, or start once without --backup-required`);
+    },
+    onWait: (writer) => {
+      hasWaited = true;
+      logger.info({ writer }, `asks cluster ${writer} to hand over the backup ${url}`);
+    },
+    begin: async (head) => {
+      setsTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
+      if (setsTimeBack) await setTimeBack(basis, head!);
+      return firstRecord(basis, cluster, head, setsTimeBack);
+    },
+  };
+  const claiming = (): Promise<Head | undefined> =>
+    after === undefined ? claim(archive, options) : claimAfter(archive, after, options);
+  const own = await withRoom(basis, claiming).catch((error) => {
+    if (!(error instanceof BackupError)) throw error;
+    throw new BackupError(error.code, `does not start without its backup: ${error.message}`, { cause: error });
+  });
+  if (!own) throw new BackupError('foreign', `another instance has continued the backup ${url}`);
+  [chain.head, chain.missing] = [own, undefined];
+  const { head } = replay;
+  if (!head) {
+    logger.warn(
+      {},
+      `begins a new backup in ${url}, which is empty; if it should have data, check its name and its mount`,
+    );
+    return false;
+  }
+  machine.continueAfter(own.position.revision);
+  machine.buffer.restart(own.position);
+  if (hasWaited && head.isReleased) lease.expectCall();
+  const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
+  const fields = { entries: machine.keyCount, writer: head.cluster };
+  if (head.isReleased) logger.info(fields, restored);
+  else {
+    logger.warn(fields, `${restored}; its writer has not stopped in order, so any later writes are lost`);
+    hooks.onWritesLost?.();
+  }
+  return true;
+}
+
+function replayOf({ chain, machine, clock, logger }: BackupBasis): Replay {
   let saidMs = clock.monotonicMs();
-  const replay = new Replay(archive, machine, {
+  return new Replay(chain.archive, machine, {
     onDamage: (error) => logger.warn({}, `${error.message}; the node tries an earlier snapshot`),
     onProgress: (text, share) => {
       if (clock.monotonicMs() - saidMs < progressMs) return;
@@ -39,58 +88,45 @@ export async function startFromBackup(
       logger.info({ percent: Math.floor(100 * share) }, `restores the backup: ${text}`);
     },
   });
-  try {
-    await takeOver(archive, {
-      cluster,
-      takeoverMs: settings.backupTakeoverMs,
-      follow: () => replay.run().then(() => replay.head),
-      onWait: (writer) => logger.info({ writer }, `asks cluster ${writer} to hand over the backup ${url}`),
-      begin: async (head) => {
-        const first = { cluster, term: 0, timeMs: clock.wallMs(), position: firstPosition(machine) };
-        const revision = machine.revision + (head?.isReleased ? 0 : skippedRevisions);
-        if (head) return { ...first, position: { ...first.position, revision } };
-        const view = machine.snapshot();
-        return { ...first, snapshot: await archive.upload(view.chunks(), first.timeMs).finally(() => view.close()) };
-      },
-    });
-  } catch (error) {
-    if (!(error instanceof BackupError)) throw error;
-    throw new BackupError(error.code, `does not start without its backup: ${error.message}`, { cause: error });
-  }
-  const { head } = replay;
-  if (!head) {
-    logger.info({}, `begins a new backup in ${url}`);
-    return false;
-  }
-  if (!head.isReleased) machine.continueAfter(machine.revision + skippedRevisions);
-  machine.buffer.restart(firstPosition(machine));
-  const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
-  const fields = { entries: machine.keyCount, writer: head.cluster };
-  if (head.isReleased) logger.info(fields, restored);
-  else logger.warn(fields, `${restored}; its writer has not stopped in order, so any later writes are lost`);
-  return true;
+}
+
+async function firstRecord(
+  { chain, machine, timing, clock }: BackupBasis,
+  cluster: string,
+  head: Head | undefined,
+  setsTimeBack: boolean,
+): Promise<Addition> {
+  const revision = machine.revision + (!head || head.isReleased ? 0 : skippedRevisions);
+  const position = { ...firstPosition(machine), revision };
+  const first = { cluster, term: 0, takeoverMs: timing.takeoverMs, timeMs: clock.wallMs(), position, setsTimeBack };
+  if (head && !setsTimeBack) return first;
+  const view = machine.snapshot();
+  return { ...first, snapshot: await chain.archive.upload(view.chunks(), first.timeMs).finally(() => view.close()) };
 }
 
 /**
- * For a node with data on its disk: refuses the backup of another cluster. It starts without the storage, because its disk has the data.
- * It takes back a release, so that no new cluster begins without asking.
+ * Log time never decreases in a cluster, so one instance with a clock in the future would pass its time on to all successors. A new
+ * cluster begins at its own clock instead. This does not bring back the keys that have expired early. (ADR 161)
  */
-export async function checkAgainstDisk(archive: Archive, cluster: string, basis: Basis): Promise<void> {
-  const { settings, clock, logger } = basis;
-  const check = async (): Promise<void> => {
-    const head = ownHead(archive, await archive.head(), cluster);
-    await archive.probe();
-    if (head?.isReleased) await archive.append(head, { cluster, term: 0, timeMs: 0, position: head.position });
-  };
+async function setTimeBack({ chain, machine, clock, logger }: BackupBasis, head: Head): Promise<void> {
+  const nowMs = Math.floor(clock.wallMs());
+  // A clock that precedes the whole backup is probably the wrong one. Expiry times stay then, or the next instance would expire all keys.
+  const isPlausible = (await chain.archive.checkpoints()).some(({ timeMs }) => timeMs <= nowMs);
+  machine.setTimeBack(Math.min(nowMs, machine.stampMs), isPlausible);
+  logger.warn(
+    {},
+    `the backup ends at ${formatTime(head.timeMs)}, and this machine has ${formatTime(nowMs)}, so one clock is wrong; the cluster continues with this one`,
+  );
+}
+
+/** A claim needs room, and no leader may be left to prune a full volume. */
+async function withRoom<Result>({ chain, settings, clock }: BackupBasis, run: () => Promise<Result>): Promise<Result> {
   try {
-    await inTime(clock, checkMs, check(), () => new BackupError('storage', `${archive.url} does not answer`));
+    return await run();
   } catch (error) {
-    if (error instanceof ForeignBackupError)
-      throw new BackupError(
-        'foreign',
-        `${error.message}, whose data is in ${settings.dataDir}; nothing was changed. To start from the backup, move that folder away. To keep its data, give another --backup`,
-      );
-    if (!(error instanceof BackupError) || error.code === 'unsupported') throw error;
-    logger.warn({}, `starts with the data of its disk, but the backup fails: ${error.message}`);
+    if (!(chain.head && error instanceof BackupError && error.code === 'storage')) throw error;
+    const retention = { retentionMs: settings.backupRetentionMs, nowMs: clock.wallMs(), ranMs: 0 };
+    if ((await prune(chain.archive, chain.head, retention).catch(() => 0)) === 0) throw error;
+    return run();
   }
 }

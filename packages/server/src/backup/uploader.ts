@@ -1,23 +1,22 @@
-import { type Addition, type Archive, BackupError, formatTime, type Head } from '@dcache/backup';
-import { type Clock, type Logger, pause } from '@dcache/base';
+import { randomUUID } from 'node:crypto';
+import { type Addition, BackupError, formatTime, type Head } from '@dcache/backup';
+import type { Logger } from '@dcache/base';
 import type { BufferingMachine } from './buffering-machine.js';
+import type { Chain } from './chain.js';
 
 /** A snapshot is due when the records since the last one weigh this much, and twice as much as the state. In bytes. */
-const minCheckpointWeight = 64 * 1_048_576;
-/** Interval of the records that show a waiting successor that the upload goes on, in milliseconds. */
-const signOfLifeMs = 1_000;
+const minCheckpointWeight = 16 * 1_048_576;
 
 /** What the uploader needs to know of its node. */
 export interface UploadingNode {
-  cluster(): string;
-  /** The Raft term in which this node leads. Undefined on a follower. */
+  cluster(): string | undefined;
+  /** The Raft term in which this node leads. Undefined on a follower and on a standby. */
   leaderTerm(): number | undefined;
-  /** Resolves when this node has applied all committed entries. */
+  /** Resolves when this node has applied all entries that were committed at the call. On a leader, this proves that it still leads. */
   catchUp(): Promise<void>;
   /** Log time. */
   nowMs(): number;
-  /** Whether another cluster waits for the rest. */
-  isAwaited(): boolean;
+  readonly takeoverMs: number;
 }
 
 export interface Upload {
@@ -27,104 +26,122 @@ export interface Upload {
   readonly isForced?: boolean;
   /** Also uploads a snapshot, in the background. */
   readonly isCheckpoint?: boolean;
+  /** No leader will follow, so even a follower may upload a snapshot in place of missing entries. */
+  readonly isFailover?: boolean;
 }
 
-/** The backup belongs to another cluster. */
+/** The last record belongs to another cluster, or to another history of this one. `fateOf` decides what follows. */
 export class ForeignBackupError extends BackupError {
-  /** That cluster has taken over from this one. */
-  readonly isSuccessor: boolean;
-
-  constructor(url: string, head: Head, own: string) {
-    const isSuccessor = head.predecessors.includes(own);
-    const whose = isSuccessor
-      ? `cluster ${head.cluster} has taken over the backup ${url} from this cluster ${own}`
-      : `${url} has the backup of cluster ${head.cluster}, and this is cluster ${own}`;
-    super('foreign', whose);
-    this.isSuccessor = isSuccessor;
+  constructor(url: string, { cluster, predecessors }: Head, own: string) {
+    const whose = predecessors.includes(own)
+      ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${own}`
+      : `${url} has the backup of cluster ${cluster}, and this is cluster ${own}`;
+    const later = `${url} has a later history of cluster ${own} than this node, whose data is a copy or lacks its end`;
+    super('foreign', cluster === own ? later : whose);
   }
-}
-
-/** Returns the head, unless another cluster has written it. */
-export function ownHead(archive: Archive, head: Head | undefined, cluster: string): Head | undefined {
-  if (head && head.cluster !== cluster) throw new ForeignBackupError(archive.url, head, cluster);
-  return head;
 }
 
 /**
  * Brings the backup to the state of this node. Committed entries are the same on all nodes, so any node may add those that follow the last
  * record, and a new leader continues where the old one has ended. If it lacks some of them, the leader uploads a snapshot instead.
+ *
+ * Adding a record does not show whether the earlier objects still exist. The audit does, and sets `Chain.missing`.
  */
 export class Uploader {
-  /** The last record that this node has seen. */
+  /** The last record that this node has written, or has accepted as one of its own cluster. */
   head: Head | undefined;
+  /** As in `BackupView`. */
+  hasDiverged = false;
   /** The snapshot that is being uploaded beside the records. Never rejects. */
   checkpoint: Promise<void> | undefined;
   /** Called when that upload has ended. */
   onCheckpoint: (error?: Error) => void = () => {};
-  readonly #archive: Archive;
+  readonly #chain: Chain;
   readonly #machine: BufferingMachine;
   readonly #node: UploadingNode;
-  readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #id = randomUUID();
   /** The term in which this node has read or written `head` as the leader. In any other, it reads the head again. */
   #headTerm: number | undefined;
   #owesCheckpoint = false;
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(archive: Archive, machine: BufferingMachine, node: UploadingNode, clock: Clock, logger: Logger) {
-    this.#archive = archive;
+  constructor(chain: Chain, machine: BufferingMachine, node: UploadingNode, logger: Logger) {
+    this.#chain = chain;
     this.#machine = machine;
     this.#node = node;
-    this.#clock = clock;
     this.#logger = logger;
   }
 
   /** Whether the backup is known to have all that this node has applied. */
   get isComplete(): boolean {
-    return this.head !== undefined && this.head.position.index >= this.#machine.buffer.last.index;
+    return !this.#chain.missing && (this.head?.position.index ?? -1) >= this.#machine.buffer.last.index;
   }
 
   /** Uploads run one after the other. Resolves with whether it has added a record. */
   upload(upload: Upload = {}): Promise<boolean> {
     const run = this.#queue.then(() => this.#upload(upload));
-    this.#queue = run.catch(() => this.forgetHead());
+    // The record may have got in although its request has failed.
+    this.#queue = run.catch(() => (this.#headTerm = undefined));
     return run;
   }
 
-  /** Another node may have added records. */
-  forgetHead(): void {
-    this.#headTerm = undefined;
-  }
-
   async #upload(upload: Upload): Promise<boolean> {
-    for (;;) {
-      const term = this.#node.leaderTerm();
-      if (term === undefined || term !== this.#headTerm)
-        this.head = ownHead(this.#archive, await this.#archive.head(), this.#node.cluster());
-      this.#headTerm = term;
-      if ((term !== undefined || upload.isCheckpoint) && !this.#entries()) await this.#node.catchUp();
+    const [chain, node] = [this.#chain, this.#node];
+    for (; ; this.#headTerm = undefined) {
+      const term = node.leaderTerm();
+      // A successor may have pruned the missing object.
+      if (term === undefined || term !== this.#headTerm || chain.missing) await chain.read();
+      const { head } = chain;
+      if (head && head.cluster !== node.cluster()) throw this.#foreign(head);
+      // After the read, so that every record of this history is in the log of this node.
+      if (term === undefined ? upload.isCheckpoint : head?.hash !== this.head?.hash || head?.term !== term)
+        await node.catchUp();
+      if (node.leaderTerm() !== term) continue;
       if (!this.#machine.isIntact) return false;
-      const entries = this.#entries();
-      if (entries ? !this.#isNeeded(entries, upload) : this.#node.leaderTerm() === undefined) return false;
-      if (await (entries ? this.#extend(entries, upload) : this.#replace(upload))) return true;
-      this.forgetHead();
+      const entries = head && this.#entriesAfter(head);
+      const isAhead = head !== undefined && !entries && !this.#precedesBuffer(head);
+      // A follower may lag, so only a leader can tell that a record is not in its history.
+      if (head && term !== undefined && (isAhead || this.#isOfRival(head, term))) {
+        this.hasDiverged = true;
+        throw this.#foreign(head);
+      }
+      [this.head, this.#headTerm] = [head, term];
+      if (entries && !chain.missing) {
+        if (!this.#isNeeded(entries, upload)) return false;
+        if (await this.#extend(entries, upload)) return true;
+      } else if (isAhead || (term === undefined && !entries && !upload.isFailover)) return false;
+      else if (await this.#replace(upload)) return true;
     }
   }
 
-  /** The entries that lead from the backup to the state of this node. Undefined if it does not have them, or lags. */
-  #entries(): Uint8Array[] | undefined {
-    const saved = this.head?.position;
-    const entries = saved && this.#machine.buffer.after(saved);
-    if (!saved || entries?.length !== 0) return entries;
+  /** The entries that lead from a record to the state of this node. Undefined if it does not have them, or lags. */
+  #entriesAfter({ position: saved }: Head): Uint8Array[] | undefined {
+    const entries = this.#machine.buffer.after(saved);
+    if (entries?.length !== 0) return entries;
     const { hash, revision } = this.#machine.position;
     return hash === saved.hash && revision === saved.revision ? entries : undefined;
   }
 
+  /** Whether a record is older than all entries that this node still has. Only then may a snapshot replace its state. */
+  #precedesBuffer({ position }: Head): boolean {
+    const { start } = this.#machine.buffer;
+    return position.index < start.index && position.stampMs <= start.stampMs;
+  }
+
+  /** Raft has one leader in a term. So another one in this or a later term leads a copy of the cluster, even if no write differs yet. */
+  #isOfRival({ term, leader = this.#id }: Head, own: number): boolean {
+    return term > own || (term === own && leader !== this.#id);
+  }
+
   #isNeeded(entries: readonly Uint8Array[], { isReleased = false, isForced }: Upload): boolean {
     const head = this.head!;
-    if (isForced || isReleased !== head.isReleased) return true;
+    // Each leader adds a record, so that an idle copy finds its rival.
+    if (isForced || head.term < (this.#headTerm ?? 0)) return true;
+    // Only a leader takes a release back.
+    if (isReleased !== head.isReleased && this.#headTerm !== undefined) return true;
     // After the release, keys still expire. The successor does that itself.
-    return isReleased ? head.position.revision !== this.#machine.revision : entries.length > 0;
+    return head.isReleased ? head.position.revision !== this.#machine.revision : entries.length > 0;
   }
 
   async #extend(entries: Uint8Array[], { isReleased = false, isCheckpoint: isAsked }: Upload): Promise<boolean> {
@@ -133,6 +150,7 @@ export class Uploader {
     const isDue = this.#owesCheckpoint || weight >= Math.max(minCheckpointWeight, 2 * machine.sizeBytes);
     const isCheckpoint = !this.checkpoint && !isReleased && (isAsked || isDue);
     const position = entries.length > 0 ? machine.position : saved;
+    // Before the first `await`, so that the snapshot has exactly the state of the record.
     const view = isCheckpoint ? machine.snapshot() : undefined;
     let isAdded = false;
     try {
@@ -140,17 +158,15 @@ export class Uploader {
     } finally {
       if (!isAdded) view?.close();
     }
-    if (!isAdded) return false;
-    machine.buffer.dropThrough(position.index);
-    if (view) this.checkpoint = this.#uploadCheckpoint(view, this.head!);
-    return true;
+    if (isAdded && view) this.checkpoint = this.#uploadCheckpoint(view, this.head!);
+    return isAdded;
   }
 
   async #uploadCheckpoint(view: ReturnType<BufferingMachine['snapshot']>, head: Head): Promise<void> {
+    const { archive } = this.#chain;
     let failure: Error | undefined;
     try {
-      const snapshot = await this.#archive.upload(view.chunks(), head.timeMs).finally(() => view.close());
-      await this.#archive.announce(head, snapshot);
+      await archive.announce(head, await archive.upload(view.chunks(), head.timeMs).finally(() => view.close()));
     } catch (error) {
       failure = error as Error;
     }
@@ -160,59 +176,36 @@ export class Uploader {
   }
 
   async #replace({ isReleased = false }: Upload): Promise<boolean> {
-    this.#checkMayReplace();
+    const { archive, missing } = this.#chain;
+    const after = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
+    const why = missing ? `the backup has lost ${missing}` : (after ?? 'the place was empty');
     // Each open snapshot holds memory.
     await this.checkpoint;
-    await this.#archive.probe();
+    await archive.probe();
     if (!this.#machine.isIntact) return false;
     const [{ position }, timeMs, view] = [this.#machine, this.#node.nowMs(), this.#machine.snapshot()];
-    const ended = new AbortController();
-    const showing = this.#showLife(ended.signal);
-    const snapshot = await this.#archive.upload(view.chunks(), timeMs).finally(() => {
-      view.close();
-      ended.abort();
-      return showing;
-    });
+    const snapshot = await archive.upload(view.chunks(), timeMs).finally(() => view.close());
     if (!(await this.#append({ timeMs, position, snapshot, isReleased }))) return false;
-    this.#machine.buffer.dropThrough(position.index);
-    await this.#archive.announce(this.head!, snapshot);
+    this.#logger.warn({}, `uploaded a snapshot to ${archive.url}, because ${why}`);
+    await archive.announce(this.head!, snapshot);
+    this.#chain.missing = undefined;
     this.onCheckpoint();
     return true;
   }
 
-  /** A backup that is ahead of a leader has writes that the cluster has lost, or comes from a copy of the cluster's disks. */
-  #checkMayReplace(): void {
-    const { head } = this;
-    if (!head) return;
-    const isAhead = head.position.index >= this.#machine.buffer.startIndex;
-    if (head.term >= this.#node.leaderTerm()! + (isAhead ? 0 : 1))
-      throw new BackupError(
-        'foreign',
-        `${this.#archive.url} has a later history of cluster ${head.cluster} than this node; if this is a copy of that cluster, give it a --backup of its own`,
-      );
-    const time = formatTime(head.timeMs);
-    this.#logger.warn(
-      {},
-      isAhead
-        ? `the backup has writes that this cluster has lost, and continues without them; dcache-client backup-restore --at ${time} restores them`
-        : `this node no longer has the entries that follow the backup of ${time}, so it uploads a snapshot`,
-    );
-  }
-
-  /** Never rejects: the record of the snapshot meets the same fault. */
-  async #showLife(signal: AbortSignal): Promise<void> {
-    for (;;) {
-      await pause(this.#clock, signOfLifeMs, signal);
-      if (signal.aborted) return;
-      if (this.head && this.#node.isAwaited())
-        await this.#append({ timeMs: 0, position: this.head.position }).catch(() => {});
-    }
-  }
-
+  /** Returns false if another node was first. */
   async #append(addition: Omit<Addition, 'cluster' | 'term'>): Promise<boolean> {
-    const writer = { cluster: this.#node.cluster(), term: this.#headTerm ?? 0 };
-    const added = await this.#archive.append(this.head, { ...addition, ...writer });
-    if (added) this.head = added;
-    return added !== undefined;
+    const { takeoverMs } = this.#node;
+    const writer = { cluster: this.#node.cluster()!, term: this.#headTerm ?? 0, leader: this.#id, takeoverMs };
+    const added = await this.#chain.archive.append(this.head, { ...addition, ...writer });
+    if (!added) return false;
+    this.head = added;
+    this.#chain.advance(added);
+    this.#machine.buffer.dropThrough(added.position.index);
+    return true;
+  }
+
+  #foreign(head: Head): ForeignBackupError {
+    return new ForeignBackupError(this.#chain.archive.url, head, this.#node.cluster()!);
   }
 }

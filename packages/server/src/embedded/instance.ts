@@ -33,6 +33,10 @@ export class Instance {
   readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
   #failure: Error | undefined;
   #hasServed = false;
+  /** The application can only listen to that event after the start. */
+  #hasLostWrites = false;
+  #isStopping = false;
+  #server: Server | undefined;
   /** Undefined while no node serves this process. */
   #answer: Answerer | undefined;
 
@@ -63,6 +67,8 @@ export class Instance {
 
   /** The clients are served until they have disconnected, also by a node that this process takes over meanwhile. */
   stop(drainMs: number): void {
+    this.#isStopping = true;
+    this.#server?.prepareStop();
     void this.#door.drain(drainMs).then(() => this.#ending.abort());
   }
 
@@ -125,14 +131,18 @@ export class Instance {
       backup: {
         credentials: this.#credentials,
         onStatus: (status) => this.#report({ kind: 'backup', status }),
-        onHandedOver: () =>
-          this.#hasServed
-            ? this.#report({ kind: 'handed-over' })
-            : fail(new Error('another instance has taken over the backup while this one started')),
+        onHandedOver: () => this.#hasServed && this.#report({ kind: 'handed-over' }),
+        onResumed: () => this.#hasServed && this.#report({ kind: 'resumed' }),
+        onWritesLost: () => {
+          if (this.#hasServed) this.#report({ kind: 'data-lost' });
+          else this.#hasLostWrites = true;
+        },
       },
       onFatal: fail,
       onLeft: () => fail(new Error('the node has left its cluster at the request of a client')),
     });
+    this.#server = server;
+    if (this.#isStopping) server.prepareStop();
     let leaving: Promise<void> | undefined;
     const end = (): Promise<void> => {
       // It asks to leave even with a folder, because it may never return. A failed node cannot ask.
@@ -167,6 +177,7 @@ export class Instance {
     this.#door.leadTo(accept);
     this.#answer = answer;
     if (!this.#hasServed) this.#report({ kind: 'ready', port });
+    if (!this.#hasServed && this.#hasLostWrites) this.#report({ kind: 'data-lost' });
     this.#hasServed = true;
     await Promise.race([until, this.#ended]);
     this.#door.leadTo(undefined);
@@ -203,9 +214,10 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
   };
 }
 
-function backupOptions({ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs }: Plan): WrittenOptions {
-  const options = Object.entries({ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs });
-  return Object.fromEntries(options.filter(([, value]) => value !== undefined));
+function backupOptions(plan: Plan): WrittenOptions {
+  return Object.fromEntries(
+    Object.entries(plan).filter(([name, value]) => name.startsWith('backup') && value !== undefined),
+  );
 }
 
 function gossipKey(secret: string): string {

@@ -20,6 +20,10 @@ export interface EmbeddedOptions {
   readonly backupRetentionMs?: number | undefined;
   /** How long a new instance waits for an old one that does not answer through the backup, in milliseconds. Default 10,000. */
   readonly backupTakeoverMs?: number | undefined;
+  /** Writes are refused while one has waited this long for its upload, in milliseconds. Default 0: never. */
+  readonly backupMaxAgeMs?: number | undefined;
+  /** An instance without data does not start if the place of the backup is empty. Default false. */
+  readonly backupRequired?: boolean | undefined;
   /** Returns the credentials for S3. Called again every five minutes. Default: they come from the variables `AWS_*`. */
   readonly backupCredentials?: CredentialsProvider | undefined;
   /** Port for clients on `127.0.0.1`. A fixed one also serves `dcache-client`. Default 0: a free port. */
@@ -53,7 +57,7 @@ export interface EmbeddedOptions {
   readonly notifyKeyspaceEvents?: string | undefined;
   /** Also serves HTTP on the port: the web UI under `/-/`, `/-/metrics`, and Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean | undefined;
-  /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000. */
+  /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000, and 3,000 with `backup`. */
   readonly drainMs?: number | undefined;
   /** Receives the log. Default: warnings and errors go to the console. */
   readonly logger?: Logger | undefined;
@@ -62,12 +66,17 @@ export interface EmbeddedOptions {
 }
 
 export interface EmbeddedEvents {
-  /** Most instances have lost their memory at the same time, so the cluster has begun again without any key. */
+  /**
+   * Most instances have lost their memory at the same time, so the cluster has begun again without any key. With a backup: the data goes on
+   * from there, and may lack the last acknowledged writes. After a crash, it is emitted right after `embedRedis` has resolved.
+   */
   readonly 'data-lost': () => void;
   /** On the leader: after each upload of the backup, and at each interval while uploads fail or are late. */
   readonly backup: (status: BackupStatus) => void;
-  /** A newer instance has taken over the backup. This node refuses all commands from now on, and can be stopped. */
+  /** A newer instance has taken over the backup. This node refuses all commands and stands by. It can be stopped. */
   readonly 'handed-over': () => void;
+  /** The node serves again after it has stood by. It has closed all connections before, because its data has changed. */
+  readonly resumed: () => void;
   /**
    * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
    * cluster has met an older one.

@@ -33,7 +33,7 @@ export type Question = 'status' | 'metrics';
 export type Report =
   | { readonly kind: 'ready'; readonly port: number }
   | { readonly kind: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
-  | { readonly kind: 'data-lost' | 'handed-over' | 'needs-credentials' }
+  | { readonly kind: 'data-lost' | 'handed-over' | 'resumed' | 'needs-credentials' }
   | { readonly kind: 'backup'; readonly status: BackupStatus }
   | { readonly kind: 'answer'; readonly id: number; readonly text: string | undefined }
   | { readonly kind: 'ended'; readonly error?: Error | undefined; readonly code?: unknown };
@@ -47,6 +47,8 @@ export const known: Known<EmbeddedOptions> = {
   backupIntervalMs: true,
   backupRetentionMs: true,
   backupTakeoverMs: true,
+  backupMaxAgeMs: true,
+  backupRequired: true,
   backupCredentials: true,
   port: true,
   host: true,
@@ -68,7 +70,9 @@ export const known: Known<EmbeddedOptions> = {
 /** Throws an `ArgumentError` that names the option. An empty string counts as not given, as from an unset variable. */
 export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   warnOfUnknownOptions('embedRedis', options, known);
-  const { expect, streamPort, maxBytes, eviction, port = 0, http = false, drainMs = 5_000 } = options;
+  const { expect, streamPort, maxBytes, eviction, port = 0, http = false } = options;
+  // Some hosts kill a process 5 s after their signal, and the last upload must come before.
+  const { drainMs = options.backup ? 3_000 : 5_000 } = options;
   const texts = ['dataDir', 'host', 'listen', 'advertise', 'backup', 'notifyKeyspaceEvents'] as const;
   const [dataDir, host, listen, advertise, backup, notifyKeyspaceEvents] = texts.map((name) => {
     const value = options[name] ?? '';
@@ -97,7 +101,8 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
   if (fsync !== undefined && fsync !== 'always' && fsync !== 'everysec')
     throw new ArgumentError(`fsync is ${show(fsync)}; it takes 'always' or 'everysec'`);
   if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
-  const { backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupCredentials } = options;
+  const { backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired, backupCredentials } =
+    options;
   if (backupCredentials !== undefined && typeof backupCredentials !== 'function')
     throw new ArgumentError('backupCredentials takes a function that returns accessKeyId and secretAccessKey');
   const logsDetails = options.logger !== undefined;
@@ -115,7 +120,8 @@ export function planOf(options: EmbeddedOptions, hasSiblings: boolean): Plan {
     drainMs,
     hasSiblings,
     logsDetails,
-    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, hasCredentials: !!backupCredentials },
+    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired },
+    hasCredentials: !!backupCredentials,
   };
   return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
 }

@@ -19,7 +19,7 @@ import { Membership } from '../members/membership.js';
 import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
-import { Recovery } from '../members/recovery.js';
+import { Recovery, whyNotRenew } from '../members/recovery.js';
 import { NearCaches } from '../near/near-caches.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
@@ -84,6 +84,7 @@ export class Group {
   #node: RaftNode<readonly Reply[]> | undefined;
   #isStarted = false;
   #hasState = false;
+  #isFilling = false;
 
   constructor(options: GroupOptions<Group>) {
     const { settings, localNode, clock, logger } = options;
@@ -109,6 +110,8 @@ export class Group {
     });
     this.#chores = chores;
     const stateMachine = options.makeStateMachine((stampMs) => {
+      // Log time never decreases, but a founder may set the time of a backup back.
+      if (this.#isFilling) return;
       time.observe(stampMs);
       this.timeProbe.check(stampMs);
       chores.wake();
@@ -167,8 +170,7 @@ export class Group {
       directory: () => stateMachine.directory,
       time,
       isInMemory: settings.inMemory,
-      hasBackup: settings.backup !== undefined,
-      mayRenew: settings.lostMajority === 'renew',
+      whyNotRenew: whyNotRenew(settings),
       clock,
       logger,
     });
@@ -265,9 +267,10 @@ export class Group {
 
   /**
    * Starts the Raft node with this node's log, and then the periodic tasks. The founder creates a new cluster. It adds no member
-   * before `configure` has written the first entries, because one of an earlier version would prevent them.
+   * before `configure` has written the first entries, because one of an earlier version would prevent them. Requests are refused until
+   * `beforeOpen` has resolved.
    */
-  async start(isFounder: boolean, configure?: () => Promise<void>): Promise<void> {
+  async start(isFounder: boolean, configure?: () => Promise<void>, beforeOpen?: () => Promise<void>): Promise<void> {
     const { settings, localNode, raft, clock, logger, onFatal } = this.#options;
     const { log, stateMachine, near, membership } = this;
     const node = new RaftNode<readonly Reply[]>({
@@ -312,6 +315,8 @@ export class Group {
       () => touchFeed.stop(),
       stopTidying,
     );
+    if (beforeOpen) await beforeOpen();
+    if (this.requests.state === 'closed') return;
     this.requests.open();
     if (isFounder && configure) await configure();
     membership.start();
@@ -321,7 +326,10 @@ export class Group {
   async replaceState(fill: () => Promise<boolean>): Promise<boolean> {
     const { stateMachine, changes } = this;
     stateMachine.onChange = undefined;
+    this.#isFilling = true;
     this.#hasState = await fill();
+    this.#isFilling = false;
+    this.time.observe(stateMachine.stampMs);
     stateMachine.onChange = changes.take;
     const { appliedIndex: index, revision } = stateMachine;
     if (this.#hasState) changes.take({ index, place: 0, kind: 'replaced', key: new Uint8Array(), revision });

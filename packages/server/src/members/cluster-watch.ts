@@ -1,8 +1,9 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
+import { type BackupView, type Fate, fateOf, isRetired } from './fate.js';
 import { memberTags } from './member-tags.js';
-import { isOlder, SupersededError, seniorOf } from './seniority.js';
+import { isOlder, SupersededError } from './seniority.js';
 
 export interface ClusterWatchOptions {
   readonly serf: Pick<Serf, 'members'>;
@@ -17,6 +18,8 @@ export interface ClusterWatchOptions {
   readonly isWrittenTo: () => boolean;
   /** Whether this node stops when its cluster meets an older one: see `seniority.ts`. */
   readonly yields?: boolean;
+  /** Returns undefined without a backup. */
+  readonly backup?: (() => BackupView | undefined) | undefined;
   readonly adopt: (cluster: string) => Promise<void>;
   readonly onFatal: (error: Error) => void;
   readonly clock: Clock;
@@ -29,15 +32,13 @@ const strangersMs = 3_000;
 export const sayAgainMs = 300_000;
 
 /**
- * Decides to which cluster this node belongs, by the clusters in the gossip pool. (ADR 19)
+ * Collects the view for `fateOf`, and carries out the fates that need no backup. It also reports wrong settings. (ADR 19)
  *
- * A node without a cluster adopts the one that it sees. Nodes of another cluster are never added, and a pool with two
+ * Nodes of another cluster are never added, and a pool with two
  * clusters is logged repeatedly. A node that is alone with its cluster among the nodes of another one stops, but only
  * if no data is lost and it is certainly the one in the wrong place. That is the case if it founded the smaller cluster
  * and has no writes of clients, or if it was told to join the others with the data directory of another cluster. Gossip
  * is not authenticated, so it must never cause a loss of data.
- *
- * An embedded node has no operator, and its gossip has a key. It stops whenever its cluster meets an older one.
  *
  * A standalone node adds no member, so no node adopts its cluster. Other nodes never make it stop.
  */
@@ -48,6 +49,7 @@ export class ClusterWatch {
   #cancelAgain: (() => void) | undefined;
   #cancelLook: (() => void) | undefined;
   #isStopped = false;
+  /** Stays set: a node adopts one cluster in its life. */
   #isAdopting = false;
   #hasSeenOwn = false;
   #aloneSinceMs: number | undefined;
@@ -100,30 +102,41 @@ export class ClusterWatch {
     this.#cancelLook?.();
   }
 
+  fate(): Fate {
+    const { log, isStandalone, yields = false, backup } = this.#options;
+    return fateOf({ cluster: log.cluster, others: this.#others(), isStandalone, yields, backup: backup?.() });
+  }
+
   /** Checks the pool now, and adopts its cluster if this node has none. */
   async look(): Promise<void> {
     if (this.#isStopped) return;
     const { log, adopt, onFatal } = this.#options;
     const others = this.#others();
-    const open = clustersOf(others.filter((member) => !runsStandalone(member)));
+    const fate = this.fate();
     const own = log.cluster;
     this.#sayStandalone(own, others);
-    if (own === undefined && open.size === 1 && !this.#isAdopting) {
+    if (fate.kind === 'superseded') this.#end(new SupersededError(own!, fate.cluster));
+    else if (fate.kind === 'join' && own === undefined && !this.#isAdopting) {
       this.#isAdopting = true;
       try {
-        await adopt([...open.keys()][0]!);
+        await adopt(fate.cluster);
       } catch (error) {
         onFatal(error as Error);
-      } finally {
-        this.#isAdopting = false;
       }
-    } else this.#judge(own, clustersOf(others));
+    } else this.#judge(own, this.#rivals());
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
   async seesCluster(): Promise<boolean> {
     await this.look();
-    return clustersOf(this.#others()).size > 0;
+    // With a backup, a node whose adopted cluster has vanished fails over. As a founder, it would give that id a second history.
+    return this.#rivals().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
+  }
+
+  /** The clusters in the pool that may serve. */
+  #rivals(): Map<string, number> {
+    const last = this.#options.backup?.()?.last;
+    return clustersOf(this.#others().filter((member) => !isRetired(member, last)));
   }
 
   /** The live members of the pool, without this node. */
@@ -140,20 +153,17 @@ export class ClusterWatch {
     const foreign = [...pool].filter(([cluster]) => cluster !== own).sort(([, a], [, b]) => b - a)[0];
     if (!foreign || (own === undefined && pool.size < 2)) return;
     const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
-    if (yields && own !== undefined) {
-      const senior = seniorOf(own, this.#others());
-      if (senior !== undefined) {
-        this.#end(new SupersededError(own, senior));
-        return;
-      }
-      if (isOlder(own, foreign[0]) && this.#isLed(own)) {
-        this.#sayYounger(foreign[0]);
-        return;
-      }
+    const backup = this.#options.backup?.();
+    if (backup && backup.state !== 'active') return;
+    if (yields && !backup && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
+      this.#sayYounger(foreign[0]);
+      return;
     }
-    const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
+    const keeps =
+      !backup && own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
     this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort().join(', '), keeps);
-    if (own === undefined || this.#hasSeenOwn) return;
+    // With a backup, the other cluster may be about to stand by. If this node stopped, none would serve.
+    if (own === undefined || this.#hasSeenOwn || backup) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasFounded) {

@@ -1,6 +1,6 @@
 import { type Address, type Clock, formatAddress, inTime, type Logger, pause } from '@dcache/base';
 import { lookUp, type Serf } from '@dcache/serf';
-import type { FounderVote } from './founder-vote.js';
+import type { FounderVote, PoolMember } from './founder-vote.js';
 
 /** A node with `--bootstrap-expect` that belongs to no cluster yet. */
 export interface ExpectingNode {
@@ -8,6 +8,8 @@ export interface ExpectingNode {
   readonly name: string;
   readonly join: readonly Address[];
   readonly vote: FounderVote;
+  /** Whether a member can stand in the way of a new cluster. */
+  readonly counts: (member: PoolMember) => boolean;
   /** Whether this node has adopted a cluster, or stops. */
   readonly isSettled: () => boolean;
   /** Announces the tags of the vote. */
@@ -51,7 +53,7 @@ export async function isChosenToFound(node: ExpectingNode): Promise<boolean> {
     for (; !node.isSettled(); await pause(clock, stepMs)) {
       if (listed === undefined) continue;
       const before = JSON.stringify(vote.tags);
-      const others = serf.members().filter((member) => member.name !== name);
+      const others = serf.members().filter((member) => member.name !== name && node.counts(member));
       const isChosen = vote.step(others, listed);
       const silent = isChosen ? unmet(node, endpoints).filter((endpoint) => !responsive.has(endpoint)) : [];
       chosenMs = isChosen ? (chosenMs ?? clock.monotonicMs()) : undefined;

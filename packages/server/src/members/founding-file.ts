@@ -10,16 +10,16 @@ import type { LocalLog } from '../log/local-log.js';
  */
 const name = 'bootstrapping';
 
-export async function beginFounding({ isDurable, dataDir }: LocalLog, cluster: string): Promise<void> {
-  if (isDurable) await replaceFile(nodeFileSystem, dataDir, name, utf8(cluster));
+export async function beginFounding({ dataDir }: LocalLog, cluster: string): Promise<void> {
+  if (dataDir !== '') await replaceFile(nodeFileSystem, dataDir, name, utf8(cluster));
 }
 
-export async function isFoundingUnfinished({ isDurable, dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
-  if (!isDurable || hasHistory) return false;
+export async function isFoundingUnfinished({ dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
+  if (dataDir === '' || hasHistory) return false;
   const bytes = await readSmallFile(nodeFileSystem, dataDir, name);
   return bytes !== undefined && fromUtf8(bytes) === cluster;
 }
 
-export async function endFounding({ isDurable, dataDir }: LocalLog): Promise<void> {
-  if (isDurable) await rm(join(dataDir, name), { force: true });
+export async function endFounding({ dataDir }: LocalLog): Promise<void> {
+  if (dataDir !== '') await rm(join(dataDir, name), { force: true });
 }

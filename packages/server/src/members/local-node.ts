@@ -9,6 +9,7 @@ import { type RedisPorts, tagsOfPorts } from '../settings/redis-ports.js';
 import { defaultDataDir } from '../settings/table.js';
 import { ClusterWatch } from './cluster-watch.js';
 import { isChosenToFound } from './expected-nodes.js';
+import { type BackupView, type Fate, isRetired } from './fate.js';
 import { takeFirstStart, whyUnsought } from './first-start.js';
 import { FounderVote } from './founder-vote.js';
 import { isMet, isToFound } from './founding.js';
@@ -25,6 +26,10 @@ export interface LocalNodeOptions extends Omit<NodeBasis, 'limits' | 'tracing' |
   readonly onFatal: (error: Error) => void;
   /** Called when this node knows its cluster, before it applies any entry. */
   readonly onCluster?: ((cluster: string) => void) | undefined;
+  /** Returns undefined without a backup. */
+  readonly backup?: () => BackupView | undefined;
+  /** For simulations. */
+  readonly simulated?: { readonly serf: Serf; readonly log: LocalLog };
   /** As in `ServerContext`. */
   readonly yieldsToOlderCluster?: boolean | undefined;
   /** Accepts other nodes on the gossip port, too. Undefined if the RPC port is enough. */
@@ -55,7 +60,7 @@ export class LocalNode {
     const { id, bootstrapExpect } = settings;
     this.#vote = bootstrapExpect > 1 ? new FounderVote(id, bootstrapExpect, newClusterId) : undefined;
     const keepsName = (conflict: ConflictReport): boolean => this.#watch?.keepsName(conflict) ?? false;
-    const serf = makeGossip(settings, { security, clock, logger, keepsName, takePeer });
+    const serf = options.simulated?.serf ?? makeGossip(settings, { security, clock, logger, keepsName, takePeer });
     this.serf = serf;
     serf.on('shutdown', () =>
       onFatal(new Error(`another live node of the cluster is called ${settings.id}; give this one another --id`)),
@@ -113,16 +118,19 @@ export class LocalNode {
         `the log is kept in ${dataDir}, the default of --data-dir: temporary folders are emptied by a restart of the machine or after some time, and this node then loses its data; set --data-dir to a permanent folder`,
       );
     const fsync = settings.isForOneBoot ? 'no' : settings.fsync;
-    this.#log = await LocalLog.open({ inMemory, dataDir, fsync, name: id, clock, logger });
+    this.#log =
+      this.#options.simulated?.log ?? (await LocalLog.open({ inMemory, dataDir, fsync, name: id, clock, logger }));
     if (this.#log.cluster !== undefined) this.#options.onCluster?.(this.#log.cluster);
     this.#watch = new ClusterWatch({
-      serf: this.serf,
+      // Gossip starts after the disk was checked against the backup.
+      serf: { members: () => (this.#rpcAddr === '' ? [] : this.serf.members()) },
       log: this.#log,
       name: id,
       joins: this.joiner.addresses.length > 0,
       isStandalone: settings.standalone,
       isWrittenTo,
       yields: this.#options.yieldsToOlderCluster ?? false,
+      backup: this.#options.backup,
       onFatal,
       clock,
       logger,
@@ -138,58 +146,66 @@ export class LocalNode {
     this.#look();
   }
 
+  /** What this node must do now. Call it after `open`. */
+  fate(): Fate {
+    return this.#watch!.fate();
+  }
+
+  /** As `fate`, after news of the backup. A node without a cluster joins one if that is its fate. */
+  decide(): Fate {
+    this.#look();
+    return this.fate();
+  }
+
   /** Call it when the gossip pool has changed. A node without an address belongs to no cluster yet. */
   #look(): void {
     if (this.#rpcAddr !== '') void this.#watch?.look();
   }
 
-  /** Whether `settle` waits for other nodes, which can take any time. */
+  /** Whether `isFounder` waits for other nodes, which can take any time. */
   get expectsOthers(): boolean {
     return this.#vote !== undefined && this.openLog.cluster === undefined;
   }
 
-  /**
-   * Decides whether this node founds the cluster. If it does, the node belongs to a new cluster afterwards. `prepare` runs before other
-   * nodes learn of that cluster, so that they can choose another founder if it fails.
-   */
-  async settle(prepare?: (cluster: string) => Promise<void>): Promise<boolean> {
+  /** Decides whether this new node founds the cluster. */
+  async isFounder(): Promise<boolean> {
     const log = this.openLog;
     const { bootstrap, firstStartFile } = this.#options.settings;
     const isFirstStart = await takeFirstStart(firstStartFile);
     const founds = this.#vote
       ? await this.#isChosen(this.#vote)
       : bootstrap && !log.hasHistory && (await this.#isToFound(isFirstStart));
-    if (!founds || this.#isStopped) return false;
+    return founds && !this.#isStopped;
+  }
+
+  /** Gives this node a new cluster. `prepare` runs before other nodes learn of it, so that they can choose another founder if it fails. */
+  async found(prepare: (cluster: string) => Promise<void>): Promise<void> {
+    const log = this.openLog;
     const cluster = log.cluster ?? this.#newClusterId();
-    if (prepare) {
-      this.#options.onCluster?.(cluster);
-      await prepare(cluster);
-      if (log.cluster !== undefined && log.cluster !== cluster)
-        throw new Error(`cluster ${log.cluster} has appeared while this node prepared a new one; start it again`);
-    }
+    this.#options.onCluster?.(cluster);
+    await prepare(cluster);
     this.#watch?.founded();
     if (this.#vote) await beginFounding(log, cluster);
     await this.#belongTo(cluster);
-    return true;
   }
 
   /** Announces whether the cluster can elect a leader. Members that restarted without their data cannot know it. */
   setQuorumLost(isLost: boolean): void {
     this.#quorumIsLost = isLost;
-    this.#announce('the state of the quorum');
+    this.announce('the state of the quorum');
   }
 
   /** Announces whether this node leads, so that a younger cluster knows whether this one serves. */
   setLeading(leads: boolean): void {
-    if (leads === this.#leads || !this.#options.yieldsToOlderCluster || this.#isStopped) return;
+    if (leads === this.#leads || !this.#tellsLeader || this.#isStopped) return;
     this.#leads = leads;
-    this.#announce('the leadership');
+    this.announce('the leadership');
   }
 
   /** Announces that this node waits for the moment to stop, so that others do not count on it. */
   announceStop(): void {
     this.#waitsToStop = true;
-    this.#announce('the stop');
+    this.announce('the stop');
   }
 
   /** Whether this node founded its cluster since it started. */
@@ -212,7 +228,7 @@ export class LocalNode {
   /** Announces that this node accepts only nodes with a token, so that nodes that join later require it at once. */
   announceProofsRequired(): void {
     this.#requiresProofs = true;
-    this.#announce('that nodes must prove themselves');
+    this.announce('that nodes must prove themselves');
   }
 
   /** Stops the search for other nodes and the checks of the pool. */
@@ -239,8 +255,13 @@ export class LocalNode {
       name: settings.id,
       join: settings.join,
       vote,
+      counts: (member) => {
+        // A failed member may serve behind a partition. With a backup, the founder's request reaches it through the storage.
+        const backup = this.#options.backup?.();
+        return !backup || (member.status === 'alive' && !isRetired(member, backup.last));
+      },
       isSettled: () => this.#isStopped || !this.expectsOthers,
-      announce: () => this.#announce('the vote for a founder'),
+      announce: () => this.announce('the vote for a founder'),
       clock,
       logger,
     });
@@ -285,7 +306,12 @@ export class LocalNode {
     return yieldsToOlderCluster ? datedClusterId(newClusterId(), clock.wallMs()) : newClusterId();
   }
 
-  #announce(what: string): void {
+  get #tellsLeader(): boolean {
+    return Boolean(this.#options.yieldsToOlderCluster || this.#options.settings.backup);
+  }
+
+  /** Sends the present tags. `what` names the change in an error. */
+  announce(what: string): void {
     this.serf.setTags(this.#tags()).catch((error: unknown) => {
       this.#options.logger.warn({ err: error }, `${what} could not be announced`);
     });
@@ -302,6 +328,12 @@ export class LocalNode {
     const { voters, voter, zone, standalone, applyMaxBytes, maxBytes } = this.#options.settings;
     // A new cluster requires proofs from the start, so its name is never announced without this.
     const requiresProofs = this.#requiresProofs || (this.hasFounded && this.#options.security.provesPeersByToken);
+    const ofCluster = {
+      ...(cluster === undefined ? this.#vote?.tags : { [memberTags.cluster]: cluster }),
+      ...(this.#watch?.hasFounded ? { [memberTags.founder]: 'founded' } : {}),
+      ...(this.#quorumIsLost ? { [memberTags.quorum]: 'lost' } : {}),
+      ...(this.#tellsLeader ? { [memberTags.leads]: this.#leads ? 'yes' : 'no' } : {}),
+    };
     return {
       [memberTags.rpcAddr]: this.#rpcAddr,
       [memberTags.raftId]: String(raftId),
@@ -311,10 +343,8 @@ export class LocalNode {
       ...(standalone ? { [memberTags.standalone]: 'yes' } : {}),
       ...(zone === '' ? {} : { [memberTags.zone]: zone }),
       ...(this.#options.takePeer ? { [memberTags.peers]: 'gossip' } : {}),
-      ...(cluster === undefined ? this.#vote?.tags : { [memberTags.cluster]: cluster }),
-      ...(this.#watch?.hasFounded ? { [memberTags.founder]: 'founded' } : {}),
-      ...(this.#quorumIsLost ? { [memberTags.quorum]: 'lost' } : {}),
-      ...(this.#options.yieldsToOlderCluster ? { [memberTags.leads]: this.#leads ? 'yes' : 'no' } : {}),
+      // No node may join a standby, wait for its vote, or stop because of it.
+      ...(this.#options.backup?.()?.state === 'standby' ? {} : ofCluster),
       ...(this.#waitsToStop ? { [memberTags.stops]: 'yes' } : {}),
       ...(applyMaxBytes ? { [memberTags.maxBytes]: String(maxBytes) } : {}),
       ...(requiresProofs ? { [memberTags.proof]: 'required' } : {}),

@@ -22,12 +22,16 @@ export interface RecoveryOptions {
   readonly directory: () => Directory;
   readonly time: Pick<LogTime, 'stamp'>;
   readonly isInMemory: boolean;
-  /** Whether the cluster may begin empty. Otherwise only recoveries that keep all data are made. */
-  readonly mayRenew: boolean;
-  /** Such a cluster keeps its data instead of beginning empty, because the backup would become empty, too. (ADR 158) */
-  readonly hasBackup?: boolean;
+  /** Undefined if the cluster may begin empty. Otherwise only recoveries that keep all data are made. */
+  readonly whyNotRenew: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
+}
+
+export function whyNotRenew(settings: { readonly lostMajority: string; readonly backup?: string }): string | undefined {
+  if (settings.lostMajority !== 'renew') return '--lost-majority=wait keeps the old data until an operator decides';
+  // The backup may have more than the survivors: see `fate.ts`.
+  return settings.backup && 'it fails over to its backup, once that has been silent for --backup-takeover';
 }
 
 /** How long the report of another node is valid, in milliseconds. */
@@ -57,19 +61,18 @@ export class Recovery {
    * excluded.
    */
   attempt(): string | undefined {
-    const { log, mayRenew, isInMemory, time, logger, directory, members, farewells } = this.#options;
+    const { log, whyNotRenew, isInMemory, time, logger, directory, members, farewells } = this.#options;
     if (!isInMemory) return 'this node keeps its log on disk';
     const plan = this.#plan(members(), false);
     if ('obstacle' in plan) return plan.obstacle;
     const lost = plan.lost.map((id) => directory().get(id)?.name ?? String(id)).sort();
-    if (!plan.keepsData && !mayRenew) return '--lost-majority=wait keeps the old data until an operator decides';
+    if (!plan.keepsData && whyNotRenew !== undefined) return whyNotRenew;
     this.#hasRecovered = true;
     const ended = plan.lost.some((id) => farewells.has(id)) ? 'stopped for good' : 'restarted without data';
-    if (plan.keepsData || this.#options.hasBackup) {
-      const have = plan.keepsData ? 'have every acknowledged write' : 'may lack the last acknowledged writes';
+    if (plan.keepsData) {
       logger.warn(
         { lost },
-        `${lost.join(' and ')} ${ended}; the remaining members ${have}, and elect a leader without the lost ones`,
+        `${lost.join(' and ')} ${ended}; the remaining members have every acknowledged write, and elect a leader without the lost ones`,
       );
       log.forsakeVoters(plan.lost);
       return undefined;

@@ -98,6 +98,10 @@ export interface ServerOptions {
   readonly backupRetentionMs?: number;
   /** How long a new cluster waits for an old one that does not answer through the backup, in milliseconds. Default 10,000. */
   readonly backupTakeoverMs?: number;
+  /** Writes are refused while one has waited this long for its upload, in milliseconds. Default 0: never. */
+  readonly backupMaxAgeMs?: number;
+  /** A new cluster does not start if the place of the backup is empty. Default false. */
+  readonly backupRequired?: boolean;
   /** Memory for recent changes, which watches need that lag or reconnect, in bytes. Default 16 MiB. */
   readonly watchBytes?: number;
   /**
@@ -210,6 +214,14 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     throw new TypeError('--standalone cannot be used with --join: such a node stays alone');
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
+  if ((filled.backupRequired || filled.backupMaxAgeMs > 0) && !filled.backup)
+    throw new TypeError(
+      `--backup-${filled.backupRequired ? 'required' : 'max-age'} needs --backup: the place of the backup`,
+    );
+  if (filled.backupMaxAgeMs > 0 && filled.backupMaxAgeMs < 100)
+    throw new TypeError(
+      `--backup-max-age is ${filled.backupMaxAgeMs} ms, less than an upload needs; it takes 100 ms or more, or 0`,
+    );
   checkExpected(filled);
   checkIoThreads(filled.ioThreads);
   return {

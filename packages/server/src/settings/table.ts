@@ -371,6 +371,18 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       description: 'how long a new cluster waits for an old one that does not answer through the backup',
     },
     {
+      name: 'backup-max-age',
+      kind: 'duration',
+      range: [0, maxDurationMs],
+      byDefault: '0',
+      description: 'refuse writes while one has waited this long for its upload; 0 never does',
+    },
+    {
+      name: 'backup-required',
+      kind: 'boolean',
+      description: 'start no new cluster from an empty backup',
+    },
+    {
       name: 'trailing-entries',
       kind: 'count',
       range: [0, Number.MAX_SAFE_INTEGER],

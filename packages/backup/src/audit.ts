@@ -1,0 +1,48 @@
+import { type Archive, type Head, padded, partName, recordName } from './archive.js';
+import { isDamage } from './errors.js';
+
+export interface Audit {
+  /** An object that a start would need. Undefined if all exist. */
+  readonly missing: string | undefined;
+  /** The number of records since the last snapshot, which determines the cost of the audit. */
+  readonly records: number;
+}
+
+/**
+ * Checks that the objects for the state of `head` exist. A person, a lifecycle rule or a lost mount can remove them, and adding a record
+ * succeeds all the same. It only lists names: `verifyObjects` finds changed content.
+ */
+export async function audit(archive: Archive, head: Head): Promise<Audit> {
+  const checkpoint = (await archive.checkpoints()).findLast(({ sequence }) => sequence <= head.sequence);
+  if (!checkpoint) return { missing: 'a snapshot', records: 0 };
+  const { name, id, sequence } = checkpoint;
+  const records = head.sequence - sequence;
+  try {
+    const { snapshot, cluster } = (await archive.read<Head>(name)).header;
+    // Another cluster may have begun a chain in the emptied place.
+    if (!snapshot || ![head.cluster, ...head.predecessors].includes(cluster)) return { missing: 'a snapshot', records };
+    const parts = snapshot.parts.map((_, part) => partName(id, part));
+    const log = Array.from({ length: records + 1 }, (_, at) => recordName(sequence + at));
+    const [part, record] = await Promise.all([
+      firstMissing(archive, 'parts', id, parts),
+      firstMissing(archive, 'log', padded(sequence - 1), log),
+    ]);
+    return { missing: part ?? record, records };
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return { missing: name, records };
+  }
+}
+
+/** `names` are in ascending order. */
+async function firstMissing(
+  { storage }: Archive,
+  folder: string,
+  after: string,
+  names: readonly string[],
+): Promise<string | undefined> {
+  let found = 0;
+  for await (const file of storage.list(folder, after))
+    if (`${folder}/${file}` === names[found] && ++found === names.length) break;
+  return names[found];
+}

@@ -1,0 +1,52 @@
+import { type Archive, BackupError, type Head, isRequest } from '@dcache/backup';
+
+/** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
+export class Chain {
+  readonly archive: Archive;
+  /** The last record. It stays if its object is deleted, so that an earlier writer does not seem to be the present one. */
+  head: Head | undefined;
+  /** An object that a start would need, and that is gone or damaged. The next upload is a snapshot then. */
+  missing: string | undefined;
+  /** The content of the object `handover`. */
+  requester: string | undefined;
+
+  constructor(archive: Archive) {
+    this.archive = archive;
+  }
+
+  get isRequested(): boolean {
+    return this.head !== undefined && isRequest(this.requester, this.head);
+  }
+
+  /**
+   * Reads the request and, with `asksNext`, whether a record has followed. Lists cost ten times as much, so it only reads the head after a
+   * change. Each new writer changes the request. So a node that has slept until its next record was pruned notices it, too.
+   */
+  async poll(asksNext: boolean): Promise<void> {
+    const { archive, head } = this;
+    const next = asksNext && head !== undefined && archive.has(head.sequence + 1);
+    const [requester, hasNext] = await Promise.all([archive.requester(), next]);
+    if (!head || hasNext || requester !== this.requester) await this.read();
+    this.requester = requester;
+  }
+
+  async read(): Promise<void> {
+    const known = this.head;
+    const found = await this.archive.head().catch(async (error) => {
+      const isDamaged = error instanceof BackupError && error.code === 'damaged';
+      // A damaged record after the known one may be that of a successor.
+      if (!known || !isDamaged || (await this.archive.lastSequence()) > known.sequence) throw error;
+      return undefined;
+    });
+    if (known && (found?.sequence ?? 0) <= known.sequence && found?.hash !== known.hash) {
+      const isNewChain = found && ![known.cluster, ...known.predecessors].includes(found.cluster);
+      if (isNewChain) this.head = found;
+      else this.missing = 'its last record';
+    } else if (found) this.advance(found);
+  }
+
+  /** Answers can overtake each other, so an earlier record is ignored. */
+  advance(head: Head): void {
+    if (head.sequence > (this.head?.sequence ?? 0)) this.head = head;
+  }
+}

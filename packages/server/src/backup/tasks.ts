@@ -1,0 +1,68 @@
+import { type Clock, type Logger, pause } from '@dcache/base';
+
+/** A lasting fault is logged at this interval, in milliseconds. */
+const sayAgainMs = 60_000;
+
+export type Task = 'upload' | 'snapshot' | 'handover' | 'retention' | 'audit';
+
+/** Runs the background tasks of a backup, and keeps the last error of each. No task waits for another, so a full volume is still pruned. */
+export class Tasks {
+  readonly errors: Map<Task, Error> = new Map();
+  failures = 0;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #stopping = new AbortController();
+  readonly #wakers = new Map<Task, AbortController>();
+  #saidMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  get signal(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  /** Runs a task now, and again until `stop`. Never rejects. */
+  async repeat(task: Task, intervalMs: () => number, run: () => Promise<void>): Promise<void> {
+    const clock = this.#clock;
+    while (!this.signal.aborted) {
+      const [startMs, waker] = [clock.monotonicMs(), new AbortController()];
+      this.#wakers.set(task, waker);
+      await this.attempt(task, run);
+      await pause(clock, Math.max(1, startMs + intervalMs() - clock.monotonicMs()), this.signal, waker.signal);
+    }
+  }
+
+  /** Ends the present or the next pause of a task. */
+  wake(task: Task): void {
+    const waker = this.#wakers.get(task);
+    // Each call of `abort` creates an error, and this runs for entries of the log.
+    if (waker && !waker.signal.aborted) waker.abort();
+  }
+
+  attempt(task: Task, run: () => Promise<void>): Promise<void> {
+    return run().then(
+      () => this.ended(task, undefined),
+      (error: Error) => this.ended(task, error),
+    );
+  }
+
+  ended(task: Task, error: Error | undefined): void {
+    if (this.signal.aborted) return;
+    if (!error) {
+      if (this.errors.delete(task) && this.errors.size === 0) this.#logger.info({}, 'the backup works again');
+      return;
+    }
+    this.errors.set(task, error);
+    this.failures++;
+    if (this.#clock.monotonicMs() - this.#saidMs < sayAgainMs) return;
+    this.#saidMs = this.#clock.monotonicMs();
+    this.#logger.error({ task }, `the backup fails, and is tried again: ${error.message}`);
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+}

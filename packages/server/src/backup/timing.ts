@@ -1,0 +1,23 @@
+import type { ResolvedOptions } from '../settings/options.js';
+
+/** The times of a backup that depend on each other, in milliseconds. */
+export interface Timing {
+  /** Between two uploads. At most half of `--backup-max-age`, so that a working storage never causes a refusal. */
+  readonly uploadMs: number;
+  /** Between two reads of the request. A deployment waits for it. */
+  readonly pollMs: number;
+  /** Between two reads of all else, while nothing has happened. Each read costs money. */
+  readonly idlePollMs: number;
+  /** Between two calls, and between two heartbeats. Two in a row may fail before the lease ends. */
+  readonly signalMs: number;
+  /** Ends before a standby finds silence, also if the speeds of their clocks differ by a tenth. */
+  readonly leaseMs: number;
+  readonly takeoverMs: number;
+}
+
+export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: takeoverMs }: ResolvedOptions): Timing {
+  const uploadMs = Math.min(backupIntervalMs, backupMaxAgeMs / 2 || backupIntervalMs);
+  const signalMs = takeoverMs / 4;
+  const pollMs = Math.min(backupIntervalMs, signalMs, 1_000);
+  return { uploadMs, pollMs, idlePollMs: Math.min(signalMs, 2_500), signalMs, leaseMs: 0.9 * takeoverMs, takeoverMs };
+}

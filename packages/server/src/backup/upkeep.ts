@@ -1,0 +1,65 @@
+import { audit, prune } from '@dcache/backup';
+import type { BackupBasis } from './basis.js';
+
+/** The most time between two searches for old objects, in milliseconds. */
+const pruneMs = 3_600_000;
+/** An audit runs after this many intervals of the uploads, and at least once a minute. It costs three lists. */
+const auditIntervals = 12;
+const auditMs = 60_000;
+/** A list of S3 needs a request for this many names, so a longer chain is audited less often. */
+const pageNames = 1_000;
+
+/** The leader's care for the objects: it deletes old ones, and checks that the needed ones exist. */
+export class Upkeep {
+  readonly #basis: BackupBasis;
+  readonly #startedMs: number;
+  #prunedMs = Number.NEGATIVE_INFINITY;
+  #pages = 1;
+
+  constructor(basis: BackupBasis) {
+    this.#basis = basis;
+    this.#startedMs = basis.clock.monotonicMs();
+  }
+
+  start(): void {
+    const { tasks, timing } = this.#basis;
+    const auditEveryMs = (): number => this.#pages * Math.min(auditMs, auditIntervals * timing.uploadMs);
+    const pruneEveryMs = (): number => timing.uploadMs;
+    void tasks.repeat('audit', auditEveryMs, () => this.audit());
+    void tasks.repeat('retention', pruneEveryMs, () => this.#prune());
+  }
+
+  async audit(): Promise<void> {
+    const { chain, uploader, node } = this.#basis;
+    const { head } = uploader;
+    if (!head || node.leaderTerm() === undefined || chain.missing) return;
+    const { missing, records } = await audit(chain.archive, head);
+    this.#pages = 1 + Math.floor(records / pageNames);
+    if (missing) this.#repair(missing);
+  }
+
+  async #prune(): Promise<void> {
+    const { chain, uploader, node, tasks, settings, clock, logger } = this.#basis;
+    const { head } = uploader;
+    const retentionMs = settings.backupRetentionMs;
+    // Uploads may fail for want of room.
+    const everyMs = Math.min(tasks.errors.size > 0 ? auditMs : pruneMs, retentionMs / 4);
+    if (!head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#prunedMs < everyMs) return;
+    this.#prunedMs = clock.monotonicMs();
+    const deleted = await prune(chain.archive, head, {
+      retentionMs,
+      nowMs: node.nowMs(),
+      ranMs: this.#prunedMs - this.#startedMs,
+      onDamage: ({ message }, isLatest) => {
+        logger.warn({}, `${message}; an earlier snapshot stays`);
+        if (isLatest) this.#repair('its last snapshot');
+      },
+    });
+    if (deleted > 0) logger.debug({ deleted }, 'deleted old objects of the backup');
+  }
+
+  #repair(missing: string): void {
+    this.#basis.chain.missing = missing;
+    this.#basis.tasks.wake('upload');
+  }
+}

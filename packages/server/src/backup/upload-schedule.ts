@@ -1,0 +1,99 @@
+import type { BackupBasis } from './basis.js';
+import { maxBufferBytes } from './buffering-machine.js';
+import type { Handover } from './handover.js';
+import type { BackupStatus } from './hooks.js';
+import { ForeignBackupError } from './uploader.js';
+
+/** With this many waiting bytes, the leader uploads before the interval is over. */
+const earlyBytes = maxBufferBytes / 8;
+/** A follower keeps the entries of three intervals and this time, in case it becomes the leader. In milliseconds. */
+const keptMs = 10_000;
+/** Interval of the uploads during a stop, in milliseconds. A host may kill the process at any moment then. */
+const stoppingMs = 50;
+
+/** Decides when the leader uploads, and knows the age of the backup. */
+export class UploadSchedule {
+  /** Called when an upload has met the record of another writer. Returns whether that has replaced this cluster. */
+  onForeign: () => boolean = () => false;
+  isStopping = false;
+  readonly #basis: BackupBasis;
+  readonly #handover: Handover;
+  /** The monotonic time of the oldest entry that may not be in the backup, or at which this node began to lead. */
+  #waitingSinceMs: number | undefined;
+  /** Whether the last upload had no write of a client to send. */
+  #isQuiet = true;
+  #revision = 0;
+
+  constructor(basis: BackupBasis, handover: Handover) {
+    this.#basis = basis;
+    this.#handover = handover;
+  }
+
+  /** Only valid on the leader. */
+  get ageMs(): number {
+    const { uploader, clock } = this.#basis;
+    if (uploader.isComplete) return 0;
+    this.#waitingSinceMs ??= clock.monotonicMs();
+    return Math.ceil(clock.monotonicMs() - this.#waitingSinceMs);
+  }
+
+  get status(): BackupStatus {
+    const { uploader, tasks, chain } = this.#basis;
+    const lost = chain.missing && `${chain.archive.url} has lost ${chain.missing}`;
+    return {
+      ageMs: this.ageMs,
+      savedAtMs: uploader.head?.timeMs,
+      error: [...tasks.errors.values()][0]?.message ?? lost,
+    };
+  }
+
+  start(): void {
+    const { group, machine, tasks, timing, clock } = this.#basis;
+    this.#revision = machine.revision;
+    group.log.onLeaderChange(() => {
+      this.#waitingSinceMs = undefined;
+      tasks.errors.clear();
+      tasks.wake('upload');
+    });
+    machine.onEntry = () => {
+      this.#waitingSinceMs ??= clock.monotonicMs();
+      // Some hosts give a process no processor time between requests, so the first write after a quiet time must not wait for a timer.
+      const isEarly = (this.#isQuiet && machine.revision !== this.#revision) || machine.buffer.bytes >= earlyBytes;
+      // A failing storage is not asked more often.
+      if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
+    };
+    const intervalMs = (): number => (this.isStopping ? stoppingMs : timing.uploadMs);
+    void tasks.repeat('upload', intervalMs, () => this.#upload());
+    const stop = clock.every(timing.uploadMs, () => {
+      if (tasks.errors.size > 0 || this.ageMs > 2 * timing.uploadMs) this.report();
+    });
+    tasks.signal.addEventListener('abort', stop);
+  }
+
+  report(): void {
+    if (this.#basis.node.leaderTerm() !== undefined) this.#basis.hooks.onStatus?.(this.status);
+  }
+
+  async #upload(): Promise<void> {
+    const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#basis;
+    if (node.leaderTerm() === undefined) {
+      // Without a leader, nobody uploads, and a failover will need the entries.
+      if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - keptMs);
+      return;
+    }
+    // This upload would take the release back.
+    if (this.#handover.isSealed) return;
+    if (chain.missing) this.report();
+    const startMs = clock.monotonicMs();
+    this.#isQuiet = machine.revision === this.#revision;
+    this.#revision = machine.revision;
+    try {
+      const isAdded = await uploader.upload();
+      this.#waitingSinceMs = uploader.isComplete ? undefined : startMs;
+      tasks.ended('upload', undefined);
+      if (isAdded) this.report();
+    } catch (error) {
+      if (!(error instanceof ForeignBackupError && this.onForeign())) throw error;
+    }
+  }
+}
