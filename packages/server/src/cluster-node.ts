@@ -60,7 +60,9 @@ export class ClusterNode {
       ...options,
       localNode,
       makeStateMachine: (onStamp) =>
-        new Machine(storeOptions, onStamp, (founded) => this.#isRestoring ? bounds.checkContainer(settings.asked.maxBytes ?? founded.maxBytes) : bounds.are(founded)),
+        new Machine(storeOptions, onStamp, (founded) =>
+          this.#isRestoring ? bounds.checkContainer(settings.asked.maxBytes ?? founded.maxBytes) : bounds.are(founded),
+        ),
       checkWrite: (command) => this.backup?.checkWrite(command),
       connect: (to) => options.connect(to, localNode),
     });

@@ -70,7 +70,8 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     this.#started = new Promise((resolve, reject) => {
       const take = (report: Report): void => {
         if (report.kind === 'log') this.#logger[report.level](report.fields, report.message);
-        else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed') this.emit(report.kind);
+        else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
+          this.emit(report.kind);
         else if (report.kind === 'backup') this.emit('backup', report.status);
         else if (report.kind === 'needs-credentials')
           void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
