@@ -173,7 +173,7 @@ test('reads go on after a broken connection, end with the node, and let timers r
   await assert.rejects(client.get('key'));
 });
 
-test('a held read has the timeout of its client, which recovers from a timeout of its first read', async (t) => {
+test('a read behind a wait has the timeout of its client, which recovers from a timeout of its first read', async (t) => {
   const { client, plain } = await start(t);
   await client.ping();
   const waiting = client.blpop('queue', 0);
