@@ -224,7 +224,7 @@ export const serverBugs = [
     simulation: 'pipelines',
     edits: [
       ['this.#replies.hasError || this.#steps.holdsReplies', 'false'],
-      ['this.#failed.extend();', ';'],
+      ['this.#failed.extend()', 'undefined'],
     ],
   },
   {

@@ -29,7 +29,7 @@ export interface RemoteCommand {
 const kinds = ['single', 'transaction', 'part', 'wait'] as const;
 
 /**
- * One command, or those between MULTI and EXEC. `part` is the next part of a command that has several. `wait` is a command that
+ * One command, or those between MULTI and EXEC. `part` is the next round of a command that has several. `wait` is a command that
  * waits on the leader until there are items; it is the only step of its job.
  */
 export interface JobStep {

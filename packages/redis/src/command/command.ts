@@ -132,7 +132,7 @@ export interface Division {
 }
 
 /**
- * Outside of transactions, a command with a very long list runs in parts, which other clients can see. Returns undefined if it must
+ * Outside of transactions, a command with a very long list runs in slices, which other clients can see. Returns undefined if it must
  * not with these arguments.
  */
 export type Divide = (args: Arguments) => Division | undefined;
@@ -172,13 +172,13 @@ export interface ChangeCommand extends CommandSpec {
   readonly toPlan?: (args: Arguments) => WaitPlan | undefined;
   readonly run: (args: Arguments, entries: Entries, database: number) => RespReply;
   /**
-   * A small part of a command that removes many items. Outside of transactions, it runs again until it is over, and the reply is
-   * the sum of the counts. So other clients can see some of the parts.
+   * One round of a command that removes many items. Outside of transactions, it runs again until it is over, and the reply is
+   * the sum of the counts. So other clients can see some of the rounds.
    */
-  readonly runPart?: (args: Arguments, entries: Entries) => PartResult;
+  readonly runRound?: (args: Arguments, entries: Entries) => RoundResult;
   readonly divide?: Divide;
-  /** Whether `runPart` applies to these arguments. Default: to all. */
-  readonly hasParts?: (args: Arguments) => boolean;
+  /** Whether `runRound` applies to these arguments. Default: to all. */
+  readonly hasRounds?: (args: Arguments) => boolean;
   /** How the command runs with arguments with which it changes nothing. Undefined for all others. */
   readonly asRead?: (args: Arguments) => Reading | undefined;
   /** For scripts: whether this one has the flag `no-writes`, as far as this node knows. */
@@ -187,8 +187,8 @@ export interface ChangeCommand extends CommandSpec {
   readonly asWrite?: (args: Arguments) => Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined;
 }
 
-/** What one part of a command has removed, and whether it was the last one. */
-export interface PartResult {
+/** What one round of a command has removed, and whether it was the last one. */
+export interface RoundResult {
   readonly count: number;
   readonly isOver: boolean;
 }

@@ -8,7 +8,7 @@ import { encodedIfLarge } from './listing.js';
 import { insideOf, maxAtOnce, Step } from './step.js';
 import { writeAlone } from './write-run.js';
 
-/** Runs the parts one after the other. Continues even if the client disconnects, so that the command is applied completely. */
+/** Runs the slices one after the other. Continues even if the client disconnects, so that the command is applied completely. */
 export async function runDivided(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
   const { args, owner } = step;
   const { slices } = owner.client.server.resources;
@@ -25,7 +25,7 @@ export async function runDivided(step: Step, { from, to, isCounted, check }: Div
     const head = isCounted ? [...args.slice(0, from - 1), Buffer.from(`${list.length}`)] : args.slice(0, from);
     try {
       if (bytes > maxReadBytes) throw tooManyBytes();
-      replies.push(await runPart(step, [...head, ...list, ...args.slice(to)]));
+      replies.push(await runSlice(step, [...head, ...list, ...args.slice(to)]));
     } catch (error) {
       const isRefusal = error instanceof DcacheError || error instanceof RespError;
       throw at > from && isRefusal ? partlyApplied(at - from, error) : error;
@@ -38,16 +38,16 @@ export async function runDivided(step: Step, { from, to, isCounted, check }: Div
   return encodedIfLarge(replies.flat(), owner.client.writer.version, () => step.openRoom().nextTurn());
 }
 
-async function runPart({ owner, asked, database, remember }: Step, args: Arguments): Promise<RespReply> {
-  const part = new Step(insideOf(owner), asked, args, database, remember);
-  for (const one of args) part.bytes += one.length;
+async function runSlice({ owner, asked, database, remember }: Step, args: Arguments): Promise<RespReply> {
+  const slice = new Step(insideOf(owner), asked, args, database, remember);
+  for (const one of args) slice.bytes += one.length;
   try {
-    if (asked.kind === 'write' && !asked.insteadFor?.(args)) return await writeAlone(part);
-    while (!part.isDone) await runJob([part], { replyBytes: 0 });
-    if (part.error !== undefined) throw part.error;
-    return part.reply;
+    if (asked.kind === 'write' && !asked.insteadFor?.(args)) return await writeAlone(slice);
+    while (!slice.isDone) await runJob([slice], { replyBytes: 0 });
+    if (slice.error !== undefined) throw slice.error;
+    return slice.reply;
   } finally {
-    part.room?.release();
+    slice.room?.release();
   }
 }
 

@@ -19,7 +19,7 @@ import type { RespData } from '../node/cache.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { onOverlay } from './entries.js';
 import { receiptsOf } from './guest-jobs.js';
-import { commandOf, lacksScript, partResultOf, runJobStep, waitsForMessages } from './job-step.js';
+import { commandOf, lacksScript, roundResultOf, runJobStep, waitsForMessages } from './job-step.js';
 import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
 
 /** Time after which no further step begins, in milliseconds. */
@@ -190,7 +190,7 @@ export class JobBatch {
       const reply = run.outcomes.at(-1);
       if (isWait && (reply === undefined || reply === nullArray) && this.#parks(run)) return;
       if (!isAlone) this.#serveWaiting();
-      if (this.#isOver || run.bytes > maxReplyBytes / 2 || partResultOf(step, reply)?.isOver === false) break;
+      if (this.#isOver || run.bytes > maxReplyBytes / 2 || roundResultOf(step, reply)?.isOver === false) break;
     }
     this.#isOver ||= isAlone;
     if (run.outcomes.length > 0 || run.neededBytes || run.lacksScript) this.#take(run);

@@ -3,7 +3,7 @@ import type { Arguments, RespServer } from '../command/command.js';
 import type { Job, TrackedStep } from '../command/job.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { textOf } from '../syntax/arguments.js';
-import { partResultOf } from './job-step.js';
+import { roundResultOf } from './job-step.js';
 import type { Step } from './step.js';
 
 /** The replies to a job need no reserved memory up to this size, in bytes. */
@@ -44,12 +44,12 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
       let allBytes = 0;
       for (let at = 0; at < outcomes.length; at++) {
         const outcome = outcomes[at];
-        const part = partResultOf(job.steps[at]!, outcome);
-        if (part) {
+        const round = roundResultOf(job.steps[at]!, outcome);
+        if (round) {
           // A command that is not over is the last one that has run. The step keeps its count.
           const step = steps[at]!;
-          step.reply = Number(step.reply ?? 0) + part.count;
-          if (part.isOver) step.end(step.reply);
+          step.reply = Number(step.reply ?? 0) + round.count;
+          if (round.isOver) step.end(step.reply);
         } else {
           if (!(outcome instanceof DcacheError)) allBytes += bytesOf(outcome);
           endWithOutcome(steps[at]!, outcome);
@@ -79,7 +79,7 @@ function toJobStep({ asked, args, database, members, watched, remember, owner }:
     args: hasTexts && one.asked.name.startsWith('evalsha') ? withText(one.asked.name, one.args, server) : one.args,
   });
   if (members) return { kind: 'transaction', commands: members.map(sent), watched, remember };
-  const kind = asked.kind === 'change' && asked.runPart && (asked.hasParts?.(args) ?? true) ? 'part' : 'single';
+  const kind = asked.kind === 'change' && asked.runRound && (asked.hasRounds?.(args) ?? true) ? 'part' : 'single';
   return { kind, commands: [sent({ asked, args, database })], watched, remember };
 }
 

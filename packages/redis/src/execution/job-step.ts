@@ -1,5 +1,5 @@
 import { RespError, type RespReply, type StepOutcome } from '@dcache/protocol/commands';
-import type { Arguments, Entries, PartResult, RespCommand, RespServer } from '../command/command.js';
+import type { Arguments, Entries, RespCommand, RespServer, RoundResult } from '../command/command.js';
 import type { TrackedStep } from '../command/job.js';
 import { textOf } from '../syntax/arguments.js';
 import { runOn, runQueued } from './invoke.js';
@@ -40,17 +40,18 @@ export function runJobStep({ kind, commands, remember }: TrackedStep, entries: E
   if (kind === 'transaction') return calls.map((call) => runQueued(call, entries));
   const call = calls[0]!;
   const { command, args } = call;
-  if (kind === 'part' && command.kind === 'change' && command.runPart) return toOutcome(command.runPart(args, entries));
+  if (kind === 'part' && command.kind === 'change' && command.runRound)
+    return toOutcome(command.runRound(args, entries));
   return runOn(call, entries);
 }
 
-/** Nodes send the result of a part as two integers. */
-function toOutcome({ count, isOver }: PartResult): RespReply {
+/** Nodes send the result of a round as two integers. */
+function toOutcome({ count, isOver }: RoundResult): RespReply {
   return [count, Number(isOver)];
 }
 
 /** The result of a step of the kind `part`. Undefined for other steps, and if it has failed. */
-export function partResultOf({ kind }: TrackedStep, outcome: StepOutcome): PartResult | undefined {
+export function roundResultOf({ kind }: TrackedStep, outcome: StepOutcome): RoundResult | undefined {
   if (kind !== 'part' || !Array.isArray(outcome)) return undefined;
   return { count: Number(outcome[0]), isOver: outcome[1] === 1 };
 }

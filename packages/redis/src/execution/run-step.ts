@@ -13,9 +13,12 @@ export function runStep(
     const step = make({ client, openRoom: client.openRoom, moment: () => new Moment(client.server), ended });
     if (!(step instanceof Step)) return resolve(step);
     if (step.isDone) return;
-    const queue: StepQueue = new StepQueue({ onPartEnd: () => queue.next && queue.runPart(), onUnavailable: () => {} });
+    const queue: StepQueue = new StepQueue({
+      onGroupEnd: () => queue.next && queue.runGroup(),
+      onUnavailable: () => {},
+    });
     queue.add(step);
-    queue.runPart();
+    queue.runGroup();
   });
 }
 

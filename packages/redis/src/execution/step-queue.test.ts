@@ -11,9 +11,9 @@ function make() {
   const all: Step[] = [];
   const state = { failures: 0 };
   const pump = (): void => {
-    while (queue.mayBegin && queue.next && queue.runPart());
+    while (queue.mayBegin && queue.next && queue.runGroup());
   };
-  const queue: StepQueue = new StepQueue({ onPartEnd: pump, onUnavailable: () => void state.failures++ });
+  const queue: StepQueue = new StepQueue({ onGroupEnd: pump, onUnavailable: () => void state.failures++ });
   return {
     ...{ node, queue, state },
     send: (...lines: string[]): void => {

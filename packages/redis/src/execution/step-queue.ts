@@ -22,8 +22,8 @@ type State = 'idle' | 'exclusive' | 'overlapping' | 'broken';
 
 /** How the queue notifies its connection. Neither function may throw. */
 export interface StepQueueEvents {
-  /** A part has ended later than `runPart` returned. */
-  onPartEnd(): void;
+  /** A group has ended later than `runGroup` returned. */
+  onGroupEnd(): void;
   /** A step has failed because the cluster is not available, and so have the later writes in the queue. */
   onUnavailable(): void;
 }
@@ -31,18 +31,18 @@ export interface StepQueueEvents {
 /**
  * Runs the steps of one connection in their order, with as few rounds of Raft as possible (ADR 114, ADR 130).
  *
- * Consecutive steps form a **part**: reads behind one barrier, a run of writes in one command of the log, a job for the leader, or a
- * step that must be alone. `RunPlan` decides where a part ends. The queue is in one of these states:
+ * Consecutive steps form a **group**: reads behind one barrier, a run of writes in one command of the log, a job for the leader, or a
+ * step that must be alone. `RunPlan` decides where a group ends. The queue is in one of these states:
  *
- *   idle         No part runs. `runPart` begins the next one.
- *   exclusive    Parts run, and nothing may begin before they have ended.
- *   overlapping  Parts run, and `runPart` may look at further steps. A run can begin behind runs. Reads can begin their barrier.
+ *   idle         No group runs. `runGroup` begins the next one.
+ *   exclusive    Groups run, and nothing may begin before they have ended.
+ *   overlapping  Groups run, and `runGroup` may look at further steps. A run can begin behind runs. Reads can begin their barrier.
  *   broken       A run has failed, and the runs behind it are still on their way. Nothing begins, and no reply may be sent.
  *
  * Invariants:
  * - The order of the connection is `#started`, then `#waiting`.
  * - Only runs are on their way together. Each names the stamp of the one before it, and the log applies it only after that one.
- * - A step that its part has not ended was not applied. When the queue is idle again, it waits at the front.
+ * - A step that its group has not ended was not applied. When the queue is idle again, it waits at the front.
  * - No write runs after an earlier step has failed for lack of a cluster. It gets the error `overtaking`.
  *
  * Example: callers share a connection. `SET a` runs alone (exclusive). `SET b` and `GET b` arrive meanwhile, so the connection counts
@@ -53,8 +53,8 @@ export class StepQueue {
   readonly #events: StepQueueEvents;
   readonly #hints: JobHints = { replyBytes: 0 };
   #state: State = 'idle';
-  /** The number of parts that run, and their steps. */
-  #parts = 0;
+  /** The number of groups that run, and their steps. */
+  #groups = 0;
   #started: readonly Step[] = noSteps;
   #waiting: Step[] = [];
   /** The size of the arguments of all steps. */
@@ -74,7 +74,7 @@ export class StepQueue {
     this.#events = events;
   }
 
-  /** Whether `runPart` may be called. */
+  /** Whether `runGroup` may be called. */
   get mayBegin(): boolean {
     return this.#state === 'idle' || this.#state === 'overlapping';
   }
@@ -89,7 +89,7 @@ export class StepQueue {
   }
 
   get first(): Step | undefined {
-    return this.#parts > 0 ? this.#started[0] : this.next;
+    return this.#groups > 0 ? this.#started[0] : this.next;
   }
 
   /** The first step that waits. */
@@ -117,14 +117,14 @@ export class StepQueue {
     this.#bytes += step.bytes;
   }
 
-  /** Removes and returns the steps. Only allowed while no part runs. */
+  /** Removes and returns the steps. Only allowed while no group runs. */
   clear(): readonly Step[] {
     this.#bytes = 0;
     return this.#waiting.splice(0);
   }
 
-  /** Starts the next part. There must be a step that waits. Returns false if it must wait for the parts that run. */
-  runPart(): boolean {
+  /** Starts the next group. There must be a step that waits. Returns false if it must wait for the groups that run. */
+  runGroup(): boolean {
     if (this.#state !== 'idle') return this.#follow();
     const steps = this.#singles > 0 ? this.#waiting.slice(0, 1) : this.#waiting;
     const first = steps[0]!;
@@ -139,7 +139,7 @@ export class StepQueue {
     if (first.kind === 'alone') return this.#start(1, () => runAlone(first));
     if (first.kind === 'write' && steps.length === 1 && !first.members) return this.#write(1);
     if (first.kind === 'engine')
-      return this.#start(leading(steps, 'engine'), (part) => Promise.all(part.map(runAlone)));
+      return this.#start(leading(steps, 'engine'), (group) => Promise.all(group.map(runAlone)));
     const reads = leading(steps, 'read');
     const next = steps[reads]?.kind;
     if (next !== 'write' && next !== 'job') return this.#read(reads);
@@ -147,9 +147,9 @@ export class StepQueue {
     const count = steps.length > 1 || first.members ? plan.take(steps) : 1;
     if (count <= reads) return this.#read(reads);
     if (!plan.isJob && first.kind !== 'job') return this.#write(count);
-    return this.#start(count, (part) =>
-      runJob(part, this.#hints).catch((error: unknown) => {
-        for (const step of part) if (!step.isDone) step.fail(error);
+    return this.#start(count, (group) =>
+      runJob(group, this.#hints).catch((error: unknown) => {
+        for (const step of group) if (!step.isDone) step.fail(error);
       }),
     );
   }
@@ -169,7 +169,7 @@ export class StepQueue {
       if (early) for (const step of steps) step.early ??= early;
       return false;
     }
-    if (order && this.#parts >= maxRuns) return false;
+    if (order && this.#groups >= maxRuns) return false;
     if (order && this.#singles === 0 && server.clock.monotonicMs() - this.#movedMs < maxSilentMs) {
       // The rules for the writes of one run also hold for all that are on their way.
       const plan = new RunPlan(this.#valueBytes);
@@ -181,20 +181,20 @@ export class StepQueue {
     return false;
   }
 
-  /** Makes a part of the first steps that wait. */
+  /** Makes a group of the first steps that wait. */
   #take(count: number, state: State): readonly Step[] {
     this.#state = state;
-    let part = this.#waiting;
-    if (count < part.length) part = part.splice(0, count);
+    let group = this.#waiting;
+    if (count < group.length) group = group.splice(0, count);
     else this.#waiting = [];
-    this.#started = this.#parts++ === 0 ? part : [...this.#started, ...part];
-    return part;
+    this.#started = this.#groups++ === 0 ? group : [...this.#started, ...group];
+    return group;
   }
 
-  /** `run` returns a promise if the part has to wait. */
+  /** `run` returns a promise if the group has to wait. */
   #start(
     count: number,
-    run: (part: readonly Step[]) => Promise<unknown> | undefined,
+    run: (group: readonly Step[]) => Promise<unknown> | undefined,
     state: State = 'exclusive',
   ): true {
     const running = run(this.#take(count, state));
@@ -215,11 +215,11 @@ export class StepQueue {
     const { server, tracking } = this.#waiting[0]!.owner.client;
     // With NOLOOP, invalidations wait for a moment in which the client has no write on its way.
     const mayOverlap = this.#isShared && !tracking?.isNoLoop;
-    const part = this.#take(count, mayOverlap ? 'overlapping' : 'exclusive');
+    const group = this.#take(count, mayOverlap ? 'overlapping' : 'exclusive');
     const order = mayOverlap ? { after: this.#order?.stamp, stamp: undefined } : undefined;
     if (order && !order.after) this.#movedMs = server.clock.monotonicMs();
     this.#order = order;
-    new WriteRun(part, order, this.#written).start();
+    new WriteRun(group, order, this.#written).start();
     return true;
   }
 
@@ -245,18 +245,18 @@ export class StepQueue {
 
   readonly #end = (): void => {
     this.#dropEnded();
-    this.#events.onPartEnd();
+    this.#events.onGroupEnd();
   };
 
-  /** A part has ended. Drops the steps at the front that have their replies. */
+  /** A group has ended. Drops the steps at the front that have their replies. */
   #dropEnded(): void {
     const started = this.#started;
     let count = 0;
     while (count < started.length && started[count]!.isDone && !failsPipeline(started[count]!)) count++;
-    // The last step stays as long as a part runs.
-    if (--this.#parts > 0) count = Math.min(count, started.length - 1);
+    // The last step stays as long as a group runs.
+    if (--this.#groups > 0) count = Math.min(count, started.length - 1);
     for (let at = 0; at < count; at++) this.#bytes -= started[at]!.bytes;
-    if (this.#parts > 0) {
+    if (this.#groups > 0) {
       this.#started = started.slice(count);
       this.#movedMs = started[0]!.owner.client.server.clock.monotonicMs();
       return;

@@ -79,12 +79,14 @@ export class Step {
   /**
    * A `read` needs no log. A `write` is known before anything is read. A `job` reads before it writes. A step that runs `alone`
    * shares nothing with its neighbours. Those of an `engine` are sent together.
+   *
+   * This tells how the step could run by itself, not how it has run: a `read` or a `write` can join the job of a neighbour.
    */
   kind: 'read' | 'write' | 'job' | 'alone' | 'engine' = 'alone';
   /** For a step that runs alone or on an engine. Default: as the kind of its command demands. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
   write: Command | undefined = undefined;
-  /** The list of a command that runs in parts. */
+  /** The list of a command that runs in slices. */
   division: Division | undefined = undefined;
   /** The commands of a transaction. */
   members: readonly Step[] | undefined = undefined;

@@ -116,8 +116,8 @@ function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [
   return [stream, group];
 }
 
-/** Pending entries that `XGROUP DELCONSUMER` removes in one part. */
-const partEntries = 1_000;
+/** Pending entries that `XGROUP DELCONSUMER` removes in one round. */
+const roundEntries = 1_000;
 
 /** Removes up to `maxCount` pending entries of a consumer, and with the last of them the consumer. */
 function deleteConsumer(
@@ -202,8 +202,8 @@ export const streamGroupCommands: readonly RespCommand[] = define('stream', [
       setid: 'key group (id | $) [ENTRIESREAD entries-read]',
     },
     change: changeGroups,
-    hasParts: (args) => word(args[1]) === 'DELCONSUMER',
-    runPart: (args, entries) => deleteConsumer(args, entries, partEntries),
+    hasRounds: (args) => word(args[1]) === 'DELCONSUMER',
+    runRound: (args, entries) => deleteConsumer(args, entries, roundEntries),
   },
   {
     syntax: 'xack key group id ...',

@@ -76,8 +76,8 @@ function trimOfXtrim(args: Arguments): Trim {
   return trimmed;
 }
 
-/** Entries that `XTRIM` removes in one part. */
-const partEntries = 4_000;
+/** Entries that `XTRIM` removes in one round. */
+const roundEntries = 4_000;
 
 /** Removes the oldest entries. `isOver` tells whether no more are old. */
 function trim(
@@ -225,12 +225,12 @@ export const streamCommands: readonly RespCommand[] = define('stream', [
     syntax: `xtrim key ${trimSyntax} ${modeSyntax}`,
     summary: 'Deletes the oldest entries.',
     change: (args, entries) => trim(entries, args[1]!, trimOfXtrim(args)).count,
-    runPart: (args, entries) => {
+    runRound: (args, entries) => {
       const trimmed = trimOfXtrim(args);
       // Fewer than this are removed at once.
-      const maxCount = trimmed.maxCount === Number.POSITIVE_INFINITY ? partEntries : trimmed.maxCount;
-      const part = trim(entries, args[1]!, { ...trimmed, maxCount });
-      return { ...part, isOver: part.isOver || trimmed.maxCount !== Number.POSITIVE_INFINITY };
+      const maxCount = trimmed.maxCount === Number.POSITIVE_INFINITY ? roundEntries : trimmed.maxCount;
+      const round = trim(entries, args[1]!, { ...trimmed, maxCount });
+      return { ...round, isOver: round.isOver || trimmed.maxCount !== Number.POSITIVE_INFINITY };
     },
   },
   {

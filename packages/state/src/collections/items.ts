@@ -127,9 +127,9 @@ export function isGradual(operation: ItemsOperation): operation is GradualOperat
 export function applyingItems(draft: CollectionDraft, operation: GradualOperation): Steps<ItemsOutcome> {
   switch (operation.type) {
     case ItemsOperationType.put:
-      return inParts(operation.items, (items) => put(draft, { ...operation, items }));
+      return inSlices(operation.items, (items) => put(draft, { ...operation, items }));
     case ItemsOperationType.remove:
-      return inParts(operation.members, (members) => remove(draft, members));
+      return inSlices(operation.members, (members) => remove(draft, members));
     case ItemsOperationType.insert:
       return inserting(draft, operation);
     case ItemsOperationType.cut:
@@ -184,7 +184,7 @@ export function ranksOf(
 }
 
 /** Applies an operation that treats each item alone, and adds up the counts. */
-function* inParts<One>(all: readonly One[], apply: (part: readonly One[]) => Applied): Steps<ItemsOutcome> {
+function* inSlices<One>(all: readonly One[], apply: (slice: readonly One[]) => Applied): Steps<ItemsOutcome> {
   let [isChanged, count] = [false, 0];
   for (let at = 0; at < all.length; at += partItems) {
     const part = apply(all.slice(at, at + partItems));

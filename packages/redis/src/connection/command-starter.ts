@@ -1,0 +1,205 @@
+import {
+  manyItems,
+  noReply,
+  queued,
+  RespError,
+  type RespReply,
+  type RespRequestReader,
+} from '@dcache/protocol/commands';
+import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import { Moment, Step, type StepOwner } from '../execution/step.js';
+import type { StepQueue } from '../execution/step-queue.js';
+import type { ReplyRoom } from '../node/resources.js';
+import { isUnavailable, toError } from '../syntax/errors.js';
+import { fullName, hasArity } from '../syntax/subcommands.js';
+import type { ConnectionMemory } from './connection-memory.js';
+import { dispatch, mayFollow } from './dispatch.js';
+import type { FailedPipeline } from './failed-pipeline.js';
+import { KeyPrefixes, stepKeys } from './key-prefixes.js';
+import type { ReplyQueue, Slot } from './reply-queue.js';
+import { isPaused, isRefusedAtStart, nextReplies } from './run-rules.js';
+import { commands } from './table.js';
+import { runWithFaults } from './with-faults.js';
+
+/** What the starter needs of its connection. */
+export interface StarterHost {
+  readonly client: RespClient;
+  readonly steps: StepQueue;
+  readonly replies: ReplyQueue;
+  readonly reader: Pick<RespRequestReader, 'isStranger'>;
+  readonly memory: ConnectionMemory;
+  /** Whether a command does not run, because its client has gone. */
+  readonly isDropped: (command: RespCommand) => boolean;
+  /** These three concern the `FailedPipeline`. */
+  readonly refusal: () => ReturnType<FailedPipeline['refusalAt']>;
+  readonly extendFailure: () => void;
+  readonly failPipeline: () => void;
+  /** Lets the connection continue at the end of this turn. */
+  readonly schedule: () => void;
+  readonly destroy: () => void;
+}
+
+/**
+ * Starts the parsed commands of one connection: each gets the place of its reply, and runs at once or becomes a step.
+ *
+ * A command has these effects beside its own. A fast path must repeat each one, or leave the command to this class while it applies.
+ * - Here: `CLIENT PAUSE`, `CLIENT REPLY`, planned faults, and the last command in `CLIENT LIST`.
+ * - In `dispatch`: the check of rights, `MONITOR`, and the frequencies of keys.
+ * - In `runRead`: tracking, and hits and misses.
+ * - At its end: the metrics and the slow log. They count it once, however often it was tried, and without its wait for data.
+ */
+export class CommandStarter {
+  readonly #host: StarterHost;
+  readonly #owner: StepOwner;
+  /** Set while commands are admitted. */
+  #moment: Moment | undefined;
+  /** The time at which the steps of the current group have ended, or 0. Those of an engine end one by one. */
+  #endMs = 0;
+  /** Set while a command waits for the prefixes of its keys. */
+  #prefixes: KeyPrefixes | undefined;
+  /** The place of the reply to a command that runs outside of the steps. */
+  #running: Slot | undefined;
+
+  constructor(host: StarterHost) {
+    this.#host = host;
+    this.#owner = {
+      client: host.client,
+      openRoom: () => host.memory.openRoom(),
+      moment: () => this.#moment ?? new Moment(host.client.server),
+      ended: (step) => this.#ended(step),
+    };
+  }
+
+  /** Whether a command runs outside of the steps. Nothing else may start meanwhile, because it can change the state of the client. */
+  get isRunning(): boolean {
+    return this.#running !== undefined;
+  }
+
+  /** Returns false if the command must wait. The next call must then have the same command. */
+  admit(args: Arguments): boolean {
+    const hasStarted = this.#start(args);
+    if (hasStarted) this.#prefixes = undefined;
+    return hasStarted;
+  }
+
+  /** Commands that start or end together share one reading of the clocks. Call this when time may have passed. */
+  forgetTime(): void {
+    this.#moment = undefined;
+    this.#endMs = 0;
+  }
+
+  /** Returns the memory for the reply to the command that runs outside of the steps. */
+  openRoom(): ReplyRoom {
+    const slot = this.#running;
+    const room = slot?.room ?? this.#host.memory.openRoom();
+    if (slot) slot.room = room;
+    return room;
+  }
+
+  #start(args: Arguments): boolean {
+    const { client } = this.#host;
+    const { server } = client;
+    const named = commands.named(args[0]!);
+    const asked = client.debugger ? client.debugger.replace(named) : named;
+    // A definition may assume the number of its arguments. With another number, only `dispatch` sees it, and refuses it.
+    const command = asked && hasArity(asked.arity, args) ? asked : undefined;
+    if (this.#host.steps.first && !mayFollow(command, client)) return false;
+    if (command && this.#host.isDropped(command)) return true;
+    client.isPaused = command !== undefined && isPaused(command, args, client);
+    if (client.isPaused) {
+      server.pause.afterwards(this.#host.schedule);
+      return false;
+    }
+    if (command && args.length > stepKeys && !this.#hasPrefixes(command, args)) return false;
+    // Building the write can take longer than followers wait for a silent leader. Reads have a limit, or run in steps.
+    if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
+    // HELLO and RESET change the protocol only for their own replies and those after them.
+    if (command?.kind === 'session') this.#host.replies.write();
+    server.commands++;
+    client.lastCommand = asked ? fullName(asked, args) : '';
+    if (!this.#moment || !this.#host.steps.first) this.#moment = new Moment(server);
+    client.lastMs = this.#moment.monotonicMs;
+    const opened = this.#host.replies.open();
+    const slot = this.#run(asked, command, args, opened);
+    if (slot !== opened) this.#host.replies.replace(opened, slot);
+    // CLIENT REPLY ON is answered.
+    slot.isSilent = client.replies === 'off' || client.replies === 'skip';
+    nextReplies(client);
+    // CLIENT CACHING applies to the next command, or to the next transaction.
+    if (client.tracking && command?.name !== 'client' && !client.transaction) client.tracking.caching = undefined;
+    this.#host.reader.isStranger = client.access === undefined;
+    return true;
+  }
+
+  /** Whether the many keys of a command have the prefix of their database, or need none. The first call begins to add it. */
+  #hasPrefixes(command: RespCommand, args: Arguments): boolean {
+    const { transaction, server } = this.#host.client;
+    const database = transaction?.database ?? this.#host.client.database;
+    if (database === 0) return true;
+    if (!this.#prefixes) {
+      this.#prefixes = new KeyPrefixes(command, args, database, () => server.resources.slices.next());
+      this.#prefixes.done.then(this.#host.schedule, this.#host.destroy);
+    }
+    return this.#prefixes.isDone;
+  }
+
+  /** Runs a command, or adds its step. Returns the place of its reply. `command` is `asked`, if its number of arguments is right. */
+  #run(asked: RespCommand | undefined, command: RespCommand | undefined, args: Arguments, slot: Slot): Slot {
+    const { accounting, faults } = this.#host.client.server;
+    const refusal = this.#host.refusal();
+    const { startMs } = this.#moment!;
+    let reply: RespReply | Promise<RespReply> | Step;
+    this.#running = slot;
+    try {
+      // Clients send the commands of the group `connection` by themselves when they connect.
+      reply =
+        faults?.isPlanned && asked?.group !== 'connection'
+          ? runWithFaults(
+              faults,
+              asked,
+              this.#owner,
+              (owner) => dispatch(asked, args, owner, refusal),
+              this.#host.destroy,
+            )
+          : dispatch(asked, args, this.#owner, refusal, this.#prefixes?.stored);
+    } catch (error) {
+      accounting.refused(error);
+      if (command && isRefusedAtStart(command, args, this.#host.client)) this.#host.failPipeline();
+      else if (refusal !== 'none' && isUnavailable(error)) this.#host.extendFailure();
+      reply = toError(error);
+    }
+    if (reply instanceof Promise) {
+      const end = (result: RespReply, error?: unknown): void => {
+        if (command) accounting.done(command, args, command.canWait ? performance.now() : startMs, error);
+        if (isUnavailable(error) && (command?.name === 'exec' || command?.name === 'watch')) this.#host.failPipeline();
+        if (result === noReply && command?.canWait) this.#host.client.end();
+        [slot.reply, slot.isDone, this.#running] = [result, true, undefined];
+        this.#host.reader.isStranger = this.#host.client.access === undefined;
+        this.#host.schedule();
+      };
+      reply.then(end, (error: unknown) => end(toError(error), error));
+      return slot;
+    }
+    this.#running = undefined;
+    if (reply instanceof Step) {
+      if (!reply.isDone) this.#host.steps.add(reply);
+      return reply;
+    }
+    // Adding a command to a transaction takes less time than reading the clock.
+    if (command && !(reply instanceof RespError))
+      accounting.done(command, args, startMs, undefined, reply === queued ? startMs : undefined);
+    slot.reply = reply;
+    slot.isDone = true;
+    return slot;
+  }
+
+  #ended({ asked, args, kind, startMs, reply, error }: Step): void {
+    if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
+    const endMs = this.#endMs;
+    const isCounted = asked.kind !== 'read' || !this.#host.client.isNoTouch;
+    // The time in which a client has waited for data says nothing about the server.
+    if (isCounted) this.#host.client.server.accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs);
+    // The commands behind a wait without a reply do not run.
+    if (reply === noReply) this.#host.client.end();
+  }
+}
