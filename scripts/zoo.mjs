@@ -16,6 +16,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
+import { backupBugs } from './zoo/backup-bugs.mjs';
 import { changeBugs } from './zoo/change-bugs.mjs';
 import { commandBugs } from './zoo/command-bugs.mjs';
 import { huntWithCommands } from './zoo/command-search.mjs';
@@ -24,7 +25,7 @@ import { serverBugs } from './zoo/server-bugs.mjs';
 
 const packages = join(dirname(fileURLToPath(import.meta.url)), '..', 'packages');
 const entry = join(packages, 'sim', 'dist', 'index.js');
-const bugs = [...raftBugs, ...serverBugs, ...changeBugs, ...commandBugs];
+const bugs = [...raftBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs];
 /** These bugs are found within a few seeds. */
 const quick = new Set([
   ...['matches-its-own-end', 'commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'half-commits'],

@@ -1,5 +1,6 @@
 /** Parts of a node without sockets, for the simulation in this repository. They can change in any version. */
 
+export { Archive, BackupError, type Content, type ObjectStorage, rebuild } from '@dcache/backup';
 export { crc64, ReplyReader } from '@dcache/protocol/commands';
 export {
   type Argument,
@@ -22,11 +23,15 @@ export { ClientResources } from './api/client-resources.js';
 export { nearCall, nearReads } from './api/grpc/near.js';
 export { watchCall } from './api/grpc/watch.js';
 export { withIdempotency } from './api/http/idempotency.js';
+export type { Restart } from './backup/succession.js';
+export { ClusterNode } from './cluster-node.js';
 export { toReply } from './engine/wire/reply.js';
 export { Group } from './group/group.js';
 export type { Links } from './group/group-options.js';
 export { handlePeerFrame } from './group/peer-frames.js';
 export { LeaseView } from './lease/lease-view.js';
+export { basisOf } from './lifecycle.js';
+export type { LocalLog } from './log/local-log.js';
 export { ClusterWatch } from './members/cluster-watch.js';
 export { memberTags } from './members/member-tags.js';
 export { datedClusterId } from './members/seniority.js';

@@ -53,4 +53,5 @@ export { renderPlayer } from './player-page.js';
 export { type Mutation, mutations } from './raft/mutation.js';
 export { type RunOptions, type RunResult, type RunSummary, simulate } from './raft/run.js';
 export { Recording } from './recording.js';
+export { simulateSuccession } from './succession/run.js';
 export { type Check, Violation } from './violation.js';

@@ -17,6 +17,7 @@ export type Check =
   | 'order'
   | 'members'
   | 'two-clusters'
+  | 'lost-writes'
   | 'watch'
   | 'near'
   | 'expiry'

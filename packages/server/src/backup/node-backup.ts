@@ -115,7 +115,8 @@ export class NodeBackup implements RespBackup {
   async finish(): Promise<void> {
     const { group, chain, uploader, machine, lease, tasks, clock, logger } = this.#basis;
     tasks.stop();
-    if (this.succession.standsBy || !group.isMember) return this.#ifInTime(this.#stopping);
+    const { standsBy, hasRest } = this.succession;
+    if ((standsBy && !hasRest) || !group.isMember) return this.#ifInTime(this.#stopping);
     try {
       const late = (): Error => new BackupError('storage', `${chain.archive.url} has not taken it in ${finishMs} ms`);
       await lease.showLife(inTime(clock, finishMs, this.#uploadRest(), late));

@@ -53,7 +53,6 @@ export class Succession {
   #hasWritten = false;
   /** The number of operators who wait for a failover. */
   #permits = 0;
-  /** The node has failed over, and the end of its log is not uploaded yet. */
   #hasRest = false;
   /** Resolves when Raft has stopped, with `Restart.isSaved`. */
   #retired: Promise<boolean> | undefined;
@@ -72,6 +71,11 @@ export class Succession {
 
   get standsBy(): boolean {
     return this.#state === 'standby';
+  }
+
+  /** Whether the node has failed over, so that it may have writes for the backup although it stands by. */
+  get hasRest(): boolean {
+    return this.#hasRest;
   }
 
   view(): BackupView {

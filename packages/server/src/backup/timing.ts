@@ -8,7 +8,7 @@ export interface Timing {
   readonly pollMs: number;
   /** Between two reads of all else, while nothing has happened. Each read costs money. */
   readonly idlePollMs: number;
-  /** Between two calls, and between two heartbeats. Two in a row may fail before the lease ends. */
+  /** Between two calls, and between two heartbeats. One of them may fail without an effect. */
   readonly signalMs: number;
   /** Ends before a standby finds silence, also if the speeds of their clocks differ by a tenth. */
   readonly leaseMs: number;

@@ -40,12 +40,14 @@ export class WriterLease {
     const { takeoverMs, signalMs } = this.#timing;
     const nowMs = this.#clock.monotonicMs();
     const mark = await this.#archive.signal('standby');
+    // A standby also ends its call when it resumes, so an ended lease stays until `regain`.
+    if (this.hasEnded) return this.#beat();
     if (mark !== this.#call?.mark) {
       if (!this.#call) this.#beganMs = nowMs;
       this.#call = mark === undefined ? undefined : { mark, untilMs: this.#clock.monotonicMs() + takeoverMs };
     } else if (this.#call && nowMs >= this.#call.untilMs) {
       if (mark !== undefined) await this.#archive.storage.delete('standby');
-      this.#call = undefined;
+      if (!this.hasEnded) this.#call = undefined;
     }
     if (this.#call && nowMs - this.#sentMs >= signalMs) await this.#beat();
   }

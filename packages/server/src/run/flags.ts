@@ -34,7 +34,8 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
   http: { description: 'also serve the web UI, metrics and commands over HTTP on the port' },
   drainMs: {
     description: 'how long the node waits for remaining clients after the command has ended',
-    byDefault: '5s',
+    byDefault: undefined,
+    otherwise: '5s, and 3s with --backup',
   },
 };
 

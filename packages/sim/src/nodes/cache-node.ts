@@ -221,7 +221,10 @@ export class CacheNode {
 }
 
 /** The connections to the other nodes, without sockets. */
-function linksOf(group: Group, parts: CacheNodeOptions): Links {
+export function linksOf(
+  group: Group,
+  parts: Pick<CacheNodeOptions, 'id' | 'process' | 'connections' | 'watch' | 'clocksOf' | 'publishesAgain'>,
+): Links {
   const { id, process, connections, watch, clocksOf, publishesAgain } = parts;
   const met = new Set<NodeId>();
   const told = new Map<NodeId, Parameters<Links['sendFrame']>>();

@@ -1,0 +1,51 @@
+import { type Clock, SeededRandom } from '@dcache/base';
+import { DiskStorage, MemoryStorage, SimulatedDisk } from '@dcache/raft';
+import type { LocalLog } from 'dcache/simulation';
+
+const directory = '/data';
+
+/** The log of an instance: on a disk that outlives its processes, or in memory. */
+export class Folder {
+  readonly raftId: number;
+  readonly disk: SimulatedDisk | undefined;
+
+  constructor(raftId: number, isDurable: boolean) {
+    this.raftId = raftId;
+    this.disk = isDurable ? new SimulatedDisk({ random: new SeededRandom(raftId) }) : undefined;
+  }
+
+  /** As a snapshot of the volume, also while its node runs. */
+  async copy(): Promise<Folder> {
+    const copy = new Folder(this.raftId, true);
+    const paths = this.disk!.list(directory).map((name) => `${directory}/${name}`);
+    const contents = paths.map((path) => this.disk!.contents(path).slice());
+    copy.disk!.makeDirectory(directory);
+    for (const [at, path] of paths.entries()) await copy.disk!.open(path, 'create').writeDurably(contents[at]!, 0);
+    for (const path of [directory, '/']) copy.disk!.syncDirectory(path);
+    return copy;
+  }
+
+  /** `onCluster` is called when the log has stored the id of its cluster. */
+  async open(clock: Clock, fsync: 'always' | 'everysec', onCluster: () => void): Promise<LocalLog> {
+    const { raftId } = this;
+    const options = { directory, nodeId: raftId, segmentBytes: 65_536, clock, fsync, random: new SeededRandom(raftId) };
+    const disk = this.disk && (await DiskStorage.open({ ...options, fileSystem: this.disk.mount() }));
+    const storage = disk ?? new MemoryStorage();
+    const log = {
+      storage,
+      raftId,
+      dataDir: '',
+      isDurable: disk !== undefined,
+      cluster: disk?.clusterId,
+      get hasHistory() {
+        return storage.lastIndex() > 0;
+      },
+      adopt: async (cluster: string) => {
+        await disk?.adoptCluster(cluster);
+        log.cluster = cluster;
+        onCluster();
+      },
+    };
+    return log as unknown as LocalLog;
+  }
+}

@@ -1,0 +1,57 @@
+import { EventEmitter } from 'node:events';
+import type { GossipMember } from 'dcache/simulation';
+import type { VirtualProcess } from '../nodes/process.js';
+
+/** How long gossip needs to detect a failed node, in milliseconds. */
+const detectionMs = 3_000;
+
+/** The part of `Serf` that a node uses. Each node has its own view of the pool, which lags. */
+export class PoolAgent extends EventEmitter {
+  readonly process: VirtualProcess;
+  #own: GossipMember;
+  readonly #others = new Map<string, { readonly member: GossipMember; readonly heardMs: number }>();
+
+  constructor(name: string, address: string, process: VirtualProcess) {
+    super();
+    this.process = process;
+    this.#own = { name, address, port: 7946, status: 'alive', tags: new Map() } as unknown as GossipMember;
+  }
+
+  localMember(): GossipMember {
+    return this.#own;
+  }
+
+  members(): GossipMember[] {
+    return [this.#own, ...[...this.#others.values()].map(({ member }) => member)];
+  }
+
+  async setTags(tags: Record<string, string>): Promise<void> {
+    this.#own = { ...this.#own, tags: new Map(Object.entries(tags)) };
+  }
+
+  leave(): Promise<void> {
+    this.#own = { ...this.#own, status: 'left' };
+    return new Promise((resolve) => this.process.clock.after(500, resolve));
+  }
+
+  /** Nodes that can reach each other meet by `hear`, so a search has nothing to do. */
+  seek(): { start(): void; stop(): void } {
+    return { start: () => {}, stop: () => {} };
+  }
+
+  /** One round of gossip, with the nodes whose messages arrive in it. */
+  hear(agents: readonly PoolAgent[], nowMs: number): void {
+    let hasChanged = false;
+    for (const agent of agents) {
+      const member = agent.localMember();
+      hasChanged ||= this.#others.get(member.name)?.member !== member;
+      this.#others.set(member.name, { member, heardMs: nowMs });
+    }
+    for (const [name, { member, heardMs }] of this.#others) {
+      if (member.status !== 'alive' || nowMs - heardMs < detectionMs) continue;
+      this.#others.set(name, { member: { ...member, status: 'failed' }, heardMs });
+      hasChanged = true;
+    }
+    if (hasChanged) this.emit('member-update');
+  }
+}

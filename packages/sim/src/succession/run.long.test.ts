@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { simulateSuccession } from './run.js';
+
+test('with a backup, somebody serves, one history goes on, and no write is lost silently', async () => {
+  const happened = new Set<string>();
+  for (let seed = 1; seed <= 25; seed++) {
+    const { violation, summary } = await simulateSuccession({ seed });
+    assert.equal(violation, undefined, `replay: npm run sim -- --backups --from ${seed} --seeds 1`);
+    for (const name of summary.counts.keys()) happened.add(name);
+  }
+  for (const event of ['storm', 'stood by', 'resumed', 'joined its successor', 'lost writes'])
+    assert.ok(happened.has(event), event);
+});
+
+test('a seed gives the same history again', async () => {
+  assert.equal((await simulateSuccession({ seed: 2 })).digest, (await simulateSuccession({ seed: 2 })).digest);
+});

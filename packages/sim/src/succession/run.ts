@@ -1,0 +1,99 @@
+import { SeededRandom } from '@dcache/base';
+import type { DeploymentResult } from '../nodes/deployment.js';
+import { settle } from '../nodes/turn.js';
+import { Scheduler } from '../scheduler.js';
+import { TraceLog } from '../trace.js';
+import { Violation } from '../violation.js';
+import { type Loss, ordinary, special, storm } from './episodes.js';
+import { type Instance, takeoverMs } from './instance.js';
+import { Site } from './site.js';
+
+/** After the last fault, a cluster serves within this time, in milliseconds. */
+const servesMs = 10_000 + 4 * takeoverMs;
+
+/**
+ * Generates the history of an application with a backup, and checks the three promises of ADR 160: somebody serves, only one history goes
+ * on, and no write is lost silently. Sockets, gossip, disks and the storage are simulated. The promise does not reject.
+ */
+export async function simulateSuccession(options: {
+  readonly seed: number;
+  readonly traceLines?: number;
+}): Promise<DeploymentResult> {
+  const { seed, traceLines = 0 } = options;
+  const [scheduler, trace] = [new Scheduler(new SeededRandom(seed)), new TraceLog(traceLines)];
+  const site = new Site(scheduler, trace);
+  const fail = (error: Error): void =>
+    error instanceof Violation ? site.fail(error.check, error.message) : site.fail('exception', String(error.stack));
+  let isOver = false;
+  live(site).then(() => (isOver = true), fail);
+  try {
+    do await settle();
+    while (!isOver && !site.violation && scheduler.step(Number.POSITIVE_INFINITY));
+  } catch (error) {
+    fail(error as Error);
+  }
+  const { violation: found, counts, ledger } = site;
+  for (const instance of site.instances) instance.process?.end();
+  return {
+    ...{ seed, digest: trace.digest(), trace: trace.lines() },
+    violation: found && { check: found.check, message: found.message, atMs: scheduler.nowMs },
+    summary: { counts, operations: ledger.operations, simulatedSeconds: scheduler.nowMs / 1_000 },
+  };
+}
+
+async function live(site: Site): Promise<void> {
+  const { scheduler } = site;
+  const expect = site.hasPeers ? scheduler.pick([1, 2, 2, 3, 3]) : 1;
+  for (let left = expect; left > 0; left--) site.start({ expect });
+  await recover(site, 'nothing', false);
+  for (let left = 3; left > 0; left--) {
+    // Few sites allow the special episodes, so these get more tries.
+    const names = scheduler.chance(0.35) ? ['storm'] : [ordinary, special, special, special].flatMap(Object.keys);
+    for (let loss: Loss | undefined; loss === undefined; ) {
+      const name = scheduler.pick(names);
+      site.note(`episode: ${name}`);
+      loss = await (ordinary[name] ?? special[name] ?? storm)(site);
+      if (loss === undefined) continue;
+      site.count(name);
+      await recover(site, loss, name === 'storm');
+    }
+  }
+}
+
+/** Ends all faults. Then one cluster must serve and go on serving, with all instances that can reach it, and with the promised data. */
+async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void> {
+  const { scheduler, ledger } = site;
+  site.move(site.instances, 0);
+  site.isIdle = false;
+  for (const one of site.instances) {
+    [one.reach, one.recordMs] = ['good', 0];
+    one.process?.resume();
+  }
+  await site.until('all stops end', servesMs, () => !site.instances.some((one) => one.process && one.isStopping));
+  // Restarted instances wait for their `expect`, as the manual says.
+  if (wasStorm && !site.running.some(({ history, node }) => history || node?.standsBy)) site.start();
+  const healedMs = scheduler.nowMs;
+  const serves = (): boolean => ledger.servedMs > Math.max(healedMs, scheduler.nowMs - 1_000);
+  const isSettled = (): boolean => {
+    const { serving, running } = site;
+    const isApart = serving.some(({ isAlone }) => isAlone);
+    // A new instance that waits for its `expect` has no history.
+    const waits = ({ isAlone, node, history }: Instance): boolean | undefined =>
+      isAlone ? node?.standsBy : isApart && (node?.standsBy || history === undefined);
+    return serves() && running.every((one) => serving.includes(one) || waits(one));
+  };
+  if (wasStorm && site.isDurable && site.hasPeers && !(await site.waitFor(servesMs, serves))) {
+    site.count('operator');
+    await Promise.allSettled(site.running.map(({ node }) => node?.forceQuorum()));
+  }
+  await site.until('somebody serves', servesMs, serves);
+  // An instance that was still starting may take over once more.
+  let [writer, sinceMs] = [ledger.writer, scheduler.nowMs];
+  await site.until('the writer stays, and has all instances', 2 * servesMs, () => {
+    if (writer !== ledger.writer || !isSettled()) [writer, sinceMs] = [ledger.writer, scheduler.nowMs];
+    return scheduler.nowMs - sinceMs > 1.25 * takeoverMs;
+  });
+  if (loss === 'nothing' && ledger.isLossTold) throw new Violation('lost-writes', 'a loss is reported without a crash');
+  await ledger.checkData(scheduler.pick(site.serving), loss === 'tail');
+  ledger.leased = undefined;
+}

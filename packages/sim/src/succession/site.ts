@@ -1,0 +1,169 @@
+import { utf8 } from '@dcache/base';
+import { CommandType } from '@dcache/protocol';
+import { BackupError } from 'dcache/simulation';
+import { Connections } from '../nodes/connections.js';
+import type { Scheduler } from '../scheduler.js';
+import type { TraceLog } from '../trace.js';
+import { type Check, Violation } from '../violation.js';
+import { Bucket } from './bucket.js';
+import { Instance, type InstanceOptions, type World } from './instance.js';
+import { Ledger } from './ledger.js';
+
+/** Interval of gossip and of the writes to each instance, in milliseconds. */
+const roundMs = 250;
+
+/** The instances of one application, their network, their backup and their clients. */
+export class Site implements World {
+  readonly scheduler: Scheduler;
+  readonly bucket: Bucket;
+  readonly ledger: Ledger;
+  readonly isDurable: boolean;
+  /** Whether the instances have `listen` and `peers`. */
+  readonly hasPeers: boolean;
+  readonly maxAgeMs: number;
+  readonly instances: Instance[] = [];
+  readonly counts: Map<string, number> = new Map();
+  violation: Violation | undefined;
+  /** No client writes. */
+  isIdle = false;
+  readonly #trace: TraceLog;
+  readonly #connections = new Map<string, Connections>();
+  readonly #aliases = new Map<string, string>();
+  #lastId = 0;
+  #writes = 0;
+
+  constructor(scheduler: Scheduler, trace: TraceLog) {
+    this.scheduler = scheduler;
+    this.#trace = trace;
+    this.bucket = new Bucket(scheduler);
+    this.isDurable = scheduler.chance(0.4);
+    this.hasPeers = scheduler.chance(0.5);
+    this.maxAgeMs = scheduler.chance(0.25) ? 3_000 : 0;
+    this.ledger = new Ledger(this);
+    this.note(`${this.isDurable ? 'on disk' : 'in memory'}, ${this.hasPeers ? 'with' : 'without'} peers`);
+    this.#round();
+  }
+
+  get running(): Instance[] {
+    return this.instances.filter(({ process, isStopping }) => process && !isStopping);
+  }
+
+  get serving(): Instance[] {
+    return this.running.filter(({ isReady, history }) => isReady && history === this.ledger.writer);
+  }
+
+  get standbys(): Instance[] {
+    return this.running.filter(({ node }) => node?.standsBy);
+  }
+
+  start(options: InstanceOptions = {}): Instance {
+    const instance = new Instance(this, { isAlone: !this.hasPeers, ...options });
+    this.instances.push(instance);
+    instance.start();
+    return instance;
+  }
+
+  /** Puts instances on a side of the network. */
+  move(instances: readonly Instance[], side: number): void {
+    this.note(`${instances.map(({ id }) => id)} move to side ${side}`);
+    for (const instance of instances) instance.side = side;
+    for (const connections of this.#connections.values()) connections.heal();
+    for (const instance of this.instances) if (instance.history) this.connectionsOf(instance);
+  }
+
+  connectionsOf({ history, side, folder }: Instance): Connections {
+    const connections = this.#connections.get(history!) ?? new Connections(this.scheduler, () => {});
+    this.#connections.set(history!, connections);
+    const beyond = this.instances.filter((other) => other.side !== side).map((other) => other.folder.raftId);
+    connections.partition([folder.raftId], beyond);
+    return connections;
+  }
+
+  newId(): number {
+    return ++this.#lastId;
+  }
+
+  /** The ids of clusters and snapshots are random, and decide nothing with a backup. The trace numbers them, so that it repeats. */
+  note(text: string): void {
+    const alias = (id: string): string => {
+      if (!this.#aliases.has(id)) this.#aliases.set(id, `#${this.#aliases.size + 1}`);
+      return this.#aliases.get(id)!;
+    };
+    this.#trace.add(this.scheduler.nowMs, text.replace(/\b(dca0)?[\da-f]{12}\b/g, alias));
+  }
+
+  count(event: string): void {
+    this.counts.set(event, (this.counts.get(event) ?? 0) + 1);
+  }
+
+  fail(check: Check, message: string): void {
+    this.violation ??= new Violation(check, message);
+  }
+
+  toldOfLoss(): void {
+    this.note('an application learns of a loss');
+    this.ledger.isLossTold = true;
+  }
+
+  written(instance: Instance, name: string): void {
+    if (name.startsWith('log/')) this.note(`${instance.id} adds ${name}`);
+    this.ledger.written(instance, name);
+  }
+
+  founded({ id, node, process }: Instance): void {
+    const aheadMs = node!.group.time.nowMs() - process!.clock.wallMs();
+    if (aheadMs > 61_000) this.fail('log-time', `${id} has inherited a time that is ${aheadMs} ms ahead of its clock`);
+  }
+
+  /** Only the storage may prevent a start. The host then tries again. */
+  crashed(instance: Instance, error: Error): void {
+    if (!(error instanceof BackupError && error.code === 'storage'))
+      this.fail('exception', `${instance.id} has ended: ${error.stack}`);
+    instance.kill();
+    this.scheduler.after(1_000, () => instance.process ?? instance.start());
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.scheduler.after(ms, resolve));
+  }
+
+  /** Returns false if it is not true in time. */
+  async waitFor(withinMs: number, isTrue: () => boolean): Promise<boolean> {
+    for (const endMs = this.scheduler.nowMs + withinMs; !isTrue(); await this.sleep(100))
+      if (this.scheduler.nowMs > endMs) return false;
+    return true;
+  }
+
+  /** Throws a `Violation` if it is not true in time. */
+  async until(what: string, withinMs: number, isTrue: () => boolean): Promise<void> {
+    if (await this.waitFor(withinMs, isTrue)) return;
+    const states = this.running.map(({ id, node }) => `${id} ${node?.localNode.log && node.localNode.fate().kind}`);
+    throw new Violation('liveness', `waited ${withinMs} ms until ${what}; the fates: ${states.join(', ')}`);
+  }
+
+  #round(): void {
+    const { scheduler } = this;
+    scheduler.after(roundMs, () => this.#round());
+    const awake = this.instances.filter(({ process }) => process && !process.isPaused);
+    for (const one of this.instances) {
+      if (!awake.includes(one) || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
+      if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => this.#write(one));
+      if (!awake.includes(one) || !one.agent) continue;
+      const heard = awake.filter((other) => other !== one && other.side === one.side && scheduler.chance(0.8));
+      const agents = heard.flatMap(({ agent }) => agent ?? []);
+      one.agent.hear(agents, scheduler.nowMs);
+    }
+  }
+
+  #write(instance: Instance): void {
+    const { node, process, history } = instance;
+    if (node?.group.requests.state !== 'open' || !history || process!.isPaused) return;
+    const write = { key: `key ${++this.#writes}`, history, sentMs: this.scheduler.nowMs };
+    node.group.requests
+      .write({ type: CommandType.set, key: utf8(write.key), value: utf8('1'), ttlMs: 0, flags: 0 })
+      .then(
+        () => this.ledger.acknowledge(write),
+        () => {},
+      );
+  }
+}

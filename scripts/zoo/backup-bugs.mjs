@@ -1,0 +1,123 @@
+// Bugs in the rule for which cluster serves, and in the backup. `npm run sim -- --backups` finds them.
+export const backupBugs = [
+  {
+    name: 'never-resumes',
+    story: 'the old instance refuses requests for ever after a failed deployment',
+    file: 'server/dist/members/fate.js',
+    edits: [['if (isSilent || (', 'if ((']],
+  },
+  {
+    name: 'ignores-a-release',
+    story: 'a standby waits for silence although a one-off command has released the backup',
+    file: 'server/dist/members/fate.js',
+    edits: [[' || (last?.isReleased && !isRequested)', '']],
+  },
+  {
+    name: 'standby-stays-apart',
+    story: 'a standby does not join the successor that it has met',
+    file: 'server/dist/members/fate.js',
+    edits: [['last && !isStandalone &&', 'false &&']],
+  },
+  {
+    name: 'both-give-way',
+    story: 'a cluster stops for the older one from which it has taken the backup',
+    file: 'server/dist/members/fate.js',
+    edits: [['if (backup)\n', 'if (backup && !seniorOf(cluster, view.others))\n']],
+  },
+  {
+    name: 'founder-joins-the-old-cluster',
+    story: 'a founder joins the cluster whose backup it claims',
+    file: 'server/dist/members/fate.js',
+    edits: [[" || backup?.state === 'claiming'", '']],
+  },
+  {
+    name: 'ignores-a-request',
+    story: 'the writer takes writes until its successor shuts it out',
+    file: 'server/dist/members/fate.js',
+    edits: [["backup.isRequested ? 'hand-over' : 'go-on'", "'go-on'"]],
+  },
+  {
+    name: 'never-fails-over',
+    story: 'the survivor of two instances waits for ever',
+    file: 'server/dist/members/fate.js',
+    edits: [["backup.isSilent ? 'fail-over' : 'call'", "'call'"]],
+  },
+  {
+    name: 'minority-takes-over',
+    story: 'a node without a leader fails over, although one answers through the backup',
+    file: 'server/dist/members/fate.js',
+    edits: [["backup.isSilent ? 'fail-over' : 'call'", "'fail-over'"]],
+  },
+  {
+    name: 'disks-fail-over',
+    story: 'a cluster with disks fails over without an operator',
+    file: 'server/dist/members/fate.js',
+    edits: [['backup.mayFailOver ||', 'true ||']],
+  },
+  {
+    name: 'copy-serves-on',
+    story: 'a copy of a data folder serves beside the original',
+    file: 'server/dist/members/fate.js',
+    edits: [['if (backup.hasDiverged)', 'if (false)']],
+  },
+  {
+    name: 'forgets-that-it-wrote',
+    story: 'a writer serves on after a pause of 17 takeovers',
+    file: 'server/dist/backup/succession.js',
+    edits: [['this.#hasWritten ||=', 'this.#hasWritten =']],
+  },
+  {
+    name: 'old-disk-replaces-the-backup',
+    story: 'a disk that has lost its end overwrites the later state of its backup',
+    file: 'server/dist/backup/uploader.js',
+    edits: [['!this.#precedesBuffer(head)', 'false']],
+  },
+  {
+    name: 'survivor-drops-its-tail',
+    story: 'a survivor leaves out the entries whose commit it has not heard of',
+    file: 'server/dist/backup/retirement.js',
+    edits: [['machine.apply(entry);', ';']],
+  },
+  {
+    name: 'writes-without-a-lease',
+    story: 'a writer without the storage serves beside the standby that has resumed',
+    file: 'server/dist/backup/node-backup.js',
+    edits: [['if (lease.hasEnded)', 'if (false)']],
+  },
+  {
+    name: 'no-sign-of-life',
+    story: 'a successor shuts out a writer whose last upload is slow',
+    file: 'server/dist/backup/handover.js',
+    edits: [['lease.showLife(', '(']],
+  },
+  {
+    name: 'silent-loss',
+    story: 'a start after a crash does not tell the application',
+    file: 'server/dist/backup/start.js',
+    edits: [['hooks.onWritesLost?.();', '']],
+  },
+  {
+    name: 'no-last-audit',
+    story: 'a stop in order leaves a backup whose objects were deleted',
+    file: 'server/dist/backup/node-backup.js',
+    edits: [['this.#upkeep.audit()', 'undefined']],
+  },
+  {
+    name: 'waits-for-a-stalled-request',
+    story: 'one stalled request costs the last upload',
+    file: 'backup/dist/hedged-storage.js',
+    edits: [['!isUrgent()', 'true']],
+  },
+  {
+    name: 'inherits-a-wrong-clock',
+    story: 'a clock in the future passes its time on to its successors',
+    file: 'server/dist/backup/start.js',
+    edits: [['maxAheadMs = 60_000', 'maxAheadMs = Infinity']],
+  },
+  {
+    name: 'no-maximum-age',
+    story: 'writes go on beyond the maximum age of the backup',
+    file: 'server/dist/backup/node-backup.js',
+    edits: [['maxMs === 0 ||', 'true ||']],
+  },
+].map((bug) => ({ ...bug, simulation: 'backups' }));
