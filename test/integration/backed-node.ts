@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { systemClock } from '@dcache/base';
 import { Client } from '@dcache/client';
 import { eventually, FakeS3, freePort } from '@dcache/testing';
 import { type BackupStatus, Server, type WrittenOptions } from 'dcache';
@@ -31,12 +32,12 @@ export class Site {
   }
 
   /** Resolves when the node is ready. Without `join`, it is a cluster of its own. */
-  async start(id: string, options: WrittenOptions = {}): Promise<BackedNode> {
+  async start(id: string, options: WrittenOptions = {}, clockAheadMs = 0): Promise<BackedNode> {
     const addr = `127.0.0.1:${await freePort()}`;
     const defaults = { id, addr, rpcPort: 0, resp: true, grpc: true, standalone: !options.join && !options.bootstrap };
     // No test waits for this takeover, however slow its machine is.
     const backup = { backup: this.s3.url('p'), backupIntervalMs: 50, backupTakeoverMs: 600_000 };
-    const node = new BackedNode({ ...defaults, ...backup, ...options });
+    const node = new BackedNode({ ...defaults, ...backup, ...options }, clockAheadMs);
     this.#nodes.push(node);
     await node.start();
     return node;
@@ -67,9 +68,9 @@ export class BackedNode {
   readonly statuses: BackupStatus[] = [];
   redis!: Redis;
   log = '';
-  isHandedOver = false;
+  readonly events: string[] = [];
 
-  constructor(options: WrittenOptions) {
+  constructor(options: WrittenOptions, clockAheadMs: number) {
     const say = (_: object, message: string): void => {
       this.log += `${message}\n`;
     };
@@ -77,12 +78,13 @@ export class BackedNode {
     this.addr = options.addr!;
     this.server = new Server(options, {
       logger: { debug() {}, info: say, warn: say, error: say },
+      ...(clockAheadMs !== 0 && { clock: { ...systemClock, wallMs: () => Date.now() + clockAheadMs } }),
       backup: {
         credentials: () => ({ accessKeyId: this.id, secretAccessKey: 'not checked' }),
         onStatus: (status) => this.statuses.push(status),
-        onHandedOver: () => {
-          this.isHandedOver = true;
-        },
+        onHandedOver: () => this.events.push('handed-over'),
+        onResumed: () => this.events.push('resumed'),
+        onWritesLost: () => this.events.push('writes-lost'),
       },
     });
   }
@@ -92,6 +94,10 @@ export class BackedNode {
     await eventually(`${this.id} is ready`, () => this.server.isReady);
     const options = { enableReadyCheck: false, maxRetriesPerRequest: 0, retryStrategy: () => null };
     this.redis = new Redis(`redis://${this.server.rpcAddr}`, options).on('error', () => {});
+  }
+
+  get isHandedOver(): boolean {
+    return this.events.includes('handed-over');
   }
 
   get leads(): boolean {

@@ -100,6 +100,8 @@ test('a cluster of three hands over every acknowledged write, although its leade
   );
   await assert.rejects(old[0]!.redis.get('k'), /another cluster has taken over/);
 
+  await Promise.all(old.map((node) => node.stop()));
+
   // The last node that stops uploads the rest.
   await next[1]!.redis.sadd('set', 'last');
   await Promise.all(next.map((node) => node.stop()));
@@ -119,6 +121,7 @@ test('a node that does not answer is replaced, can no longer upload, and finds o
   assert.ok(next.server.status().revision > old.server.status().revision);
   site.cutOff();
   await eventually('the old node gives way', () => old.isHandedOver);
+  assert.deepEqual([old.events, next.events], [['handed-over', 'writes-lost'], ['writes-lost']]);
   assert.match(old.log, /the last writes of this cluster are not in the backup/);
   await Promise.all([old.stop(), next.stop()]);
   assert.deepEqual(await (await site.start('third')).redis.mget('saved', 'lost'), ['v', null]);
@@ -238,7 +241,7 @@ test('dcache-client lists and checks a backup, and restores the state before a F
   assert.equal(await copy.redis.hget('user', 'name'), 'Ada');
   await copy.redis.del('user');
   assert.equal((await cli('backup-restore', url, '--at', at, '--to', folder, '--replace')).code, 0);
-  await eventually('the writer has given way', () => copy.isHandedOver);
+  await eventually('the writer goes on from that state', () => copy.events.includes('resumed'));
   assert.equal(await (await site.start('last', { backup: folder })).redis.hget('user', 'name'), 'Ada');
 });
 

@@ -5,6 +5,7 @@ import { fromUtf8, utf8 } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import { type Addition, Archive, type Head } from './archive.js';
+import { audit } from './audit.js';
 import { claim } from './claim.js';
 import { EntryBuffer } from './entry-buffer.js';
 import { listBackup, rebuild, verifyObjects } from './inspect.js';
@@ -180,6 +181,50 @@ test('old objects are deleted, and every state since the given time stays', asyn
   await assert.rejects(lastAt(storage, 5_000), { code: 'not-found' });
   await prune(archive, head!, since(Number.MAX_SAFE_INTEGER));
   assert.deepEqual([await lastAt(storage), storage.objects.size], [14, 6]);
+});
+
+test('the retention keeps an earlier snapshot in place of one that cannot be read', async () => {
+  const writer = await history();
+  await writer.write(1).upload('checkpoint');
+  const { storage, archive, head } = writer;
+  storage.objects.set([...storage.objects.keys()].findLast((name) => name.startsWith('parts/'))!, utf8('cut'));
+  const reported: boolean[] = [];
+  await prune(archive, head!, { ...since(20_000), onDamage: (_, isLatest) => reported.push(isLatest) });
+  assert.deepEqual([await lastAt(storage), (await archive.checkpoints()).length, reported], [15, 2, [true]]);
+});
+
+test('a writer whose clock is far ahead deletes nothing until the retention has really passed', async () => {
+  const { archive, head } = await history();
+  const retention = { nowMs: 1e9, retentionMs: 60_000 };
+  assert.equal(await prune(archive, head!, { ...retention, ranMs: 50_000 }), 0);
+  await prune(archive, head!, { ...retention, ranMs: 60_000 });
+  assert.equal((await archive.checkpoints()).length, 1);
+});
+
+test('a replay survives a prune before any of its reads', async () => {
+  for (let reads = 0; reads < 5; reads++) {
+    const writer = await history();
+    const { storage, archive } = writer;
+    let left = reads;
+    const get = async (name: string): Promise<Uint8Array | undefined> => {
+      if (left-- === 0) {
+        await writer.write(1).upload('checkpoint');
+        await prune(archive, writer.head!, since(20_000));
+      }
+      return storage.get(name);
+    };
+    assert.equal(await lastAt(Object.assign(Object.create(storage), { get })), 15);
+  }
+});
+
+test('the audit reports each deleted object without which the latest state is lost', async () => {
+  const { storage: whole, archive, head } = await history();
+  await prune(archive, head!, since(20_000));
+  assert.deepEqual(await audit(archive, head!), { missing: undefined, records: 2 });
+  for (const name of whole.objects.keys()) {
+    const rest = new MemoryStorage([...whole.objects].filter(([other]) => other !== name));
+    assert.equal((await audit(new Archive(rest), head!)).missing, name.startsWith('snapshots') ? 'a snapshot' : name);
+  }
 });
 
 test('of two new writers each gets its turn, and the old one is shut out', async () => {
