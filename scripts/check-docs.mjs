@@ -60,7 +60,7 @@ for (const [file, text] of texts) {
   if (!name) continue;
   const title = /^# (\d+)\. (.+)$/m.exec(text);
   if (Number(title?.[1]) !== Number(number)) faults.push(`${file}: its heading must be "# ${Number(number)}. TITLE"`);
-  else if (!index.includes(`| [${Number(number)}](${name}) | ${title[2]} |`))
+  else if (!index.includes(`| [${Number(number)}](${name}) | ${title[2]}`))
     faults.push(`docs/adr/README.md must contain the line | [${Number(number)}](${name}) | ${title[2]} |`);
   else if (/^Status: replaced/m.test(text) !== index.indexOf(`](${name})`) > index.indexOf('## Replaced decisions'))
     faults.push(

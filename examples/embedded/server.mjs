@@ -20,7 +20,7 @@ const redis = await embedRedis({
   expect: PEERS ? 3 : undefined,
   secret: SECRET,
 });
-redis.on('data-lost', () => console.error('all sessions and jobs are lost'));
+redis.on('data-lost', () => console.error('sessions and jobs may be lost'));
 
 const report = (error) => console.error(error.message);
 const client = new Redis(redis.url).on('error', report);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { afterEach, test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { until } from '@dcache/testing';
+import { FakeS3, until } from '@dcache/testing';
 import { Server } from './server.js';
 import type { ServerContext } from './server-context.js';
 
@@ -10,8 +10,8 @@ const servers: Server[] = [];
 
 afterEach(() => Promise.all(servers.splice(0).map((server) => server.stop())));
 
-async function start(parts: ServerContext = {}): Promise<Server> {
-  const options = { http: true, grpc: true, bootstrap: true, id: 'n1', addr: '127.0.0.1:0', rpcPort: 0 };
+async function start(parts: ServerContext = {}, backup = ''): Promise<Server> {
+  const options = { http: true, grpc: true, bootstrap: true, id: 'n1', addr: '127.0.0.1:0', rpcPort: 0, backup };
   const server = new Server(options, parts);
   servers.push(server);
   await server.start();
@@ -107,8 +107,13 @@ test('with request logging, each request has a number in the log and in its resp
 });
 
 test('all metrics are documented, and all documented ones exist', async () => {
-  const server = await start();
+  const s3 = await FakeS3.start();
+  const server = await start(
+    { backup: { credentials: () => ({ accessKeyId: 'a', secretAccessKey: 's' }) } },
+    s3.url('p'),
+  );
   const { text } = await server.metrics();
+  await server.stop().finally(() => s3.stop());
   const told = [...text.matchAll(/^# TYPE ((?:dcache|raft|serf|store|mux)_\S+)/gm)].map((match) => match[1]);
   const docs = await readFile(new URL('../../../docs/observability.md', import.meta.url), 'utf8');
   const documented = [...docs.matchAll(/^\| `(\w+)` \| (?:counter|gauge|histogram) /gm)].map((match) => match[1]);

@@ -37,7 +37,7 @@ test('an instance resumes after its successor was killed, tells its application,
   await old.call('SET', 'k', 'old');
   await eventually('it reads locally', () => old.output.includes('local old'));
   const next = new Application(t, options, listen, given);
-  await eventually('the successor takes a write', () => next.call('SET', 'k', 'of the successor'));
+  await eventually('the successor takes a write', () => next.call('SET', 'k', 'of the successor').then(Boolean));
   await eventually('it is uploaded', () => [...s3.objects.values()].some((one) => one.includes('of the successor')));
   await next.signal('SIGKILL');
   await eventually('it resumes', () => /event data-lost.*event resumed.*local of the successor/s.test(old.output));

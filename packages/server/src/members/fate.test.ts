@@ -54,7 +54,7 @@ test('a node joins neither a cluster that has given the backup up, nor any while
   assertOnly('join', (view, backup) => {
     const { cluster } = fateOf(view) as { cluster: string };
     if (backup?.state === 'reading' || backup?.state === 'claiming') return false;
-    return !backup?.last || (cluster === backup.last.cluster && !backup.last.isReleased);
+    return cluster === backup?.last?.cluster ? !backup.last.isReleased : !backup?.last?.predecessors.includes(cluster);
   });
 });
 

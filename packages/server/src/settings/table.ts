@@ -138,7 +138,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       byDefault: 'renew',
       choices: ['renew', 'wait'],
       description:
-        'if a majority of a cluster in memory has restarted without data: renew begins again, empty; wait keeps the old data until an operator decides',
+        'if a majority of a cluster in memory has restarted without data: renew begins again, empty or from --backup; wait keeps the old data until an operator decides',
     },
     {
       name: 'drain',
