@@ -54,6 +54,30 @@ describe('a cluster whose clients tell each other something', () => {
     await eventually('they are forgotten', async () => (await clients[0]!.pubsub('CHANNELS')).length === 0);
   });
 
+  test('PUBLISH counts the subscribers of all nodes as soon as they have their reply', ofCluster, async () => {
+    const counts = (client: Redis): Promise<unknown[]> =>
+      Promise.all([
+        client.publish('count:1', 'm'),
+        client.eval("return redis.call('PUBLISH', 'count:1', 'm')", 0),
+        client
+          .multi()
+          .set('k', 'v')
+          .publish('count:1', 'm')
+          .exec()
+          .then((replies) => replies![1]![1]),
+        client.spublish('count:1', 'm'),
+      ]);
+    const wires = ports.map((port) => new RespWire(port));
+    for (const [at, wire] of wires.entries()) {
+      for (const line of ['SUBSCRIBE count:1', 'PSUBSCRIBE count:*', 'SSUBSCRIBE count:1'])
+        await wire.send(...line.split(' '));
+      const all = 2 * (at + 1);
+      for (const client of clients) assert.deepEqual(await counts(client), [all, all, all, at + 1]);
+    }
+    for (const wire of wires) wire.close();
+    await eventually('they are forgotten', async () => (await counts(clients[1]!)).every((count) => count === 0));
+  });
+
   test('a pattern subscription receives messages of all matching channels, also those from scripts', async () => {
     const subscriber = clients[0]!.duplicate();
     const heard: string[] = [];

@@ -20,6 +20,7 @@ export const RelayTopic = {
   notify: 6,
   readerScript: 7,
   masterName: 8,
+  subscribers: 9,
 } as const;
 
 export interface RelayMessage {

@@ -25,9 +25,9 @@ export { RespApi, type RespApiOptions, respServerOf } from './connection/resp-ap
 export { commands, definitions } from './connection/table.js';
 export { runCommand } from './execution/run-step.js';
 export type { RespBackup } from './node/backup.js';
-export type { LookOptions, RespCache, RespData, Transact } from './node/cache.js';
+export type { LibrariesListener, LookOptions, RespCache, RespData, Transact } from './node/cache.js';
 export type { RespDisk } from './node/disk.js';
-export type { JobLink, RespRelay, SendResults } from './node/peers.js';
+export type { JobLink, RelayLinks, RespRelay, SendResults } from './node/peers.js';
 export { dumpCollection, dumpLibraries, dumpString } from './rdb/payload.js';
 export { fill } from './rdb/streams.js';
 export { encodeCommand, RestBatch, type Words } from './rest/batch.js';

@@ -37,7 +37,7 @@ import { Preparations } from './collections/preparations.js';
 import { lostCollectionMessage, type WarningListener } from './damage.js';
 import { clearDatabase, keyCountOf, swapDatabases } from './database-content.js';
 import { type Find, foundOf } from './found.js';
-import { isFilledByLibraries, keepLibraries } from './kept-libraries.js';
+import { isFilledByLibraries, keepLibraries, librariesIn } from './kept-libraries.js';
 import type { Keyspace, Written } from './keyspace.js';
 import { isRefused } from './refused.js';
 import { StoreRoom, workBudget } from './store-room.js';
@@ -102,6 +102,8 @@ export class CacheContent implements Keyspace {
    * results in the receipt are wrong.
    */
   onReceipt: ((content: Uint8Array | undefined) => void) | undefined;
+  /** Called with the value of `librariesKey` when it may have changed. It is no key, so it has no `Change`. */
+  onLibraries: ((value: Uint8Array | undefined) => void) | undefined;
   onWarning: WarningListener = () => {};
   /** Returns the function that reads between the writes of a transaction: see `WriteReceiver`. */
   observerOf: (command: TransactionCommand) => WriteObserver | undefined = () => undefined;
@@ -308,7 +310,9 @@ export class CacheContent implements Keyspace {
 
   /** Reports a change to the listener. */
   tell(kind: ChangeKind, key: Uint8Array, revision: number, more?: Pick<Change, 'by' | 'isTimed' | 'database'>): void {
-    if (isLibrariesKey(key)) return;
+    const isLibraries = isLibrariesKey(key);
+    if (isLibraries || kind === 'replaced') this.onLibraries?.(librariesIn(this.store));
+    if (isLibraries) return;
     const place = this.#place++;
     const { by, isTimed, database } = more ?? untold;
     this.#onChange?.({ index: this.index, place, kind, key, revision, by, isTimed, database });

@@ -18,3 +18,8 @@ export function isFilledByLibraries(store: Store): boolean {
   const bytes = store.sizeOf(librariesKey);
   return bytes > 0 && bytes > store.stats().maxBytes;
 }
+
+/** The value of `librariesKey`. The read does not count for eviction. */
+export function librariesIn(store: Store): Uint8Array | undefined {
+  return store.withoutTouches(() => store.get(librariesKey)?.value);
+}

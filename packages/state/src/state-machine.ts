@@ -161,6 +161,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onChange = listener;
   }
 
+  /** See `CacheContent`. */
+  set onLibraries(listener: CacheContent['onLibraries']) {
+    this.#content.onLibraries = listener;
+  }
+
   /**
    * Called with the content of each receipt that is applied. Undefined means that some may be missing: after a snapshot,
    * or if a write of the transaction was refused. The listener must not call this object.

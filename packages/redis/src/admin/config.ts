@@ -1,27 +1,26 @@
-import { parseSize } from '@dcache/base';
+import { inTime, parseSize } from '@dcache/base';
 import {
   CommandType,
   type ConfigureCommand,
   checkReply,
   databaseCount,
   ok,
-  RelayTopic,
   RespError,
   RespMap,
   type RespReply,
 } from '@dcache/protocol/commands';
 import { evictionPolicies, isEvictionPolicy } from '@dcache/store';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
-import { type EncodingLimits, limitName } from '../shared/encodings.js';
-import { parseFlags } from '../shared/notifications.js';
+import { limitName } from '../shared/encodings.js';
 import { syntaxError, textOf, word } from '../syntax/arguments.js';
 import { matches } from '../syntax/glob.js';
 import { blockEntries } from '../types/streams.js';
 import { parsePolicy, policyOf } from './eviction-policy.js';
 import { frequencySetting, setCounting } from './hot-keys.js';
+import { setterOf, storeSettings } from './stored-settings.js';
 
 /** The settings of Redis that programs use. The others do not exist. */
-function configuration({ server }: RespClient): Readonly<Record<string, string>> {
+function configuration(server: RespServer): Readonly<Record<string, string>> {
   const { maxBytes } = server.data.usage.stats();
   const disk = server.disk?.();
   return {
@@ -47,65 +46,39 @@ function configuration({ server }: RespClient): Readonly<Record<string, string>>
   };
 }
 
-/** Throws a `RespError`. */
-function wholeNumber(text: string, form = /^\d+$/): number {
-  const number = Number(text);
-  if (form.test(text) && Number.isSafeInteger(number)) return number;
-  throw new RespError("argument couldn't be parsed into an integer");
+/** What a CONFIG SET changes in the cluster: the limits of the cache, and the stored settings. */
+interface Change {
+  readonly limit?: Partial<Omit<ConfigureCommand, 'type'>>;
+  readonly stored?: readonly [name: string, text: string];
 }
 
-/** Changes a setting, on all nodes if it concerns them. The value has been checked. */
-type Change = (client: RespClient) => Promise<void> | void;
-
-/**
- * The settings that can be changed at runtime. Each function checks a value and returns the change, so that all values
- * are checked before the first change.
- */
-const changes: Readonly<Record<string, (text: string, server: RespServer) => Change>> = {
-  'maxmemory-policy': (text, server) => {
-    const { eviction, counts } = parsePolicy(text, server.data.eviction);
-    return async () => {
-      if (eviction !== server.data.eviction) await configure(server, { only: 'eviction', eviction });
-      if (counts !== undefined) setCounting(counts, server);
-    };
-  },
-  eviction: (text, server) => {
-    const eviction = text.toLowerCase();
-    if (!isEvictionPolicy(eviction))
+/** Checks a value without a change, so that all values are checked before the first one. Throws a `RespError`. */
+function changeOf(name: string, text: string, server: RespServer): Change {
+  switch (name) {
+    case 'maxmemory':
+      return { limit: { only: 'maxBytes', maxBytes: bytesOf(text) } };
+    case 'maxmemory-policy': {
+      const { eviction, counts = server.metrics.frequencies.isOn } = parsePolicy(text, server.data.eviction);
+      return {
+        ...(eviction !== server.data.eviction && { limit: { only: 'eviction', eviction } }),
+        ...(counts !== server.metrics.frequencies.isOn && { stored: [frequencySetting, counts ? 'yes' : 'no'] }),
+      };
+    }
+    case 'eviction': {
+      const eviction = text.toLowerCase();
+      if (isEvictionPolicy(eviction)) return { limit: { only: 'eviction', eviction } };
       throw new RespError(`argument(s) must be one of the following: ${evictionPolicies.join(', ')}`);
-    return () => configure(server, { only: 'eviction', eviction });
-  },
-  [frequencySetting]: (text, server) => {
-    if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
-    return () => setCounting(/yes/i.test(text), server);
-  },
-  'notify-keyspace-events': (text) => {
-    parseFlags(text);
-    return ({ server }) => {
-      server.notifications.flags = text;
-      server.relay.send({ topic: RelayTopic.notify, parts: [Buffer.from(text)] });
-    };
-  },
-  'tracking-table-max-keys': (text) => {
-    const maxKeys = wholeNumber(text);
-    return ({ server }) => {
-      server.tracking.maxKeys = maxKeys;
-    };
-  },
-  'latency-monitor-threshold': (text) => {
-    const thresholdMs = wholeNumber(text);
-    return ({ server }) => {
-      server.metrics.slow.thresholdMs = thresholdMs;
-    };
-  },
-  maxmemory: (text) => {
-    const maxBytes = bytesOf(text);
-    return ({ server }) => configure(server, { only: 'maxBytes', maxBytes });
-  },
-};
+    }
+    default:
+      if (!setterOf(name, text, server)) throw new RespError("can't set immutable config");
+      return { stored: [name, text] };
+  }
+}
 
-/** The settings that are in the log. */
-const replicated: ReadonlySet<string> = new Set(['maxmemory', 'maxmemory-policy', 'eviction']);
+/** These have flags, so other nodes may have another value although none is stored. */
+const ofFlags: ReadonlySet<string> = new Set(['notify-keyspace-events', 'latency-monitor-threshold']);
+/** CONFIG GET also answers without a leader, after this time in milliseconds. */
+const catchUpMs = 250;
 
 /** Resolves when this node has applied all acknowledged changes of these settings. */
 function caughtUp(server: RespServer): Promise<void> | undefined {
@@ -145,7 +118,11 @@ export function config(args: Arguments, client: RespClient): RespReply | Promise
     case 'GET': {
       const patterns = args.slice(2).map((one) => Buffer.from(textOf(one).toLowerCase()));
       const isWanted = (name: Uint8Array): boolean => patterns.some((one) => matches(one, name));
-      return new RespMap(Object.entries(configuration(client)).filter(([name]) => isWanted(Buffer.from(name))));
+      const { server } = client;
+      const reply = (): RespReply =>
+        new RespMap(Object.entries(configuration(server)).filter(([name]) => isWanted(Buffer.from(name))));
+      const barrier = server.relay.links?.others().length ? caughtUp(server) : undefined;
+      return barrier ? inTime(server.clock, catchUpMs, barrier, () => new Error('late')).then(reply, reply) : reply();
     }
     case 'RESETSTAT':
       client.server.commands = 0;
@@ -157,38 +134,39 @@ export function config(args: Arguments, client: RespClient): RespReply | Promise
 }
 
 /** Changes all of the settings or none. */
-async function set(args: Arguments, client: RespClient): Promise<RespReply> {
+async function set(args: Arguments, { server }: RespClient): Promise<RespReply> {
   if (args.length % 2 !== 0) throw syntaxError();
   const pairs = Array.from({ length: args.length / 2 }, (_, at) => ({
     given: textOf(args[2 * at]!),
     text: textOf(args[2 * at + 1]!),
   }));
-  if (pairs.some(({ given }) => replicated.has(presentName(given)))) await caughtUp(client.server);
-  const now = configuration(client);
+  await caughtUp(server);
+  const now = configuration(server);
   for (const { given } of pairs)
     if (!Object.hasOwn(now, presentName(given)))
       throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);
   const seen = new Set<string>();
-  const todo = pairs.map(({ given, text }) => {
+  const todo = pairs.map(({ given, text }): Change => {
     const name = presentName(given);
     try {
       if (seen.has(name)) throw new RespError('duplicate parameter');
       seen.add(name);
       // Programs often set a value that is already set.
-      if (text === now[name]) return () => {};
+      if (text === now[name] && (server.engine || !ofFlags.has(name))) return {};
       // The record of slow requests is that of the node.
-      if (client.server.engine && name !== 'latency-monitor-threshold')
+      if (server.engine && name !== 'latency-monitor-threshold')
         throw new RespError('ERR this node uses an engine: change the setting there');
-      const limit = limitName(name);
-      if (limit) return changeLimit(limit, text);
-      if (!Object.hasOwn(changes, name)) throw new RespError("can't set immutable config");
-      return changes[name]!(text, client.server);
+      return changeOf(name, text, server);
     } catch (error) {
       if (!(error instanceof RespError)) throw error;
       throw new RespError(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${error.message}`);
     }
   });
-  for (const change of todo) await change(client);
+  for (const { limit } of todo) if (limit) await configure(server, limit);
+  await storeSettings(
+    todo.flatMap(({ stored }) => (stored ? [stored] : [])),
+    server,
+  );
   return ok;
 }
 
@@ -205,13 +183,6 @@ function limitsOf({ encodingLimits }: RespServer): Readonly<Record<string, strin
 function presentName(given: string): string {
   const name = given.toLowerCase();
   return limitName(name) ?? name;
-}
-
-function changeLimit(name: keyof EncodingLimits, text: string): Change {
-  const limit = wholeNumber(text, /^-?\d+$/);
-  return ({ server }) => {
-    server.encodingLimits[name] = limit;
-  };
 }
 
 const minBytes = 1_048_576;

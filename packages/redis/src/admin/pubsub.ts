@@ -5,7 +5,7 @@ import type { Arguments, RespClient, RespCommand, RespServer } from '../command/
 import { type Definition, define } from '../command/define.js';
 import { overheadBytes } from '../node/reply-bytes.js';
 import { switchChannel } from '../shared/master-watch.js';
-import { checkChannel, type SubscriptionKind } from '../shared/subscriptions.js';
+import { checkChannel, type SubscriptionKind, subscriptionKinds } from '../shared/subscriptions.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { misused } from '../syntax/subcommands.js';
@@ -60,7 +60,7 @@ function* subscribe(
     waits.push(heard);
   });
   const reply = new RespReplies(replies);
-  if (waits.length === 0) return reply;
+  if (waits.length === 0) return yield* announced(reply, client);
   return Promise.all(waits).then(
     () => reply,
     (error: Error) => {
@@ -88,7 +88,7 @@ function* unsubscribe(
   kind: SubscriptionKind,
   given: Arguments,
   client: RespClient,
-): Steps<RespReply> {
+): Steps<RespReply | Promise<RespReply>> {
   const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
   if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
   // All end in one step. Otherwise a message could follow the confirmation of its end.
@@ -99,7 +99,15 @@ function* unsubscribe(
   const replies: RespPush[] = [];
   for (const [at, one] of names.entries())
     if (replies.push(new RespPush([label, given[at] ?? bytesOf(one), counts[at]])) % stepReplies === 0) yield;
-  return new RespReplies(replies);
+  return yield* announced(new RespReplies(replies), client);
+}
+
+/** Holds a reply until the other nodes know the change. A client that publishes there right after it would otherwise get the old count. */
+function* announced(reply: RespReply, { server }: RespClient): Steps<RespReply | Promise<RespReply>> {
+  const { remoteSubscribers, relay } = server;
+  if (!remoteSubscribers) return reply;
+  yield* remoteSubscribers.feed.sending();
+  return relay.confirm?.()?.then(() => reply) ?? reply;
 }
 
 /** Runs the first step at once, and each further one in a later turn of the event loop. */
@@ -128,6 +136,8 @@ function publishing(name: string, kind: 'channel' | 'shard'): Definition {
     messages.add(revision, message!.length, () => subscriptions.deliver(kind, ...parts));
     return subscriptions.receivers(kind, parts[0]);
   };
+  const elsewhere = (args: Arguments, server: RespServer): number =>
+    server.remoteSubscribers?.receivers(kind, args[1]!) ?? 0;
   return {
     syntax: `${name} ${nameOfKind[kind]} message`,
     flags: 'pubsub loading stale fast',
@@ -135,26 +145,28 @@ function publishing(name: string, kind: 'channel' | 'shard'): Definition {
     outlivesClient: true,
     right: 'write',
     session: (args, client) => {
-      client.hasPublished = true;
-      return publish(args, client.server, client.revision);
+      const send = (): number => {
+        client.hasPublished = true;
+        return publish(args, client.server, client.revision) + elsewhere(args, client.server);
+      };
+      // The count comes first, because a subscriber may unsubscribe as soon as it has the message.
+      return client.server.remoteSubscribers?.update()?.then(send) ?? send();
     },
     // A script may run again, so its messages are sent only after the last run.
     runInScript: (args, { server, later }) => {
       checkChannel(args[1]!);
       later(() => publish(args, server, server.cache.revision), true);
-      return server.subscriptions.receivers(kind, args[1]!);
+      return server.subscriptions.receivers(kind, args[1]!) + elsewhere(args, server);
     },
   };
 }
-
-const kinds: ReadonlySet<SubscriptionKind> = new Set(['channel', 'pattern', 'shard'] as const);
 
 /** Answers PUBSUB of another node. The question contains the subcommand and, for counts, the names. */
 export function answerPubsub({ subscriptions }: Pick<RespServer, 'subscriptions'>, parts: Arguments): Arguments {
   const [kind, ...names] = parts;
   const asked = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
   // The question of a later version.
-  if (!kinds.has(asked)) return [];
+  if (!subscriptionKinds.includes(asked)) return [];
   if (names.length === 0) return subscriptions.names(asked).map(bytesOf);
   return names.map((name) => new ByteWriter(8).varint(subscriptions.count(asked, nameOf(name))).copy());
 }

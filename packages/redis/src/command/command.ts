@@ -30,6 +30,7 @@ import type { MessageOrder } from '../shared/message-order.js';
 import type { Monitors } from '../shared/monitors.js';
 import type { Notifications } from '../shared/notifications.js';
 import type { Pause } from '../shared/pause.js';
+import type { RemoteSubscribers } from '../shared/remote-subscribers.js';
 import type { RespRole } from '../shared/roles.js';
 import type { Scripts } from '../shared/scripts.js';
 import type { ServerTime } from '../shared/server-time.js';
@@ -404,11 +405,13 @@ export interface RespServer extends Topology {
   /** Lets the leader run a job: `job-router.ts`. */
   readonly jobs: { run(job: Job): Promise<JobResult> };
   readonly subscriptions: Subscriptions;
+  /** Undefined if the relay has no links. */
+  readonly remoteSubscribers: RemoteSubscribers | undefined;
   readonly messages: MessageOrder;
   readonly tracking: Tracking;
   readonly notifications: Notifications;
   readonly masters: MasterWatch;
-  readonly relay: Pick<RespRelay, 'send' | 'ask' | 'confirm'>;
+  readonly relay: Pick<RespRelay, 'links' | 'send' | 'ask' | 'confirm'>;
   readonly resources: Resources;
   readonly engine?: RespEngine | undefined;
   /** Set if a test may order faults. */

@@ -5,6 +5,7 @@ import type { ChangeListener } from '@dcache/state';
 import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
+import { followSettings } from '../admin/stored-settings.js';
 import type { RespClient, RespServer } from '../command/command.js';
 import { JobRouter } from '../execution/job-router.js';
 import { receive } from '../execution/script-sharing.js';
@@ -21,6 +22,7 @@ import { MessageOrder } from '../shared/message-order.js';
 import { Monitors } from '../shared/monitors.js';
 import { Notifications } from '../shared/notifications.js';
 import { Pause } from '../shared/pause.js';
+import { RemoteSubscribers } from '../shared/remote-subscribers.js';
 import type { RespRole } from '../shared/roles.js';
 import { Scripts } from '../shared/scripts.js';
 import { ServerTime } from '../shared/server-time.js';
@@ -94,6 +96,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     gets: new GetFastPath(options.metrics.frequencies),
     tracking: new Tracking(clients, { listen }),
     subscriptions,
+    remoteSubscribers: relay.links && new RemoteSubscribers(subscriptions, relay.links, clock),
     messages: new MessageOrder(cache, clock),
     notifications: new Notifications(subscriptions, listen),
     scripts: new Scripts({
@@ -127,20 +130,25 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     engine.onMessage = (...message) => subscriptions.deliverTo(...message);
     subscriptions.onInterest = (...interest) => engine.listen(...interest);
   }
-  relay.onMessage = (message) => hear(server, message);
-  relay.onQuestion = (parts) => answerClients(server, parts) ?? answerPubsub(server, parts);
+  followSettings(server);
+  relay.onMessage = (message, from) => hear(server, message, from);
+  relay.onQuestion = (parts, from) =>
+    server.remoteSubscribers?.answer(parts, from!) ?? answerClients(server, parts) ?? answerPubsub(server, parts);
   return server;
 }
 
 /** Handles a message of another node. Topics of later versions are ignored. */
 function hear(
-  { masters, messages, notifications, scripts, subscriptions }: RespServer,
+  { masters, messages, notifications, remoteSubscribers, scripts, subscriptions }: RespServer,
   { topic, parts }: RelayMessage,
+  from: number | undefined,
 ): void {
   // Copied, because the memory of the frame is reused.
   const [first, second, third] = parts.map((part) => new Uint8Array(part));
   if (topic === RelayTopic.forgetScripts) scripts.cache.clear();
-  else if (topic === RelayTopic.notify && first) notifications.flags = textOf(first);
+  else if (topic === RelayTopic.subscribers && first) remoteSubscribers?.receive(first, from!);
+  // Only from version 0.4.0. A second part tells that the setting is in the log.
+  else if (topic === RelayTopic.notify && first && !second) notifications.flags = textOf(first);
   else if (topic === RelayTopic.script && first) receive(first, undefined, scripts);
   else if (topic === RelayTopic.readerScript && first && second?.length) receive(first, second, scripts);
   else if ((topic === RelayTopic.publish || topic === RelayTopic.publishShard) && first && second) {
@@ -174,6 +182,8 @@ export class RespApi {
     this.#server = server;
     this.#nextId = server.firstClientId;
     this.#clock = options.clock;
+    // Links within one process never fail.
+    if (server.hasCache && server.cache.jobs) server.remoteSubscribers?.start();
     this.#restoreSettings = keepSettings(server);
     this.#stopStarting = this.#clock.every(lookMs, () => {
       if (!server.isLoading) this.#stopStarting();
@@ -211,8 +221,8 @@ export class RespApi {
       onQuestion: () => [],
     };
     const { onMessage } = main;
-    main.onMessage = (message) => {
-      onMessage(message);
+    main.onMessage = (message, from) => {
+      onMessage(message, from);
       if (message.topic === RelayTopic.masterName) relay.onMessage(message);
     };
     const write = (): Promise<never> => Promise.reject(new DcacheError('unsupported', 'a Sentinel has no data'));
@@ -270,6 +280,7 @@ export class RespApi {
     this.#stopStarting();
     this.#server.masters.close();
     this.#server.cutOff.stop();
+    this.#server.remoteSubscribers?.stop();
     this.#server.metrics.frequencies.stop();
     for (const connection of this.#connections) if (isBehindWithCopy(connection.client)) connection.destroy();
     for (const client of this.#clients.values()) client.end();

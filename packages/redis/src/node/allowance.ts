@@ -142,6 +142,7 @@ export function withAllowances(cache: RespCache): RespCache {
     submit: (command, receiver) => cache.submit(command, receiver),
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),
+    listenToLibraries: (listener) => cache.listenToLibraries?.(listener),
     transact: (compute, clients) => cache.transact(compute, clients),
     check: () => cache.check?.(),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),

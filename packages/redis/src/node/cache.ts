@@ -24,6 +24,9 @@ export interface LookOptions extends ReadOptions {
   readonly keys?: (() => readonly Uint8Array[] | undefined) | undefined;
 }
 
+/** Receives the value of `librariesKey` while an entry is applied. It must not throw, and not call the cache. */
+export type LibrariesListener = (value: Uint8Array | undefined) => void;
+
 /** The data of a node that holds it itself. */
 export interface RespCache extends RespData {
   /** Calls `look` on one state of the store, when this node may read at the level of `options`. It can be called twice. */
@@ -68,4 +71,5 @@ export interface RespCache extends RespData {
   >;
   /** Calls `listener` for each change that this node applies. It must not call the cache. Returns a function that stops this. */
   listen(listener: ChangeListener): () => void;
+  listenToLibraries?(listener: LibrariesListener): void;
 }

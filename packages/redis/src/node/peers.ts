@@ -9,8 +9,23 @@ export interface RespRelay {
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
   /** Resolves when the nodes that answer have received all earlier messages. Undefined if there is nothing to wait for. */
   confirm?(): Promise<unknown> | undefined;
-  onMessage: (message: RelayMessage) => void;
-  onQuestion: (parts: readonly Uint8Array[]) => readonly Uint8Array[];
+  /** `from` is the id of the sender among the `links`. */
+  onMessage: (message: RelayMessage, from?: number) => void;
+  onQuestion: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[];
+  /** Undefined if the nodes have no connections to each other. */
+  readonly links?: RelayLinks;
+}
+
+/** Messages to single nodes. */
+export interface RelayLinks {
+  /** The ids of the other members. */
+  others(): readonly number[];
+  /** Sends at once and in order. Returns false if the connection is full or missing; a missing one is then opened. */
+  send(to: number, message: RelayMessage): boolean;
+  /** Undefined if the node has not answered after a short time. */
+  ask(to: number, parts: readonly Uint8Array[]): Promise<readonly Uint8Array[] | undefined>;
+  /** A connection has opened, or has ended with the possible loss of messages. */
+  onChange: (id: number, isUp: boolean) => void;
 }
 
 /** Sends frames with results back. Returns a promise if that takes time. It never rejects. */

@@ -112,8 +112,11 @@ function registered(reply: RespReply): LibraryFunction {
   };
 }
 
-function store(libraries: FunctionLibraries, { apply }: Entries): void {
-  if (libraries.all.length === 0) apply({ type: CommandType.delete, key: librariesKey });
+/** The settings in the same entry stay. */
+function store({ all }: FunctionLibraries, entries: Entries): void {
+  const { apply } = entries;
+  const libraries = new FunctionLibraries(all, librariesOf(entries).settings);
+  if (all.length + libraries.settings.size === 0) apply({ type: CommandType.delete, key: librariesKey });
   else apply({ type: CommandType.set, key: librariesKey, value: libraries.encode(), ttlMs: 0, flags: 0 });
 }
 

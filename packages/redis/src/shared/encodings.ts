@@ -4,8 +4,7 @@ import { type Found, parseInteger } from '@dcache/protocol/commands';
 const maxEmbeddedBytes = 44;
 
 /**
- * The settings of Redis 7.4 that decide how it stores a collection. Here, only `OBJECT ENCODING` depends on them. CONFIG SET
- * changes them on one node.
+ * The settings of Redis 7.4 that decide how it stores a collection. Here, only `OBJECT ENCODING` depends on them.
  */
 export const defaultLimits = {
   'hash-max-listpack-entries': 128,

@@ -3,11 +3,14 @@ import { RespError, splitLine } from '@dcache/protocol/commands';
 import { textOf } from '../syntax/arguments.js';
 
 /*
- * The libraries of functions, as the value of `librariesKey`:
+ * The libraries of functions and the settings of CONFIG SET, as the value of `librariesKey`:
  *
- *   format:u8 (1) | count:varint | count x library
+ *   format:u8 (1) | count:varint | count x library | any number of settings
  *   library       name:text | code:bytes | count:varint | count x function
  *   function      name:text | hasDescription:u8 | description:text | flags:u8, one bit for each of `functionFlags`
+ *   setting       name:text | value:text
+ *
+ * Versions up to 0.4.0 ignore what follows the libraries, so they can read a log, a snapshot or a backup with settings. (ADR 170)
  */
 
 const format = 1;
@@ -67,12 +70,14 @@ export function sourceOf({ code }: Pick<FunctionLibrary, 'code'>): Uint8Array {
 /** All libraries of a cluster at one moment. */
 export class FunctionLibraries {
   readonly all: readonly FunctionLibrary[];
+  readonly settings: ReadonlyMap<string, string>;
   /** By the name in lower case, because Redis ignores the case in calls. */
   readonly #functions = new Map<string, readonly [FunctionLibrary, LibraryFunction]>();
 
   /** Throws a `RespError` if two functions have the same name. */
-  constructor(all: readonly FunctionLibrary[]) {
+  constructor(all: readonly FunctionLibrary[], settings: Iterable<readonly [string, string]> = []) {
     this.all = all;
+    this.settings = new Map(settings);
     for (const library of all)
       for (const one of library.functions) {
         const id = one.name.toLowerCase();
@@ -118,6 +123,7 @@ export class FunctionLibraries {
           .u8(bits);
       }
     }
+    for (const [name, value] of this.settings) writer.text(name).text(value);
     return writer.copy();
   }
 
@@ -129,9 +135,14 @@ export class FunctionLibraries {
     if (found !== format)
       throw new Error(`functions of format ${found}; a newer version wrote them: start that version`);
 
-    return new FunctionLibraries(
-      reader.many(() => ({ name: reader.text(), code: reader.bytes(), functions: reader.many(readFunction) })),
-    );
+    const all = reader.many(() => ({
+      name: reader.text(),
+      code: reader.bytes(),
+      functions: reader.many(readFunction),
+    }));
+    const settings: [string, string][] = [];
+    while (reader.remaining > 0) settings.push([reader.text(), reader.text()]);
+    return new FunctionLibraries(all, settings);
   }
 }
 

@@ -1,12 +1,14 @@
 import { FairLimit, type Steps, TextMap, TextSet } from '@dcache/base';
 import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { matches, type Work } from '../syntax/glob.js';
-import { PatternIndex } from './pattern-index.js';
+import { PatternMatcher } from './pattern-matcher.js';
 import type { RespRole } from './roles.js';
 
 /** Channels, patterns of channels, and the separate channels of SPUBLISH. */
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
+
+// Append only: the places are sent to other nodes.
+export const subscriptionKinds: readonly SubscriptionKind[] = ['channel', 'pattern', 'shard'];
 
 /** A client that can subscribe. */
 export interface Subscriber {
@@ -27,18 +29,6 @@ const stepBytes = 524_288;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
 const maxChannelBytes = 131_072;
 
-/**
- * Limits for matching messages with patterns, in the steps of `Work`. Each message has steps of its own, which are enough for a few
- * patterns. It takes further ones from those of the turn of the event loop, because one write can cause many notifications.
- */
-const ownSteps = 2_000;
-const ownStepsPerByte = 16;
-const messageSteps = 20_000_000;
-const turnSteps = 60_000_000;
-/** The cost of each pattern, in addition to its bytes. */
-const patternSteps = 64;
-const maxRecent = 32;
-
 /** Throws a `RespError` for a name that is too long. */
 export function checkChannel(name: Uint8Array): void {
   if (name.length > maxChannelBytes)
@@ -52,16 +42,14 @@ export class Subscriptions {
     pattern: new TextMap(),
     shard: new TextMap(),
   };
-  readonly #patterns = new PatternIndex();
-  /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
-  readonly #recentBytes = new Map<string, Uint8Array>();
-  /** The part of `turnSteps` that is used. */
-  #usedSteps = 0;
+  readonly #patterns = new PatternMatcher();
   /** A pending change of a name, for which later subscribers wait, too. */
   readonly #pending = new TextMap<Promise<void>>();
   /** The clients for which `subscribing` runs. */
   readonly #subscribing = new Set<Subscriber>();
   readonly #limit = new FairLimit(maxNameBytes);
+  /** Called before the number of subscribers of a name changes. */
+  onCount: ((kind: SubscriptionKind, name: string) => void) | undefined;
   /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
   onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
 
@@ -120,6 +108,7 @@ export class Subscriptions {
     const held = client.subscriptions[kind];
     if (held.has(name)) return undefined;
     held.add(name);
+    this.onCount?.(kind, name);
     const clients = this.#clients[kind].get(name);
     if (clients) {
       clients.add(client);
@@ -146,13 +135,14 @@ export class Subscriptions {
   deleteAll(client: Subscriber): void {
     this.#subscribing.delete(client);
     this.#limit.giveAll(client);
-    for (const kind of ['channel', 'pattern', 'shard'] as const) {
+    for (const kind of subscriptionKinds) {
       for (const name of client.subscriptions[kind]) this.#remove(kind, name, client);
       client.subscriptions[kind].clear();
     }
   }
 
   #remove(kind: SubscriptionKind, name: string, client: Subscriber): void {
+    this.onCount?.(kind, name);
     const clients = this.#clients[kind].get(name)!;
     if (clients.size > 1) return void clients.delete(client);
     this.#clients[kind].delete(name);
@@ -166,7 +156,7 @@ export class Subscriptions {
     const name = nameOf(channel);
     let count = this.deliverTo(kind, name, channel, message, role);
     if (kind === 'shard' || this.#clients.pattern.size === 0) return count;
-    const { matching, untested } = this.#match(name, channel);
+    const { matching, untested } = this.#patterns.match(name, channel, this.#rank);
     for (const pattern of matching) count += this.deliverTo('pattern', pattern, channel, message, role);
     for (const pattern of untested)
       for (const client of this.#clients.pattern.get(pattern) ?? []) this.#dismiss(client);
@@ -174,14 +164,7 @@ export class Subscriptions {
   }
 
   /** If not all patterns can be tested in time, those of the clients with the fewest bytes of patterns come first. (ADR 138) */
-  #match(name: string, channel: Uint8Array): Matched {
-    const own = ownSteps + ownStepsPerByte * channel.length;
-    const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
-    const work: Work = { left: steps };
-    const candidates = this.#patterns.candidates(name, work);
-    const first = this.#matchInTime(candidates, channel, work);
-    this.#use(steps - work.left - own);
-    if (first.untested.length === 0) return first;
+  readonly #rank = (candidates: readonly string[]): readonly string[] => {
     const bytes = new Map<Subscriber, number>();
     const clientsOf = (pattern: string): Subscriber[] => [...this.#clients.pattern.get(pattern)!];
     for (const pattern of candidates)
@@ -190,36 +173,8 @@ export class Subscriptions {
       pattern,
       weight: clientsOf(pattern).reduce((least, client) => Math.min(least, bytes.get(client)!), Infinity),
     }));
-    const sorted = weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern);
-    return this.#matchInTime(sorted, channel, { left: steps });
-  }
-
-  #matchInTime(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
-    const matching: string[] = [];
-    for (const [at, pattern] of patterns.entries()) {
-      work.left -= patternSteps + (pattern.length >> 2);
-      const bytes = patterns.length > maxRecent ? briefBytesOf(pattern) : this.#bytesOf(pattern);
-      const isMatch = matches(bytes, channel, work);
-      if (work.left < 0) return { matching, untested: patterns.slice(at) };
-      if (isMatch) matching.push(pattern);
-    }
-    return { matching, untested: [] };
-  }
-
-  #bytesOf(pattern: string): Uint8Array {
-    const known = this.#recentBytes.get(pattern);
-    if (known) return known;
-    if (this.#recentBytes.size === maxRecent) this.#recentBytes.clear();
-    const bytes = Buffer.from(pattern, 'latin1');
-    this.#recentBytes.set(pattern, bytes);
-    return bytes;
-  }
-
-  #use(steps: number): void {
-    if (steps <= 0) return;
-    if (this.#usedSteps === 0) setImmediate(() => (this.#usedSteps = 0));
-    this.#usedSteps += steps;
-  }
+    return weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern);
+  };
 
   /** The client may have missed a message, so it must not stay connected. */
   #dismiss(client: Subscriber): void {
@@ -236,7 +191,7 @@ export class Subscriptions {
     if (!clients) return 0;
     const push =
       kind === 'pattern'
-        ? new RespPush(['pmessage', this.#bytesOf(name), channel, message])
+        ? new RespPush(['pmessage', this.#patterns.bytesOf(name), channel, message])
         : new RespPush([kind === 'shard' ? 'smessage' : 'message', channel, message]);
     let count = 0;
     for (const client of clients) if (role === undefined || client.role === role) count += Number(client.push(push));
@@ -257,24 +212,17 @@ export class Subscriptions {
     const name = nameOf(channel);
     let count = this.count(kind, name);
     if (kind === 'channel')
-      for (const pattern of this.#match(name, channel).matching) count += this.count('pattern', pattern);
+      for (const pattern of this.#patterns.match(name, channel, this.#rank).matching)
+        count += this.count('pattern', pattern);
     return count;
+  }
+
+  /** All names, also those that are added during the iteration of their kind. */
+  *all(): Generator<readonly [SubscriptionKind, string], void> {
+    for (const kind of subscriptionKinds) for (const name of this.#clients[kind].keys()) yield [kind, name];
   }
 
   names(kind: SubscriptionKind): readonly string[] {
     return [...this.#clients[kind].keys()];
   }
-}
-
-interface Matched {
-  readonly matching: readonly string[];
-  readonly untested: readonly string[];
-}
-
-let scratch = Buffer.alloc(0);
-
-/** The result is valid until the next call. New memory for each of many patterns would take longer than matching them. */
-function briefBytesOf(pattern: string): Uint8Array {
-  if (scratch.length < pattern.length) scratch = Buffer.alloc(pattern.length);
-  return scratch.subarray(0, scratch.write(pattern, 'latin1'));
 }

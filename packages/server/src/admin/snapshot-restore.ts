@@ -30,7 +30,7 @@ export interface RestoreTarget {
   /** Longer values are skipped, because no server accepts them. */
   readonly maxValueBytes: number;
   /** Returns this node's store, after it has applied every acknowledged write. */
-  readonly settled: () => Promise<Pick<Store, 'has' | 'stats'>>;
+  readonly settled: () => Promise<Pick<Store, 'get' | 'has' | 'stats'>>;
 }
 
 /** Bytes of one `load` command. It is smaller than a batch, so that writes of clients fit beside it. */
@@ -131,8 +131,15 @@ export class SnapshotRestore {
     saved.delete(librariesKey);
     if (!value) return 0;
     if (value.length > this.#target.maxValueBytes) return 1;
-    const entry = { key: librariesKey, value, ttlMs: 0, flags: 0 };
-    await this.#write(replace ? { type: CommandType.set, ...entry } : { type: CommandType.load, entries: [entry] });
+    const { FunctionLibraries } = await import('@dcache/redis');
+    const [theirs, present] = [
+      FunctionLibraries.decode(value),
+      FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value),
+    ];
+    const { all } = present.all.length === 0 || (replace && theirs.all.length > 0) ? theirs : present;
+    // The entry also has the settings of CONFIG SET, on which the clients of this cluster rely.
+    const merged = new FunctionLibraries(all, [...theirs.settings, ...present.settings]);
+    await this.#write({ type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 });
     return 0;
   }
 

@@ -66,7 +66,7 @@ export class EngineRestore {
       maxValueBytes,
       nowMs: () => clock.wallMs(),
       // The engine does not report which keys it has evicted.
-      settled: async () => ({ has: () => true, stats: () => new Store().stats() }),
+      settled: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
     }).run(this.#saved, false);
     const { restored, expired, skipped } = this.#counts;
     return {

@@ -125,6 +125,7 @@ export class Group {
     });
     this.changes = changes;
     stateMachine.onChange = changes.take;
+    stateMachine.onLibraries = changes.takeLibraries;
     stateMachine.onWarning = (message) => logger.warn({}, message);
 
     // The connections to other nodes.
@@ -403,6 +404,7 @@ export class Group {
   linkDown(id: number): void {
     this.forwarder.linkDown(id);
     this.jobs.linkDown(id);
+    this.relay.links.onChange(id, false);
   }
 
   /** The gossip member with this Raft id. If the log knows the id, the member must have the same name there. */

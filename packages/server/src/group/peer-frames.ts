@@ -39,7 +39,7 @@ export function handlePeerFrame(
       departure.receive(payload);
       return;
     case ForwardFrame.relay:
-      relay.receive(payload, reply);
+      relay.receive(payload, reply, from);
       return;
     case ForwardFrame.dataRequest:
       void reply(ForwardFrame.dataResponse, recovery.answer(payload));

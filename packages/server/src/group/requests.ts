@@ -1,5 +1,5 @@
 import { DcacheError, type ReadLevel, type Reply, type ServerInfo } from '@dcache/protocol/commands';
-import type { LookOptions, Transact } from '@dcache/redis';
+import type { LibrariesListener, LookOptions, Transact } from '@dcache/redis';
 import type { CacheStateMachine, ChangeListener, Find, FindView } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { LogTime } from '../log/log-time.js';
@@ -115,5 +115,9 @@ export class Requests extends RequestGate {
   /** As `ChangeFeed.listen`. */
   listen(listener: ChangeListener): () => void {
     return this.#changes.listen(listener);
+  }
+
+  listenToLibraries(listener: LibrariesListener): void {
+    this.#changes.listenToLibraries(listener);
   }
 }

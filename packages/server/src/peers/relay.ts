@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, type Clock } from '@dcache/base';
 import { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
+import type { RelayLinks } from '@dcache/redis';
 import type { InputGuard } from '../security/input-guard.js';
 import { ForwardFrame } from './forwarder.js';
 
@@ -54,9 +55,21 @@ export class Relay {
   #queuedBytes = 0;
   #lastQuestion = 0;
   /** Receives the messages of other nodes. */
-  onMessage: (message: RelayMessage) => void = () => {};
+  onMessage: (message: RelayMessage, from?: number) => void = () => {};
   /** Answers the questions of other nodes. */
-  onQuestion: (parts: readonly Uint8Array[]) => readonly Uint8Array[] = () => [];
+  onQuestion: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[] = () => [];
+  readonly links: RelayLinks = {
+    others: () => this.#peers.others(),
+    send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
+    ask: async (to, parts) => {
+      const [answer] = await this.#ask(parts, maxConfirmMs, (frame) => {
+        this.#sendOrWait(to, frame);
+        return 1;
+      });
+      return answer;
+    },
+    onChange: () => {},
+  };
 
   constructor(peers: RelayPeers) {
     this.#peers = peers;
@@ -133,24 +146,26 @@ export class Relay {
    * Takes a frame from another node. Throws a `BytesError` if it cannot be decoded. A message that its receiver refuses
    * is skipped.
    */
-  receive(payload: Uint8Array, answer: Answer): void {
+  receive(payload: Uint8Array, answer: Answer, from?: number): void {
     const { guard } = this.#peers;
     for (const message of decodeRelayMessages(payload)) {
-      if (guard) guard.run('peer message', () => this.#receiveOne(message, answer));
-      else this.#receiveOne(message, answer);
+      if (guard) guard.run('peer message', () => this.#receiveOne(message, answer, from));
+      else this.#receiveOne(message, answer, from);
     }
   }
 
-  #receiveOne(message: RelayMessage, answer: Answer): void {
+  #receiveOne(message: RelayMessage, answer: Answer, from: number | undefined): void {
     const [id, ...parts] = message.parts;
     if (message.topic === RelayTopic.ask && id) {
-      const reply = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts)] };
+      const reply = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts, from)] };
       answer(ForwardFrame.relay, encodeRelayMessages([reply]));
     } else if (message.topic === RelayTopic.answer && id) this.#answered(new ByteReader(id).varint(), parts);
-    else this.onMessage(message);
+    else this.onMessage(message, from);
   }
 
   linkUp(id: number): void {
+    // First, so that a waiting question of `confirm` also covers what the listener sends.
+    this.links.onChange(id, true);
     const waiting = this.#waiting.get(id);
     if (!waiting) return;
     this.#waiting.delete(id);

@@ -1,15 +1,25 @@
 import type { RelayMessage } from '@dcache/protocol/commands';
-import type { RespRelay } from '@dcache/redis';
+import type { RelayLinks, RespRelay } from '@dcache/redis';
 
 /** Passes messages between the nodes of one process, as `Relay` does between machines. */
 export class LocalRelay implements RespRelay {
   readonly #all: Set<LocalRelay>;
-  onMessage: (message: RelayMessage) => void = () => {};
-  onQuestion: (parts: readonly Uint8Array[]) => readonly Uint8Array[] = () => [];
+  onMessage: RespRelay['onMessage'] = () => {};
+  onQuestion: RespRelay['onQuestion'] = () => [];
+  readonly links: RelayLinks;
 
   constructor(all: Set<LocalRelay>) {
     this.#all = all;
-    all.add(this);
+    const id = all.add(this).size - 1;
+    this.links = {
+      others: () => [...all].map((_, at) => at).filter((at) => at !== id),
+      send: (to, message) => {
+        [...all][to]!.onMessage(message, id);
+        return true;
+      },
+      ask: async (to, parts) => [...all][to]!.onQuestion(parts, id),
+      onChange: () => {},
+    };
   }
 
   send(message: RelayMessage): void {

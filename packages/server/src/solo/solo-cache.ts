@@ -11,7 +11,7 @@ import {
   type WriteObserver,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
-import type { RespCache, Transact } from '@dcache/redis';
+import type { LibrariesListener, RespCache, Transact } from '@dcache/redis';
 import type { Bounds, ChangeListener, Find, FindView } from '@dcache/state';
 import { CacheStateMachine, unlessExpired, viewIn } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
@@ -47,6 +47,7 @@ export class SoloCache implements RespCache, RequestTarget {
     this.#machine = newMachine(bounds);
     this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => this.index });
     this.#machine.onChange = this.changes.take;
+    this.#machine.onLibraries = this.changes.takeLibraries;
     clock.every(expiryMs, () => this.#expire());
   }
 
@@ -58,6 +59,7 @@ export class SoloCache implements RespCache, RequestTarget {
     this.#machine.continueAfter(revision);
     this.#apply();
     this.#machine.onChange = this.changes.take;
+    this.#machine.onLibraries = this.changes.takeLibraries;
   }
 
   get store(): Store {
@@ -86,6 +88,10 @@ export class SoloCache implements RespCache, RequestTarget {
 
   listen(listener: ChangeListener): () => void {
     return this.changes.listen(listener);
+  }
+
+  listenToLibraries(listener: LibrariesListener): void {
+    this.changes.listenToLibraries(listener);
   }
 
   write(command: Command): Promise<Reply> {

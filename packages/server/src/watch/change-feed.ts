@@ -1,4 +1,5 @@
 import { databaseOf, maxLimits } from '@dcache/protocol/commands';
+import type { LibrariesListener } from '@dcache/redis';
 import type { Change, ChangeListener } from '@dcache/state';
 import type { InputGuard } from '../security/input-guard.js';
 import { ChangeRing } from './change-ring.js';
@@ -22,6 +23,7 @@ export class ChangeFeed {
   readonly watches: Watches;
   readonly #ring: ChangeRing;
   readonly #listeners = new Set<ChangeListener>();
+  readonly #ofLibraries: LibrariesListener[] = [];
   readonly #guard: InputGuard | undefined;
   #isDue = false;
 
@@ -67,6 +69,15 @@ export class ChangeFeed {
         if (!this.#guard) throw thrown;
         this.#guard.report('watch', thrown instanceof Error ? thrown : new Error(String(thrown)));
       }
+  }
+
+  /** The state machine calls this when the entry with the functions and the settings may have changed. */
+  readonly takeLibraries: LibrariesListener = (value) => {
+    for (const listener of this.#ofLibraries) listener(value);
+  };
+
+  listenToLibraries(listener: LibrariesListener): void {
+    this.#ofLibraries.push(listener);
   }
 
   /** Calls `listener` at each change, until the returned function is called. The listener must not call the cache. */

@@ -1,0 +1,99 @@
+/** The settings of CONFIG SET are replicated state, so they reach later nodes, and survive restarts and a start from a backup. (ADR 170) */
+
+import {
+  CommandType,
+  ConditionType,
+  checkReply,
+  librariesKey,
+  RelayTopic,
+  ReplyType,
+  RespError,
+} from '@dcache/protocol/commands';
+import type { RespServer } from '../command/command.js';
+import { limitName } from '../shared/encodings.js';
+import { FunctionLibraries } from '../shared/function-libraries.js';
+import { parseFlags } from '../shared/notifications.js';
+import { frequencySetting, setCounting } from './hot-keys.js';
+
+type Settings = readonly (readonly [name: string, text: string])[];
+
+/** One of the clients that compete succeeds in each round, so this many can change settings at the same moment. */
+const maxAttempts = 100;
+
+/** Returns the function that gives a setting this value on this node. Undefined for other names. Throws a `RespError` for a wrong value. */
+export function setterOf(name: string, text: string, server: RespServer): (() => void) | undefined {
+  const { notifications, tracking, metrics, encodingLimits } = server;
+  switch (name) {
+    case 'notify-keyspace-events':
+      parseFlags(text);
+      return assigning(notifications, 'flags', text);
+    case 'tracking-table-max-keys':
+      return assigning(tracking, 'maxKeys', wholeNumber(text));
+    case 'latency-monitor-threshold':
+      return assigning(metrics.slow, 'thresholdMs', wholeNumber(text));
+    case frequencySetting:
+      if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
+      return () => setCounting(/yes/i.test(text), server);
+    default: {
+      const limit = limitName(name);
+      return limit && assigning(encodingLimits, limit, wholeNumber(text, /^-?\d+$/));
+    }
+  }
+}
+
+function assigning<Target, Key extends keyof Target>(target: Target, key: Key, value: Target[Key]): () => void {
+  return () => {
+    target[key] = value;
+  };
+}
+
+function wholeNumber(text: string, form = /^\d+$/): number {
+  const number = Number(text);
+  if (form.test(text) && Number.isSafeInteger(number)) return number;
+  throw new RespError("argument couldn't be parsed into an integer");
+}
+
+/** Applies the stored settings now, and each change at its place in the log. So every node notifies of all writes that follow a change. */
+export function followSettings(server: RespServer): void {
+  if (!server.hasCache) return;
+  const apply = (value: Uint8Array | undefined): void => {
+    try {
+      for (const [name, text] of FunctionLibraries.decode(value).settings) setterOf(name, text, server)?.();
+    } catch (error) {
+      server.logger.warn({ err: error }, 'the stored settings of CONFIG SET cannot be applied; set them again');
+    }
+  };
+  server.cache.listenToLibraries?.(apply);
+  apply(server.cache.store.get(librariesKey)?.value);
+}
+
+/** Resolves when the settings are in the log, and in effect on this node. A node with an engine has no log, and changes only itself. */
+export async function storeSettings(settings: Settings, server: RespServer): Promise<void> {
+  if (settings.length === 0) return;
+  if (server.hasCache) await write(settings, server);
+  for (const [name, text] of settings) {
+    if (!server.hasCache) setterOf(name, text, server)!();
+    // For nodes of version 0.4.0, which do not read the stored settings.
+    else if (name === 'notify-keyspace-events')
+      server.relay.send({ topic: RelayTopic.notify, parts: [Buffer.from(text), Buffer.from('stored')] });
+  }
+}
+
+async function write(settings: Settings, { cache }: RespServer): Promise<void> {
+  const read = () => cache.look({ level: 'linearizable' }, () => cache.store.get(librariesKey));
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
+    const found = await read();
+    const present = FunctionLibraries.decode(found?.value);
+    if (settings.every(([name, text]) => present.settings.get(name) === text)) return;
+    const value = new FunctionLibraries(present.all, [...present.settings, ...settings]).encode();
+    // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
+    const condition = { type: found ? ConditionType.revision : ConditionType.absent, revision: found?.revision ?? 0 };
+    const reply = await cache.write({ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0, condition });
+    if (reply.type === ReplyType.preconditionFailed) continue;
+    checkReply(reply);
+    // A follower gets the reply before it has applied the write.
+    await read();
+    return;
+  }
+  throw new RespError('TRYAGAIN other clients change settings or functions all the time');
+}

@@ -1,0 +1,74 @@
+import { matches, type Work } from '../syntax/glob.js';
+import { PatternIndex } from './pattern-index.js';
+
+/**
+ * Limits for matching messages with patterns, in the steps of `Work`. Each message has steps of its own, which are enough for a few
+ * patterns. It takes further ones from those of the turn of the event loop, because one write can cause many notifications.
+ */
+const ownSteps = 2_000;
+const ownStepsPerByte = 16;
+const messageSteps = 20_000_000;
+const turnSteps = 60_000_000;
+/** The cost of each pattern, in addition to its bytes. */
+const patternSteps = 64;
+const maxRecent = 32;
+
+/** Patterns of channels, which are matched within a limit of work. (ADR 138) */
+export class PatternMatcher extends PatternIndex {
+  /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
+  readonly #recentBytes = new Map<string, Uint8Array>();
+  /** The part of `turnSteps` that is used. */
+  #usedSteps = 0;
+
+  /** If not all candidates can be tested in time, they are tested once more in the order of `rank`. */
+  match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): Matched {
+    const own = ownSteps + ownStepsPerByte * channel.length;
+    const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
+    const work: Work = { left: steps };
+    const candidates = this.candidates(name, work);
+    const first = this.#matchInTime(candidates, channel, work);
+    this.#use(steps - work.left - own);
+    if (first.untested.length === 0) return first;
+    return this.#matchInTime(rank(candidates), channel, { left: steps });
+  }
+
+  #matchInTime(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
+    const matching: string[] = [];
+    for (const [at, pattern] of patterns.entries()) {
+      work.left -= patternSteps + (pattern.length >> 2);
+      const bytes = patterns.length > maxRecent ? briefBytesOf(pattern) : this.bytesOf(pattern);
+      const isMatch = matches(bytes, channel, work);
+      if (work.left < 0) return { matching, untested: patterns.slice(at) };
+      if (isMatch) matching.push(pattern);
+    }
+    return { matching, untested: [] };
+  }
+
+  bytesOf(pattern: string): Uint8Array {
+    const known = this.#recentBytes.get(pattern);
+    if (known) return known;
+    if (this.#recentBytes.size === maxRecent) this.#recentBytes.clear();
+    const bytes = Buffer.from(pattern, 'latin1');
+    this.#recentBytes.set(pattern, bytes);
+    return bytes;
+  }
+
+  #use(steps: number): void {
+    if (steps <= 0) return;
+    if (this.#usedSteps === 0) setImmediate(() => (this.#usedSteps = 0));
+    this.#usedSteps += steps;
+  }
+}
+
+interface Matched {
+  readonly matching: readonly string[];
+  readonly untested: readonly string[];
+}
+
+let scratch = Buffer.alloc(0);
+
+/** The result is valid until the next call. New memory for each of many patterns would take longer than matching them. */
+function briefBytesOf(pattern: string): Uint8Array {
+  if (scratch.length < pattern.length) scratch = Buffer.alloc(pattern.length);
+  return scratch.subarray(0, scratch.write(pattern, 'latin1'));
+}

@@ -1,0 +1,188 @@
+import { ByteReader, type Clock, equalBytes, TextMap } from '@dcache/base';
+import { nameOf } from '@dcache/state';
+import type { RelayLinks } from '../node/peers.js';
+import { PatternMatcher } from './pattern-matcher.js';
+import { type Counted, decodeCounts, SubscriberFeed } from './subscriber-feed.js';
+import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './subscriptions.js';
+
+/** Asks a node for its feed, and is its answer. Version 0.4.0 and a node without Redis clients give an empty one. */
+const question = Buffer.from('subscribers');
+/** Interval at which nodes without a feed are asked again, in milliseconds. */
+const retryMs = 250;
+/** The same after a missing answer. The question itself may be what keeps that node busy. */
+const silentMs = 2_000;
+/** The counts of version 0.4.0 are used for this time for each of its names, so that polling many names takes little of its time. */
+const validPerNameMs = 0.1;
+
+/** What this node knows of another one. */
+interface Peer {
+  readonly counts: Record<SubscriptionKind, TextMap<number>>;
+  /** The node must be asked after this time. Infinite while it sends its changes itself. */
+  validUntilMs: number;
+  /** Its connection has ended, or it has not answered in time. No publisher waits for it. */
+  isSilent: boolean;
+  asking: Promise<void> | undefined;
+}
+
+/** The numbers of subscribers on the other nodes, for the reply of PUBLISH. They are kept here, because a script cannot wait. (ADR 169) */
+export class RemoteSubscribers {
+  readonly feed: SubscriberFeed;
+  readonly #links: RelayLinks;
+  readonly #clock: Clock;
+  readonly #peers = new Map<number, Peer>();
+  /** Invariant: it has the patterns that have a count at some peer. */
+  readonly #patterns = new PatternMatcher();
+  /** Every member sends its changes or is silent, so `update` need not list the members for each message. */
+  #isSettled = false;
+  #stop: (() => void) | undefined;
+
+  constructor(own: Subscriptions, links: RelayLinks, clock: Clock) {
+    this.feed = new SubscriberFeed(own, links);
+    this.#links = links;
+    this.#clock = clock;
+    links.onChange = (id, isUp) => {
+      const peer = this.#peer(id);
+      peer.isSilent = !isUp;
+      this.#isSettled = false;
+      if (!isFed(peer)) peer.validUntilMs = 0;
+      if (isUp) return this.feed.send();
+      // Usually the node has ended, and its clients with it. Otherwise both sides begin again.
+      this.feed.forget(id);
+      this.#replace(peer, [], 0);
+    };
+  }
+
+  /** Repairs lost messages, and follows the members, until `stop`. */
+  start(): void {
+    this.#stop = this.#clock.every(retryMs, () => {
+      this.#isSettled = false;
+      const others = this.#links.others();
+      for (const [id, peer] of this.#peers) {
+        if (others.includes(id)) {
+          void this.#refresh(id, peer);
+          continue;
+        }
+        this.#replace(peer, [], 0);
+        // A connected node may be about to join.
+        if (peer.isSilent) this.#peers.delete(id);
+      }
+      this.feed.send();
+    });
+  }
+
+  stop(): void {
+    this.#stop?.();
+  }
+
+  /** The number of subscriptions that a message reaches on the other nodes. Patterns that cannot be tested in time do not count. */
+  receivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
+    if (this.#peers.size === 0) return 0;
+    const name = nameOf(channel);
+    const patterns = kind === 'shard' ? [] : this.#patterns.match(name, channel, shortestFirst).matching;
+    return patterns.reduce((sum, pattern) => sum + this.#count('pattern', pattern), this.#count(kind, name));
+  }
+
+  /** Asks the members whose counts are not known. Undefined if there is nothing to wait for, which is the rule. Never rejects. */
+  update(): Promise<unknown> | undefined {
+    if (this.#isSettled) return undefined;
+    this.#isSettled = true;
+    const waits: Promise<void>[] = [];
+    for (const id of this.#links.others()) {
+      const peer = this.#peer(id);
+      if (peer.isSilent || isFed(peer)) continue;
+      this.#isSettled = false;
+      const asking = this.#refresh(id, peer);
+      if (asking) waits.push(asking);
+    }
+    return waits.length > 0 ? Promise.all(waits) : undefined;
+  }
+
+  /** Takes a message of a feed. Throws a `BytesError`. */
+  receive(bytes: Uint8Array, from: number): void {
+    const { isFirst, counts } = decodeCounts(bytes);
+    const peer = this.#peer(from);
+    if (isFirst) this.#replace(peer, counts, Number.POSITIVE_INFINITY);
+    else for (const one of counts) this.#set(peer, one);
+  }
+
+  /** Undefined for any other question. */
+  answer([asked]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
+    if (!asked || !equalBytes(asked, question)) return undefined;
+    this.feed.copyTo(from);
+    return [question];
+  }
+
+  #refresh(id: number, peer: Peer): Promise<void> | undefined {
+    if (peer.validUntilMs > this.#clock.monotonicMs()) return undefined;
+    const end = (isSilent: boolean) => (): void => {
+      peer.isSilent = isSilent;
+      peer.asking = undefined;
+      if (isSilent && !isFed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + silentMs;
+    };
+    peer.asking ??= this.#fetch(id, peer).then(end(false), end(true));
+    return peer.asking;
+  }
+
+  /** Asks for the feed. Version 0.4.0 has none, so it gets the questions of PUBSUB. */
+  async #fetch(id: number, peer: Peer): Promise<void> {
+    const ask = async (parts: readonly Uint8Array[]): Promise<readonly Uint8Array[]> =>
+      (await this.#links.ask(id, parts)) ?? Promise.reject(new Error('the node has not answered'));
+    if ((await ask([question])).length > 0) return;
+    let servesRedis = false;
+    const poll = async (kind: SubscriptionKind): Promise<Counted[]> => {
+      const names = await ask([Buffer.from(kind)]);
+      // With one more name, only a node without Redis clients gives an empty answer.
+      const counts = await ask([Buffer.from(kind), ...names, question]);
+      servesRedis = counts.length > 0;
+      return names.map((name, at) => [kind, nameOf(name), new ByteReader(counts[at]!).varint()]);
+    };
+    const counts = (await Promise.all(subscriptionKinds.map(poll))).flat();
+    // The first millisecond lets a pipeline go on.
+    const validMs = servesRedis ? 1 + validPerNameMs * counts.length : Number.POSITIVE_INFINITY;
+    if (this.#peers.get(id) === peer) this.#replace(peer, counts, this.#clock.monotonicMs() + validMs);
+  }
+
+  #peer(id: number): Peer {
+    let peer = this.#peers.get(id);
+    if (!peer) {
+      peer = { counts: noCounts(), validUntilMs: 0, isSilent: false, asking: undefined };
+      this.#peers.set(id, peer);
+    }
+    return peer;
+  }
+
+  #count(kind: SubscriptionKind, name: string): number {
+    let sum = 0;
+    for (const { counts } of this.#peers.values()) sum += counts[kind].get(name) ?? 0;
+    return sum;
+  }
+
+  #replace(peer: Peer, counts: readonly Counted[], validUntilMs: number): void {
+    for (const pattern of peer.counts.pattern.keys()) this.#set(peer, ['pattern', pattern, 0]);
+    Object.assign(peer.counts, noCounts());
+    for (const one of counts) this.#set(peer, one);
+    peer.validUntilMs = validUntilMs;
+  }
+
+  #set({ counts }: Peer, [kind, name, count]: Counted): void {
+    const isPattern = (): boolean => kind === 'pattern' && this.#count(kind, name) > 0;
+    const wasPattern = isPattern();
+    if (count === 0) counts[kind].delete(name);
+    else counts[kind].set(name, count);
+    if (wasPattern === isPattern()) return;
+    if (wasPattern) this.#patterns.delete(name);
+    else this.#patterns.add(name);
+  }
+}
+
+function isFed(peer: Peer): boolean {
+  return peer.validUntilMs === Number.POSITIVE_INFINITY;
+}
+
+function noCounts(): Peer['counts'] {
+  return { channel: new TextMap(), pattern: new TextMap(), shard: new TextMap() };
+}
+
+function shortestFirst(patterns: readonly string[]): readonly string[] {
+  return patterns.toSorted((a, b) => a.length - b.length);
+}

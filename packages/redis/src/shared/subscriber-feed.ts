@@ -1,0 +1,116 @@
+import { ByteReader, ByteWriter, type Steps } from '@dcache/base';
+import { RelayTopic } from '@dcache/protocol/commands';
+import { nameOf } from '@dcache/state';
+import type { RelayLinks } from '../node/peers.js';
+import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './subscriptions.js';
+
+/*
+ * The only part of a message with the topic `subscribers`:
+ *
+ *   isFirst:u8 | any number of (kind:u8 | name:bytes | count:varint)
+ *
+ * A first message replaces all that the receiver knows of the sender. A count is that of the moment at which it is sent, and no
+ * difference. So changes can be sent between the messages of a long copy, and a repeated name does no harm.
+ */
+
+type Named = readonly [kind: SubscriptionKind, name: string];
+export type Counted = readonly [...Named, count: number];
+
+/** Other clients are served after a message of this size, in bytes. */
+const messageBytes = 65_536;
+
+/** Throws a `BytesError`. Kinds of later versions are left out. */
+export function decodeCounts(bytes: Uint8Array): { readonly isFirst: boolean; readonly counts: readonly Counted[] } {
+  const reader = new ByteReader(bytes);
+  const isFirst = reader.u8() === 1;
+  const counts: Counted[] = [];
+  while (reader.remaining > 0) {
+    const [kind, name, count] = [subscriptionKinds[reader.u8()], nameOf(reader.bytes()), reader.varint()];
+    if (kind) counts.push([kind, name, count]);
+  }
+  return { isFirst, counts };
+}
+
+/** Tells the other nodes how many subscribers each name has here: first a copy of all names, then the changes. */
+export class SubscriberFeed {
+  readonly #own: Subscriptions;
+  readonly #links: RelayLinks;
+  /** The nodes that have got every message since a first one, with the rest of their copy. */
+  readonly #fed = new Map<number, Iterator<Named>>();
+  #changed: Named[] = [];
+  /** The number of changes that have been taken from `#changed`. */
+  #sent = 0;
+  /** A node that has never had a subscriber opens no connection for this. */
+  #isUsed = false;
+  #isDue = false;
+
+  constructor(own: Subscriptions, links: RelayLinks) {
+    this.#own = own;
+    this.#links = links;
+    own.onCount = (kind, name) => {
+      this.#isUsed = true;
+      if (this.#fed.size > 0) this.#changed.push([kind, name]);
+      this.#sendSoon();
+    };
+  }
+
+  /** Sends the changes that have happened until now. */
+  *sending(): Steps<void> {
+    const until = this.#sent + this.#changed.length;
+    for (this.send(); this.#sent < until; this.send()) yield;
+  }
+
+  /** The node may have missed a message, so it needs a new copy. */
+  forget(id: number): void {
+    this.#fed.delete(id);
+  }
+
+  /** Begins a new copy for a node. */
+  copyTo(id: number): void {
+    const rest = this.#own.all();
+    this.#fed.set(id, rest);
+    this.#sendTo(id, this.#encode(rest, true).bytes);
+  }
+
+  /** Sends the next messages, and goes on in later turns if there are more. A node that could not take one is tried at the next call. */
+  send(): void {
+    const changes = this.#encode(this.#changed.values(), false);
+    this.#changed = this.#changed.slice(changes.count);
+    this.#sent += changes.count;
+    if (this.#changed.length > 0) this.#sendSoon();
+    for (const [id, rest] of this.#fed)
+      for (const { bytes, count } of [changes, this.#encode(rest, false)]) if (count > 0) this.#sendTo(id, bytes);
+    if (!this.#isUsed) return;
+    // The empty message spares the copy for a node that is down.
+    for (const id of this.#links.others())
+      if (!this.#fed.has(id) && this.#sendTo(id, Uint8Array.of(0))) this.copyTo(id);
+  }
+
+  #sendTo(id: number, bytes: Uint8Array): boolean {
+    const isSent = this.#links.send(id, { topic: RelayTopic.subscribers, parts: [bytes] });
+    if (!isSent) this.forget(id);
+    else if (bytes.length >= messageBytes) this.#sendSoon();
+    return isSent;
+  }
+
+  #sendSoon(): void {
+    if (this.#isDue) return;
+    this.#isDue = true;
+    setImmediate(() => {
+      this.#isDue = false;
+      this.send();
+    });
+  }
+
+  #encode(names: Iterator<Named>, isFirst: boolean): { readonly bytes: Uint8Array; readonly count: number } {
+    const writer = new ByteWriter(64).u8(Number(isFirst));
+    let count = 0;
+    for (; writer.length < messageBytes; count++) {
+      const { done, value } = names.next();
+      if (done) break;
+      const [kind, name] = value;
+      writer.u8(subscriptionKinds.indexOf(kind)).bytes(Buffer.from(name, 'latin1')).varint(this.#own.count(kind, name));
+    }
+    return { bytes: writer.finish(), count };
+  }
+}
