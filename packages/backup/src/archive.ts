@@ -219,13 +219,15 @@ export class Archive {
   async probe(): Promise<void> {
     if (this.#isProbed) return;
     const name = `probe-${randomBytes(8).toString('hex')}`;
+    // Some policies make a missing object look forbidden. That would otherwise show only at the start after a crash.
+    await this.storage.get(name);
     await this.storage.create(name, { chunks: [utf8('first')] });
     const isReplaced = await this.storage.create(name, { chunks: [utf8('second')] });
     await this.storage.delete(name);
     if (isReplaced)
       throw new BackupError(
         'unsupported',
-        `${this.url}: the storage ignores the condition If-None-Match, so two clusters could mix their data there; use a storage with conditional writes, or a newer version of this one`,
+        `${this.url}: the storage ignores the condition If-None-Match, so two clusters could mix their data there; use a storage with conditional writes, which Google Cloud Storage, Backblaze B2 and Garage lack (docs/hosts.md)`,
       );
     this.#isProbed = true;
   }

@@ -16,17 +16,17 @@ export function credentialsIn(env: Environment): Credentials | undefined {
   return accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey, sessionToken } : undefined;
 }
 
+/** Returns valid credentials. `refused` are those that the storage has just called outdated. */
+export type CredentialsCache = (refused?: Credentials) => Promise<Credentials>;
+
 /** Renews credentials in the background while the old ones are valid, because an application that ends cannot answer. */
-export function cachedCredentials(
-  provide: CredentialsProvider,
-  clock: Clock = systemClock,
-): () => Promise<Credentials> {
+export function cachedCredentials(provide: CredentialsProvider, clock: Clock = systemClock): CredentialsCache {
   let known: Credentials | undefined;
   let renewAtMs = 0;
   let asking: Promise<Credentials> | undefined;
   const ask = async (): Promise<Credentials> => {
     renewAtMs = clock.wallMs() + askMs;
-    const late = (): Error => new Error(`the function for credentials has not answered in ${askMs} ms`);
+    const late = (): Error => new Error(`the source of the credentials has not answered in ${askMs} ms`);
     const given = await inTime(clock, askMs, (async () => provide())(), late);
     if (typeof given?.accessKeyId !== 'string' || typeof given.secretAccessKey !== 'string')
       throw new Error('the function for credentials must return accessKeyId and secretAccessKey');
@@ -34,7 +34,8 @@ export function cachedCredentials(
     renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(given) - renewMs));
     return given;
   };
-  return () => {
+  return (refused) => {
+    if (refused === known) known = undefined;
     const valid = known && expiryOf(known) > clock.wallMs() ? known : undefined;
     if (!asking && (!valid || clock.wallMs() >= renewAtMs)) {
       asking = ask();

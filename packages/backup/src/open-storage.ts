@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { cachedCredentials, credentialsIn, type Environment } from './credentials.js';
 import { FolderStorage } from './folder-storage.js';
+import { roleIn } from './role-credentials.js';
 import { S3Client } from './s3-client.js';
 import { S3Storage } from './s3-storage.js';
 import type { CredentialsProvider, ObjectStorage } from './storage.js';
@@ -27,9 +28,9 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   if (!url || !/^(s3|file):\/\//i.test(text)) throw wrong('is no known kind of URL', forms);
   if (url.username || url.password)
     throw wrong('contains credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
-  const known = url.protocol === 's3:' ? ['endpoint', 'region'] : [];
+  const known = url.protocol === 's3:' ? ['endpoint', 'region', 'style'] : [];
   if (url.hash || [...url.searchParams.keys()].some((key) => !known.includes(key)))
-    throw wrong('has an unknown part after ? or #', 'only endpoint and region, and only with s3://');
+    throw wrong('has an unknown part after ? or #', 'only endpoint, region and style, and only with s3://');
   if (url.protocol === 'file:') {
     if (url.host) throw wrong('has a host or a relative path', 'three slashes: file:///absolute/folder');
     return new FolderStorage(fileURLToPath(url), signal);
@@ -40,28 +41,46 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   const folders = url.pathname.split('/').filter((part) => part !== '');
   if (!folders.every((part) => /^[\w.=@-]+$/.test(part)))
     throw wrong('has a special character in its prefix', 'letters, digits and / _ - . = @');
-  const region = url.searchParams.get('region') || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || undefined;
-  if (region !== undefined && !/^[\w-]+$/.test(region)) throw wrong('has an invalid region', 'one such as eu-west-1');
+  const region = url.searchParams.get('region') || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1';
+  if (!/^[\w-]+$/.test(region)) throw wrong('has an invalid region', 'one such as eu-west-1');
   const endpoint = url.searchParams.get('endpoint') || env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'];
-  const base = bucketUrl(bucket, region ?? 'us-east-1', endpoint);
-  if (!base) throw wrong('has an invalid endpoint', 'https://host or http://host:port, without credentials');
+  const style = url.searchParams.get('style') ?? undefined;
+  if (style !== undefined && style !== 'path' && style !== 'virtual')
+    throw wrong('has an invalid style', 'path or virtual');
+  const base = bucketUrl(bucket, region, endpoint, style);
+  if (!base)
+    throw wrong(
+      'has an invalid endpoint',
+      'https://host or http://host:port, without credentials; style=virtual needs a name as the host',
+    );
   const fixed = credentialsIn(env);
-  if (!credentials && !fixed)
-    throw wrong('has no credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+  const renewed = credentials ?? (fixed ? undefined : roleIn(env, amazon('sts', region), signal));
+  if (!renewed && !fixed)
+    throw wrong(
+      'has no credentials',
+      'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from a role of ECS or EKS',
+    );
   // Each request in progress listens to it.
   if (signal) setMaxListeners(0, signal);
   const place = `s3://${[bucket, ...folders].join('/')}`;
-  const provide = credentials ? cachedCredentials(credentials) : async () => fixed!;
-  const client = new S3Client({ place, base, region: region ?? 'us-east-1', credentials: provide, signal });
+  const provide = renewed ? cachedCredentials(renewed) : async () => fixed!;
+  const client = new S3Client({ place, base, region, credentials: provide, signal });
   return new S3Storage(client, place, folders.map((part) => `${part}/`).join(''));
 }
 
 /** With a slash at its end. Amazon wants the bucket in the host name, but its certificate covers no name with dots. */
-function bucketUrl(bucket: string, region: string, endpoint: string | undefined): URL | undefined {
-  if (!endpoint) {
-    const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
-    return new URL(/^[a-z\d-]+$/.test(bucket) ? `https://${bucket}.${host}/` : `https://${host}/${bucket}/`);
-  }
-  if (!/^https?:\/\/[^@?#]+$/i.test(endpoint) || !URL.canParse(endpoint)) return undefined;
-  return new URL(`${endpoint.replace(/\/+$/, '')}/${bucket}/`);
+function bucketUrl(
+  bucket: string,
+  region: string,
+  endpoint: string | undefined,
+  style: string | undefined,
+): URL | undefined {
+  const root = (endpoint || amazon('s3', region)).replace(/\/+$/, '');
+  const isVirtual = style ? style === 'virtual' : !endpoint && /^[a-z\d-]+$/.test(bucket);
+  const text = isVirtual ? `${root.replace('://', `://${bucket}.`)}/` : `${root}/${bucket}/`;
+  return /^https?:\/\/[^@?#]+$/i.test(root) && URL.canParse(text) ? new URL(text) : undefined;
+}
+
+function amazon(service: string, region: string): string {
+  return `https://${service}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
 }

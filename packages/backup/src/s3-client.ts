@@ -1,7 +1,10 @@
-import type { Agent, IncomingMessage } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { createHash, getFips } from 'node:crypto';
+import type { Agent } from 'node:http';
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
+import type { CredentialsCache } from './credentials.js';
 import { BackupError } from './errors.js';
+import { agentFor, exchange, type HttpResponse, proxyAdvice } from './http-exchange.js';
 import { type Content, type Credentials, sizeOf } from './storage.js';
 
 export interface S3ClientOptions {
@@ -10,7 +13,7 @@ export interface S3ClientOptions {
   /** The URL of the bucket. */
   readonly base: URL;
   readonly region: string;
-  readonly credentials: () => Promise<Credentials>;
+  readonly credentials: CredentialsCache;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -24,31 +27,14 @@ export interface S3Request {
   readonly accepts?: (status: number, code: string | undefined) => boolean;
 }
 
-export interface S3Response {
-  readonly status: number;
-  readonly body: Buffer;
-}
-
-/** The longest pauses before the retries, in milliseconds. They add up to more than the second that R2 wants between writes of a key. */
+/** The longest pauses before the retries, in milliseconds. */
 const retryMs = [100, 400, 1_200, 2_400];
-/** A request fails if no byte moves for this long, in milliseconds. */
-const idleMs = 15_000;
-/** No object of a backup is this large. */
-const maxBodyBytes = 256 * 1_048_576;
+/** The least pause after 429, in milliseconds. R2 allows one write a second for a key, so an earlier retry is in vain. */
+const throttledMs = 1_000;
+/** Other tasks run after each slice of a checksum. */
+const sliceBytes = 1_048_576;
 
-const advice: Readonly<Record<number, string>> = {
-  301: 'redirects are not followed, so check the region and the endpoint',
-  307: 'redirects are not followed, so check the region and the endpoint',
-  400: 'check the region and the credentials',
-  403: 'check the credentials and the clock; the backup needs to get, put, delete and list objects',
-  404: 'check the endpoint, and create the bucket',
-  501: 'the storage must support If-None-Match',
-};
-
-/**
- * Signs, sends and repeats requests to one bucket. It uses `node:http` instead of `fetch`, which would copy each body and load a second
- * parser. It follows no redirect, so it contacts only the endpoint.
- */
+/** Signs, sends and repeats requests to one bucket. */
 export class S3Client {
   readonly #options: S3ClientOptions;
   readonly #signingKeys = new Map<string, ArrayBuffer>();
@@ -59,36 +45,48 @@ export class S3Client {
   }
 
   /** `what` completes "cannot" in the message of the `BackupError`. */
-  async send(what: string, request: S3Request): Promise<S3Response> {
-    const { place, base, signal } = this.#options;
+  async send(what: string, request: S3Request): Promise<HttpResponse> {
+    const { place, base, signal, credentials } = this.#options;
+    const headers = { ...request.headers, ...(request.content && (await checksumOf(request.content))) };
+    let refused: Credentials | undefined;
     for (let attempt = 0; ; attempt++) {
+      let used: Credentials | undefined;
       let fault: string;
+      let status = 0;
       let mayPass = true;
       try {
-        const response = await this.#sendOnce(request);
-        const { status, body } = response;
+        used = await credentials(refused);
+        const response = await this.#sendOnce({ ...request, headers }, used);
+        status = response.status;
         if (status >= 200 && status < 300) return response;
-        const text = body.toString('utf8', 0, 4_096);
+        const text = response.body.toString('utf8', 0, 4_096);
         const [code] = elementsOf(text, 'Code');
         if (request.accepts?.(status, code)) return response;
         const told = [status, code, elementsOf(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
-        fault = `answers ${told.trim().slice(0, 200)}${advice[status] ? `; ${advice[status]}` : ''}`;
-        mayPass = isTransient(status, code);
+        const region = response.headers['x-amz-bucket-region']?.toString() ?? elementsOf(text, 'Region')[0];
+        const advice = adviceOf({ status, code, region }, request, this.#options);
+        fault = `${base.origin} answers ${told.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
+        // Outdated credentials get one more attempt, with new ones.
+        mayPass = isTransient(status, code) || (isOutdated(code) && !refused);
+        if (isOutdated(code)) refused = used;
       } catch (error) {
         const { message, code } = error as NodeJS.ErrnoException;
-        fault = `gives no answer: ${message || code}`;
+        fault = used
+          ? `${base.origin} gives no answer: ${message || code}${proxyAdvice(base)}`
+          : `got no credentials: ${message || code}`;
       }
       const pauseMs = retryMs[attempt];
       if (!mayPass || pauseMs === undefined || signal?.aborted)
-        throw new BackupError('storage', `${place}: cannot ${what}: ${base.origin} ${fault}`);
-      await sleep((pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
+        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${what}: ${fault}`);
+      const leastMs = status === 429 ? throttledMs : 0;
+      await sleep(leastMs + (pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
     }
   }
 
-  async #sendOnce({ method, path, headers = {}, content }: S3Request): Promise<S3Response> {
-    const { base, region, credentials, signal } = this.#options;
+  async #sendOnce({ method, path, headers, content }: S3Request, credentials: Credentials): Promise<HttpResponse> {
+    const { base, region, signal } = this.#options;
+    const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     signal?.throwIfAborted();
-    const { accessKeyId, secretAccessKey, sessionToken } = await credentials();
     // Each day and each secret has its own key.
     if (this.#signingKeys.size > 8) this.#signingKeys.clear();
     const url = `${base.href}${path}`;
@@ -97,24 +95,10 @@ export class S3Client {
       headers: { ...headers, 'x-amz-content-sha256': content?.sha256 ?? 'UNSIGNED-PAYLOAD' },
       ...(sessionToken && { sessionToken }),
     }).sign();
-    const http = base.protocol === 'https:' ? await import('node:https') : await import('node:http');
-    this.#agent ??= new http.Agent({ keepAlive: true, timeout: idleMs });
+    this.#agent ??= agentFor(base);
     const chunks = content?.chunks ?? [];
     const all = { ...Object.fromEntries(signed.headers), ...(content && { 'content-length': sizeOf(chunks) }) };
-    return new Promise((resolve, reject) => {
-      const sent = http.request(url, { method, headers: all, agent: this.#agent, signal, timeout: idleMs });
-      sent.on('error', reject);
-      sent.on('timeout', () => sent.destroy(new Error(`nothing has arrived for ${idleMs} ms`)));
-      sent.on('response', (response) => {
-        bodyOf(response).then((body) => {
-          // The storage has answered before the end of the request.
-          if (!sent.writableFinished) sent.destroy();
-          resolve({ status: response.statusCode!, body });
-        }, reject);
-      });
-      for (const chunk of chunks) sent.write(chunk);
-      sent.end();
-    });
+    return exchange(new URL(url), { method, headers: all, chunks, agent: this.#agent, signal });
   }
 }
 
@@ -123,15 +107,52 @@ function isTransient(status: number, code: string | undefined): boolean {
   return [408, 409, 429].includes(status) || (status >= 500 && status !== 501) || code === 'RequestTimeout';
 }
 
-async function bodyOf(response: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
+function isOutdated(code: string | undefined): boolean {
+  return ['ExpiredToken', 'TokenRefreshRequired', 'InvalidToken', 'InvalidAccessKeyId'].includes(code ?? '');
+}
+
+/** `region` is that of the bucket, if the answer names it. */
+function adviceOf(
+  { status, code, region = '' }: { status: number; code: string | undefined; region: string | undefined },
+  { method, path }: S3Request,
+  own: S3ClientOptions,
+): string | undefined {
+  if (/^[\w-]{1,40}$/.test(region) && region !== own.region)
+    return `the bucket is in ${region}, so add region=${region} to the URL`;
+  if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
+  if (status === 501) return 'a backup needs a storage with the condition If-None-Match for writes (docs/hosts.md)';
+  if (isOutdated(code)) return 'the credentials are unknown or have expired; those in variables are never renewed';
+  if (code === 'RequestTimeTooSkewed') return 'set the clock of this machine';
+  const style =
+    own.base.pathname === '/'
+      ? ''
+      : '; a storage that wants the bucket in its host name needs style=virtual in the URL';
+  if (status === 400) return `check the region and the credentials${style}`;
+  if (status === 404) return `check the endpoint, and create the bucket${style}`;
+  if (status !== 403) return undefined;
+  const isRead = method === 'GET' && !path.startsWith('?');
+  const rights = isRead
+    ? 'get objects, and to list the whole bucket, or a missing object looks forbidden'
+    : 'get, put, delete and list objects';
+  return `check the credentials: the backup needs to ${rights}${style}`;
+}
+
+/** A bucket with Object Lock demands a checksum. Every storage knows MD5, while some refuse the newer headers. FIPS mode lacks MD5. */
+async function checksumOf({ chunks }: Content): Promise<Record<string, string>> {
+  const [header, hash] = getFips()
+    ? ['x-amz-checksum-sha256', createHash('sha256')]
+    : ['content-md5', createHash('md5')];
   let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxBodyBytes) throw new Error(`the answer has more than ${maxBodyBytes} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks, bytes);
+  for (const chunk of chunks)
+    for (let at = 0; at < chunk.length; at += sliceBytes) {
+      const slice = chunk.subarray(at, at + sliceBytes);
+      hash.update(slice);
+      bytes += slice.length;
+      if (bytes < sliceBytes) continue;
+      bytes = 0;
+      await turn();
+    }
+  return { [header]: hash.digest('base64') };
 }
 
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };

@@ -1,0 +1,73 @@
+import type { Agent, AgentOptions, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+
+export interface HttpRequest {
+  readonly method: string;
+  readonly headers: OutgoingHttpHeaders;
+  readonly chunks?: readonly Uint8Array[];
+  /** Default: a direct connection for this request alone. */
+  readonly agent?: Agent;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+/** A request fails if no byte moves for this long, in milliseconds. */
+const idleMs = 15_000;
+/** No object of a backup is this large. */
+const maxBodyBytes = 256 * 1_048_576;
+
+const moduleOf = ({ protocol }: URL) =>
+  protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
+
+/** The variables for proxies, if Node.js has been told to use them, and is new enough. */
+function proxyEnvOf(url: URL): object | undefined {
+  return (moduleOf(url).globalAgent as { readonly options?: { readonly proxyEnv?: object } }).options?.proxyEnv;
+}
+
+/** Keeps its connections, and uses a proxy exactly when the default agent of Node.js does. */
+export function agentFor(url: URL): Agent {
+  return new (moduleOf(url).Agent)({ keepAlive: true, timeout: idleMs, proxyEnv: proxyEnvOf(url) } as AgentOptions);
+}
+
+/** The end of an error about a failed connection. It leaves out the address of the proxy, which can have a password. */
+export function proxyAdvice(url: URL): string {
+  const name = `${url.protocol.slice(0, -1)}_proxy`;
+  const variable = [name, name.toUpperCase()].find((one) => process.env[one]);
+  if (!variable) return '';
+  return proxyEnvOf(url)
+    ? `; check the proxy of ${variable}, and NO_PROXY`
+    : `; the proxy of ${variable} is used only with NODE_USE_ENV_PROXY=1, on Node.js 22.21, 24.5 or later`;
+}
+
+/** Sends one request, and follows no redirect. It uses `node:http` instead of `fetch`, which would copy each body and load a second parser. */
+export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {
+  return new Promise((resolve, reject) => {
+    const sent = moduleOf(url).request(url, { agent: false, ...options, timeout: idleMs });
+    sent.on('error', reject);
+    sent.on('timeout', () => sent.destroy(new Error(`nothing has arrived for ${idleMs} ms`)));
+    sent.on('response', (response) => {
+      bodyOf(response).then((body) => {
+        // The server has answered before the end of the request.
+        if (!sent.writableFinished) sent.destroy();
+        resolve({ status: response.statusCode!, headers: response.headers, body });
+      }, reject);
+    });
+    for (const chunk of chunks) sent.write(chunk);
+    sent.end();
+  });
+}
+
+async function bodyOf(response: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBodyBytes) throw new Error(`the answer has more than ${maxBodyBytes} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks, bytes);
+}

@@ -1,0 +1,82 @@
+/**
+ * The temporary credentials of a role on ECS or EKS. Only a variable of the host turns a source on, so no address is ever probed. The
+ * providers of the AWS SDK would add its whole client to the bundle of each application, for these two requests.
+ */
+import { readFile } from 'node:fs/promises';
+import { isLoopback } from '@dcache/base';
+import type { Environment } from './credentials.js';
+import { agentFor, exchange, type HttpRequest } from './http-exchange.js';
+import { elementsOf } from './s3-client.js';
+import type { Credentials, CredentialsProvider } from './storage.js';
+
+const ecsAgent = '169.254.170.2';
+/** The agents of ECS and EKS run on the machine itself, so a token may go there without TLS. */
+const agents = [ecsAgent, '169.254.170.23', 'fd00:ec2::23'];
+
+/** Undefined if the variables name no role. `sts` is the default address of the token service. Throws a `TypeError`. */
+export function roleIn(
+  env: Environment,
+  sts: string,
+  signal: AbortSignal | undefined,
+): CredentialsProvider | undefined {
+  if (env['AWS_ROLE_ARN'] && env['AWS_WEB_IDENTITY_TOKEN_FILE']) {
+    const url = checkedUrl(env['AWS_ENDPOINT_URL_STS'] || sts, 'AWS_ENDPOINT_URL_STS');
+    return () => ofWebIdentity(url, env, signal);
+  }
+  const path = env['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'];
+  const address = path ? `http://${ecsAgent}${path}` : env['AWS_CONTAINER_CREDENTIALS_FULL_URI'];
+  if (!address) return undefined;
+  const url = checkedUrl(address, `AWS_CONTAINER_CREDENTIALS_${path ? 'RELATIVE' : 'FULL'}_URI`);
+  return () => ofContainer(url, env, signal);
+}
+
+function checkedUrl(text: string, variable: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const host = url?.hostname.replace(/^\[|\]$/g, '') ?? '';
+  if (url?.protocol === 'https:' || (url?.protocol === 'http:' && (isLoopback(host) || agents.includes(host))))
+    return url;
+  throw new TypeError(`${variable} must lead to https://, or to http:// on the loopback or at the agent of ECS or EKS`);
+}
+
+/** A task role of ECS, or Pod Identity of EKS. The file of a token is read each time, because the host replaces it. */
+async function ofContainer(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
+  const file = env['AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'];
+  const token = (file ? await readFile(file, 'utf8') : env['AWS_CONTAINER_AUTHORIZATION_TOKEN'])?.trim();
+  return ask(url, { method: 'GET', headers: token ? { authorization: token } : {}, signal }, (text) => {
+    const { AccessKeyId, SecretAccessKey, Token, Expiration } = JSON.parse(text);
+    return [AccessKeyId, SecretAccessKey, Token, Expiration];
+  });
+}
+
+/** A role for a service account of Kubernetes. The request needs no signature. */
+async function ofWebIdentity(url: URL, env: Environment, signal: AbortSignal | undefined): Promise<Credentials> {
+  const form = new URLSearchParams({
+    Action: 'AssumeRoleWithWebIdentity',
+    Version: '2011-06-15',
+    RoleArn: env['AWS_ROLE_ARN']!,
+    RoleSessionName: env['AWS_ROLE_SESSION_NAME'] || 'dcache',
+    WebIdentityToken: (await readFile(env['AWS_WEB_IDENTITY_TOKEN_FILE']!, 'utf8')).trim(),
+  });
+  const body = Buffer.from(String(form));
+  const headers = { 'content-type': 'application/x-www-form-urlencoded', 'content-length': body.length };
+  return ask(url, { method: 'POST', headers, chunks: [body], agent: agentFor(url), signal }, (xml) =>
+    ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration'].map((name) => elementsOf(xml, name)[0]?.trim()),
+  );
+}
+
+async function ask(
+  url: URL,
+  request: HttpRequest,
+  parse: (text: string) => (string | undefined)[],
+): Promise<Credentials> {
+  const { status, body } = await exchange(url, request);
+  try {
+    const [accessKeyId, secretAccessKey, sessionToken, expiry] = parse(String(body));
+    if (status === 200 && accessKeyId && secretAccessKey)
+      return { accessKeyId, secretAccessKey, sessionToken, expiration: expiry ? new Date(expiry) : undefined };
+  } catch {
+    // The error of the parser would quote the answer, which may have a secret.
+  }
+  const told = [status, ...elementsOf(String(body), 'Code')].join(' ').slice(0, 80);
+  throw new Error(`${url.origin} answers ${told} without credentials; check the role and its trust policy`);
+}

@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { createHash, randomBytes } from 'node:crypto';
+import dns from 'node:dns';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import http, { type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { s3Env } from '@dcache/testing';
+import { Archive } from './archive.js';
+import { agentFor, proxyAdvice } from './http-exchange.js';
+import { openStorage } from './open-storage.js';
+import { roleIn } from './role-credentials.js';
+
+type Answer = readonly [status: number, body?: string, headers?: Record<string, string>];
+const failure = (status: number, code: string): Answer => [status, `<Error><Code>${code}</Code></Error>`];
+const open = (endpoint: string, env = s3Env) => openStorage(`s3://bucket/p?endpoint=${endpoint}`, { env });
+
+/** Starts a server on the loopback, and returns its address. */
+async function serve(t: TestContext, answer: (request: IncomingMessage, body: Buffer) => Answer): Promise<string> {
+  const server = http.createServer(async (request, response) => {
+    const [status, body, headers] = answer(request, Buffer.concat(await request.toArray()));
+    response.writeHead(status, headers).end(body);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test('style=virtual puts the bucket into the host name', async (t) => {
+  const { lookup } = dns;
+  t.mock.method(dns, 'lookup', (_: string, ...rest: [never, never]) => lookup('127.0.0.1', ...rest));
+  const endpoint = await serve(t, ({ headers, url }) => [200, `${headers.host}${url}`]);
+  const storage = open(`${endpoint.replace('127.0.0.1', 'localhost')}&style=virtual`);
+  assert.match(String(await storage.get('a')), /^bucket\.localhost:\d+\/p\/a$/);
+  assert.throws(() => open(`${endpoint}&style=virtual`), /needs a name/);
+  assert.throws(() => open(`${endpoint}&style=host`), /path or virtual/);
+});
+
+test('each write has the checksum that Object Lock demands', async (t) => {
+  const endpoint = await serve(t, ({ headers }, body) => [
+    headers['content-md5'] === createHash('md5').update(body).digest('base64') ? 200 : 400,
+  ]);
+  for (const chunks of [[], [randomBytes(5), randomBytes(2_500_000)]])
+    assert.ok(await open(endpoint).create('a', { chunks }));
+});
+
+test('the probe tells what is wrong with a storage', async (t) => {
+  const probe = async (read: Answer, write: Answer): Promise<void> =>
+    new Archive(open(await serve(t, ({ method }) => (method === 'GET' ? read : write)))).probe();
+  await assert.rejects(probe(failure(404, 'NoSuchKey'), [501]), { code: 'unsupported', message: /If-None-Match/ });
+  await assert.rejects(probe(failure(403, 'AccessDenied'), [200]), /a missing object looks forbidden/);
+  await assert.rejects(probe([301, '', { 'x-amz-bucket-region': 'eu-west-1' }], [200]), /add region=eu-west-1/);
+});
+
+test('requests have the proxy settings of Node.js, and an error tells of an unused proxy', (t) => {
+  const [url, { globalAgent }, { env }] = [new URL('http://127.0.0.1'), http, process];
+  t.after(() => [Object.assign(http, { globalAgent }), Object.assign(process, { env })]);
+  const proxyEnv = { HTTP_PROXY: 'http://127.0.0.1:1' };
+  process.env = proxyEnv;
+  http.globalAgent = new http.Agent();
+  assert.match(proxyAdvice(url), /HTTP_PROXY is used only with NODE_USE_ENV_PROXY=1/);
+  http.globalAgent = new http.Agent({ proxyEnv } as http.AgentOptions);
+  assert.equal(Reflect.get(agentFor(url), 'options').proxyEnv, proxyEnv);
+});
+
+for (const source of ['a container', 'a web identity'])
+  test(`the credentials of ${source} are renewed as soon as the storage calls them expired`, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'dcache-role-'));
+    t.after(() => rmSync(folder, { recursive: true }));
+    const file = join(folder, 'token');
+    let [valid, asked] = ['', 0];
+    const issuer = await serve(t, ({ method, headers }, body) => {
+      asked++;
+      const token = headers.authorization ?? new URLSearchParams(String(body)).get('WebIdentityToken');
+      if (token === 'broken') return [200, '{"SecretAccessKey": hunter2'];
+      const fields = {
+        AccessKeyId: 'id',
+        SecretAccessKey: 's',
+        Expiration: new Date(Date.now() + 3_600_000).toISOString(),
+      };
+      if (method === 'GET') return [200, JSON.stringify({ ...fields, Token: token })];
+      return [
+        200,
+        Object.entries({ ...fields, SessionToken: token })
+          .map(([name, text]) => `<${name}>${text}</${name}>`)
+          .join(''),
+      ];
+    });
+    const env: Record<string, string> =
+      source === 'a container'
+        ? { AWS_CONTAINER_CREDENTIALS_FULL_URI: issuer, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file }
+        : { AWS_ENDPOINT_URL_STS: issuer, AWS_ROLE_ARN: 'role', AWS_WEB_IDENTITY_TOKEN_FILE: file };
+    const storage = open(
+      await serve(t, ({ headers }) =>
+        headers['x-amz-security-token'] === valid ? [200, valid] : failure(400, 'ExpiredToken'),
+      ),
+      env,
+    );
+    for (valid of ['first', 'first', 'second']) {
+      writeFileSync(file, `${valid}\n`);
+      assert.equal(String(await storage.get('a')), valid);
+    }
+    assert.equal(asked, 2);
+    valid = 'third';
+    await assert.rejects(storage.get('a'), /have expired/);
+    writeFileSync(file, 'broken');
+    await assert.rejects(
+      async () => roleIn(env, issuer, undefined)!(),
+      /: http:\S+ answers 200 without credentials; [a-z ]+$/,
+    );
+  });
