@@ -20,7 +20,7 @@ test('the Kubernetes manifests match the schemas of their kinds', async () => {
   await assert.rejects(validate(wrong), /spec\/ports\/0\/port must be integer/);
 });
 
-test('the Compose file matches the schema of Compose', () => {
+test('the Compose files match the schema of Compose', () => {
   // Its definitions have the ids of an older version of JSON Schema, and nothing refers to them.
   const text = JSON.stringify(schema.composeSchema, (name, value) =>
     name === 'id' && typeof value === 'string' ? undefined : value,
@@ -29,7 +29,9 @@ test('the Compose file matches the schema of Compose', () => {
   // Compose has this field since version 2.23.1, which is later than the schema.
   known.definitions.config.properties.content = { type: 'string' };
   const matches = new Ajv2019({ strict: false, validateFormats: false, validateSchema: false }).compile(known);
-  const compose = parse(readFileSync(`${deploy}compose/compose.yaml`, 'utf8'), { merge: true });
-  assert.ok(matches(compose), JSON.stringify(matches.errors));
+  for (const file of ['compose.yaml', 'web-worker.yaml']) {
+    const compose = parse(readFileSync(`${deploy}compose/${file}`, 'utf8'), { merge: true });
+    assert.ok(matches(compose), JSON.stringify(matches.errors));
+  }
   assert.equal(matches({ services: { node1: { image: 7 } } }), false);
 });

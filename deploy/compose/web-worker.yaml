@@ -1,0 +1,30 @@
+# An application as web and worker, without a Redis server: docs/run.md. Its image has Node.js, the package dcache, and a folder
+# /data that its user can write.
+#
+#   export SECRET="$(openssl rand -hex 24)"
+#   docker compose -f deploy/compose/web-worker.yaml up
+services:
+  web:
+    image: shop:1.0.0
+    command: [node_modules/.bin/dcache, run, --data-dir=/data, --host=0.0.0.0, --port=6379, --, node, server.js]
+    environment:
+      DCACHE_SECRET: ${SECRET:?set it to 16 or more letters and digits}
+    # Not 6379: that traffic is not encrypted, and stays in the network of the containers.
+    ports: ['3000:3000']
+    volumes: ['data:/data']
+    init: true
+    restart: unless-stopped
+    stop_grace_period: 30s
+  # A plain client. It gets neither the folder nor a backup.
+  worker:
+    image: shop:1.0.0
+    command: [node, worker.js]
+    environment:
+      REDIS_URL: redis://:${SECRET}@web:6379
+    # Compose then stops it first, so that it can finish its jobs.
+    depends_on: [web]
+    init: true
+    restart: unless-stopped
+    stop_grace_period: 30s
+
+volumes: { data: {} }

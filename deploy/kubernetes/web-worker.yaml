@@ -1,0 +1,113 @@
+# An application as three web pods that hold the data, and workers that are plain clients: docs/run.md. Build an image with Node.js
+# and the package dcache, name it below, and create the secret:
+#
+#   kubectl create secret generic web --from-literal=secret="$(openssl rand -hex 24)"
+apiVersion: v1
+kind: Service
+metadata: { name: web-peers }
+spec:
+  # The pods find each other by this name, before they are ready.
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app: web }
+  ports:
+    - { name: gossip, port: 7946 }
+    - { name: gossip-udp, port: 7946, protocol: UDP }
+    - { name: replication, port: 7947 }
+---
+# For the workers. Its traffic is not encrypted, so keep it inside the cluster.
+apiVersion: v1
+kind: Service
+metadata: { name: web-redis }
+spec:
+  selector: { app: web }
+  ports: [{ name: redis, port: 6379 }]
+---
+apiVersion: v1
+kind: Service
+metadata: { name: web }
+spec:
+  selector: { app: web }
+  ports: [{ name: http, port: 80, targetPort: 3000 }]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: web }
+spec:
+  maxUnavailable: 1
+  selector: { matchLabels: { app: web } }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: web }
+spec:
+  serviceName: web-peers
+  replicas: 3
+  # The first pod is ready only when it has met the others.
+  podManagementPolicy: Parallel
+  selector: { matchLabels: { app: web } }
+  template:
+    metadata: { labels: { app: web } }
+    spec:
+      terminationGracePeriodSeconds: 60
+      securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: web } }
+      containers:
+        - name: web
+          image: shop:1.0.0
+          command:
+            - node_modules/.bin/dcache
+            - run
+            - --data-dir=/data
+            - --host=0.0.0.0
+            - --port=6379
+            - --listen=0.0.0.0:7946
+            - --stream-port=7947
+            - --peers=web-peers
+            - --expect=3
+            - --
+            - node
+            - server.js
+          env:
+            - name: DCACHE_SECRET
+              valueFrom: { secretKeyRef: { name: web, key: secret } }
+          # The application starts when its node serves. Prefer its own health check, if that one asks Redis.
+          readinessProbe:
+            tcpSocket: { port: 3000 }
+            periodSeconds: 2
+          lifecycle:
+            # Connections still arrive until the endpoints are updated everywhere.
+            preStop: { exec: { command: [sleep, '5'] } }
+          resources:
+            # The keys get a quarter of the limit.
+            requests: { cpu: 500m, memory: 2Gi }
+            limits: { memory: 2Gi }
+          volumeMounts: [{ name: data, mountPath: /data }]
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: 2Gi } }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: worker }
+spec:
+  replicas: 2
+  selector: { matchLabels: { app: worker } }
+  template:
+    metadata: { labels: { app: worker } }
+    spec:
+      securityContext: { runAsNonRoot: true, runAsUser: 1000 }
+      containers:
+        - name: worker
+          image: shop:1.0.0
+          command: [node, worker.js]
+          env:
+            - name: SECRET
+              valueFrom: { secretKeyRef: { name: web, key: secret } }
+            - { name: REDIS_URL, value: 'redis://:$(SECRET)@web-redis:6379' }
