@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock, Logger } from '@dcache/base';
+import type { EvictionPolicy } from '@dcache/store';
 import type { BackupHooks } from './backup/hooks.js';
 
 /** What the program around a server provides: a logger, a clock and callbacks. */
@@ -29,6 +30,8 @@ export interface ServerContext {
   readonly otherKeys?: readonly string[];
   /** Promises that `dataDir` is never opened again after the machine has stopped. The log is then not synced. */
   readonly isForOneBoot?: boolean;
+  /** The default of `eviction`. Unlike the option, it does not replace the policy of a backup, which `CONFIG SET` may have chosen. */
+  readonly defaultEviction?: EvictionPolicy;
   /** Only used with the option `backup`. */
   readonly backup?: BackupHooks;
   /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */

@@ -65,6 +65,11 @@ export class Server implements CommandHandler {
     return this.#track(this.#node.lifecycle.start()).catch((error) => Promise.reject(this.#named(error)));
   }
 
+  /** Call it if the host may soon kill the process. For ten minutes, the backup uploads as during a stop. Nothing else changes. */
+  hurryBackup(): void {
+    this.#node.member.backup?.hurry();
+  }
+
   /** Call it if `stop` will follow after a wait of the program. The backup then uploads at once and often, and a standby stays one. */
   prepareStop(): void {
     this.#isStopping = true;

@@ -60,7 +60,7 @@ export class NodeBackup implements RespBackup {
     const { credentials } = hooks;
     const storage =
       options.storage ?? openStorage(settings.backup!, { name: '--backup', credentials, signal: this.#closing.signal });
-    const isUrgent = (): boolean => this.#schedule.isStopping || this.#handover.isSealed || lease.isNeeded;
+    const isUrgent = (): boolean => this.#schedule.isHurried || this.#handover.isSealed || lease.isNeeded;
     const chain = new Chain(new Archive(hedged(storage, clock, isUrgent)));
     const timing = timingOf(settings);
     const node: UploadingNode = {
@@ -107,7 +107,12 @@ export class NodeBackup implements RespBackup {
   /** The node will stop, but still serves. The host may not wait for that, so it uploads now and often. */
   prepareStop(): void {
     this.#stopping ??= this.succession.stop();
-    this.#schedule.isStopping = true;
+    this.hurry(Number.POSITIVE_INFINITY);
+  }
+
+  /** Uploads now and often. The default outlasts the grace of hosts. It ends, because an application may go on after a signal. */
+  hurry(forMs = 600_000): void {
+    this.#schedule.hurry(forMs);
     this.#basis.tasks.wake('upload');
   }
 

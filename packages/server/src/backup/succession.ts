@@ -104,13 +104,17 @@ export class Succession {
     const { localNode } = this.#options;
     const { archive } = chain;
     const { hasHistory } = localNode.openLog;
-    const reading = chain.poll(false).then(() => (hasHistory ? archive.probe() : undefined));
     const late = (): Error => new BackupError('storage', `${archive.url} does not answer`);
+    // The probe has a limit of its own: it writes one key three times, and R2 takes one such write a second.
+    const probe = async (): Promise<void> =>
+      hasHistory ? inTime(clock, 2 * checkMs, archive.probe(), late) : undefined;
     // A disk or a leader has the data. A founder meets the fault again, and does not start.
-    await inTime(clock, checkMs, reading, late).catch((error: BackupError) => {
-      if (hasHistory && error.code === 'unsupported') throw error;
-      if (hasHistory) logger.warn({}, `starts with the data of its disk, but the backup fails: ${error.message}`);
-    });
+    await inTime(clock, checkMs, chain.poll(false), late)
+      .then(probe)
+      .catch((error: BackupError) => {
+        if (hasHistory && error.code === 'unsupported') throw error;
+        if (hasHistory) logger.warn({}, `starts with the data of its disk, but the backup fails: ${error.message}`);
+      });
     if (this.#state === 'reading') this.#state = 'active';
     if (hasHistory && localNode.fate().kind === 'refuse')
       throw new BackupError(

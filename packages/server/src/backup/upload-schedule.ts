@@ -15,7 +15,7 @@ const stoppingMs = 50;
 export class UploadSchedule {
   /** Called when an upload has met the record of another writer. Returns whether that has replaced this cluster. */
   onForeign: () => boolean = () => false;
-  isStopping = false;
+  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
   readonly #basis: BackupBasis;
   readonly #handover: Handover;
   /** The monotonic time of the oldest entry that may not be in the backup, or at which this node began to lead. */
@@ -62,12 +62,21 @@ export class UploadSchedule {
       // A failing storage is not asked more often.
       if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
     };
-    const intervalMs = (): number => (this.isStopping ? stoppingMs : timing.uploadMs);
+    const intervalMs = (): number => (this.isHurried ? stoppingMs : timing.uploadMs);
     void tasks.repeat('upload', intervalMs, () => this.#upload());
     const stop = clock.every(timing.uploadMs, () => {
       if (tasks.errors.size > 0 || this.ageMs > 2 * timing.uploadMs) this.report();
     });
     tasks.signal.addEventListener('abort', stop);
+  }
+
+  /** Whether the process may be killed at any moment. */
+  get isHurried(): boolean {
+    return this.#basis.clock.monotonicMs() < this.#hurriedUntilMs;
+  }
+
+  hurry(forMs: number): void {
+    this.#hurriedUntilMs = Math.max(this.#hurriedUntilMs, this.#basis.clock.monotonicMs() + forMs);
   }
 
   report(): void {

@@ -36,6 +36,7 @@ export class Instance {
   /** The application can only listen to that event after the start. */
   #hasLostWrites = false;
   #isStopping = false;
+  #expectsEnd = false;
   #server: Server | undefined;
   /** Undefined while no node serves this process. */
   #answer: Answerer | undefined;
@@ -70,6 +71,12 @@ export class Instance {
     this.#isStopping = true;
     this.#server?.prepareStop();
     void this.#door.drain(drainMs).then(() => this.#ending.abort());
+  }
+
+  /** The application handles a signal, and may never call `stop`. */
+  expectEnd(): void {
+    this.#expectsEnd = true;
+    this.#server?.hurryBackup();
   }
 
   /** Undefined if no node answers. */
@@ -122,6 +129,7 @@ export class Instance {
       logger: this.#logger,
       application: this.#application,
       namesFlags: true,
+      defaultEviction: 'none',
       isForOneBoot: folder?.isForOneBoot ?? false,
       yieldsToOlderCluster: true,
       ...(secret === undefined
@@ -143,6 +151,7 @@ export class Instance {
     });
     this.#server = server;
     if (this.#isStopping) server.prepareStop();
+    else if (this.#expectsEnd) server.hurryBackup();
     let leaving: Promise<void> | undefined;
     const end = (): Promise<void> => {
       // It asks to leave even with a folder, because it may never return. A failed node cannot ask.
@@ -197,7 +206,7 @@ async function serverOptions(plan: Plan, folder: SharedFolder | undefined): Prom
     rpcPort: streamPort,
     join: peers,
     bootstrapExpect: expect,
-    eviction: plan.eviction ?? 'none',
+    ...(plan.eviction && { eviction: plan.eviction }),
     notifyKeyspaceEvents: plan.notifyKeyspaceEvents ?? '',
     maxValueBytes: maxLimits.maxValueBytes,
     // Only clients of HTTP and gRPC can watch.

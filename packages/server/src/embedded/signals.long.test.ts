@@ -3,6 +3,7 @@ import { describe, type TestContext, test } from 'node:test';
 import { eventually, FakeS3 } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
+const value = 'the last write';
 const credentials = "backupCredentials: async () => ({ accessKeyId: 'app', secretAccessKey: 's' })";
 
 /** An application with a write that only its last upload can save. */
@@ -14,7 +15,7 @@ async function withUnsavedWrite(t: TestContext, code = '') {
   await one.call('SET', 'first', 'v');
   await one.call('BGSAVE');
   await eventually('it has saved', async () => String(await one.call('INFO')).includes('rdb_bgsave_in_progress:0'));
-  await one.call('SET', 'last', 'v');
+  await one.call('SET', 'last', value);
   return { s3, one, restored: () => new Application(t, options, '', credentials).call('GET', 'last') };
 }
 
@@ -28,7 +29,15 @@ describe('the end of a process', { concurrency: 3 }, () => {
       return 503;
     };
     assert.equal(await one.signal('SIGTERM'), 'SIGTERM');
-    assert.equal(await restored(), 'v');
+    assert.equal(await restored(), value);
+  });
+
+  test('the node uploads at once if a listener of the signal never ends the process', async (t) => {
+    const { s3, one, restored } = await withUnsavedWrite(t, "process.on('SIGTERM', () => {});");
+    void one.signal('SIGTERM');
+    await eventually('it is uploaded', () => [...s3.objects.values()].some((bytes) => bytes.includes(value)));
+    await one.signal('SIGKILL');
+    assert.equal(await restored(), value);
   });
 
   for (const [how, code] of [
