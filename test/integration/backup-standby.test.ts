@@ -99,6 +99,17 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     assert.equal(await (await site.start('next')).redis.dbsize(), 2);
   });
 
+  test('starts from a full volume that has old objects', async (t) => {
+    const site = await Site.open(t);
+    const old = await site.start('old');
+    await old.redis.set('k', 'v');
+    await old.redis.bgsave();
+    await eventually('there is a second snapshot', () => site.count('snapshots') === 2);
+    await old.stop();
+    site.s3.fault = ({ method }) => (method === 'PUT' && site.count('snapshots') > 1 ? 507 : undefined);
+    assert.equal(await (await site.start('next', { backupRetentionMs: 1_000 }, 5_000)).redis.get('k'), 'v');
+  });
+
   test('inherits no wrong clock, and its keys keep their time to live', async (t) => {
     const site = await Site.open(t);
     const monthMs = 30 * 86_400_000;

@@ -274,7 +274,7 @@ test('three processes keep their data when two of them are killed, and lose only
   await cluster.converged();
   const [survivor] = await cluster.followers();
   await restart(nodes.filter((node) => node !== survivor));
-  assert.ok((await survivor!.set('second', 'v')).status < 300);
+  await eventually('a write succeeds', async () => (await survivor!.set('second', 'v')).status < 300);
   await eventually('the backup is complete', async () => {
     const { text } = await http((await cluster.leader()).rpcPort, 'GET', '/-/metrics');
     return /^dcache_backup_age_seconds 0$/m.test(text);

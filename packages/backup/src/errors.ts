@@ -20,3 +20,8 @@ export class BackupError extends Error {
 export function isDamage(error: unknown): error is BackupError {
   return error instanceof BackupError && error.code === 'damaged';
 }
+
+/** Whether a volume or a bucket has refused an object for want of room. Each storage has its own code for that. */
+export function isFull(error: unknown): boolean {
+  return error instanceof BackupError && /ENOSPC|EDQUOT|answers 507|QuotaExceeded/.test(error.message);
+}

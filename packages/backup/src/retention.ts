@@ -8,6 +8,8 @@ export interface Retention {
   readonly nowMs: number;
   /** How long the caller has run, by a monotonic clock. So much time has passed for certain. */
   readonly ranMs: number;
+  /** The clock is trusted then: room for new writes is worth more than old states. */
+  readonly isFull?: boolean;
   /** Called for a snapshot that cannot be read, so that an earlier one stays. */
   readonly onDamage?: (error: BackupError, isLatest: boolean) => void;
 }
@@ -37,13 +39,13 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
  * The age of each snapshot, without the longest gap between two of them that the caller has not seen pass. An instance whose clock is a
  * month ahead looks like a month of downtime. If that gap counted, the instance would delete the whole history at its start.
  */
-function agesOf(checkpoints: readonly Checkpoint[], { nowMs, ranMs }: Retention): number[] {
+function agesOf(checkpoints: readonly Checkpoint[], { nowMs, ranMs, isFull }: Retention): number[] {
   const ages: number[] = [];
   let [laterMs, sumMs, longestMs] = [nowMs, 0, 0];
   for (const { timeMs } of checkpoints.toReversed()) {
     sumMs += Math.max(0, laterMs - timeMs);
     longestMs = Math.max(longestMs, (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - ranMs)) - timeMs);
-    ages.push(sumMs - longestMs);
+    ages.push(isFull ? sumMs : sumMs - longestMs);
     laterMs = timeMs;
   }
   return ages.reverse();

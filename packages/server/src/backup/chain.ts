@@ -1,4 +1,4 @@
-import { type Archive, BackupError, type Head, isRequest } from '@dcache/backup';
+import { type Archive, type Head, isDamage, isRequest } from '@dcache/backup';
 
 /** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
 export class Chain {
@@ -33,9 +33,8 @@ export class Chain {
   async read(): Promise<void> {
     const known = this.head;
     const found = await this.archive.head().catch(async (error) => {
-      const isDamaged = error instanceof BackupError && error.code === 'damaged';
       // A damaged record after the known one may be that of a successor.
-      if (!known || !isDamaged || (await this.archive.lastSequence()) > known.sequence) throw error;
+      if (!known || !isDamage(error) || (await this.archive.lastSequence()) > known.sequence) throw error;
       return undefined;
     });
     if (known && (found?.sequence ?? 0) <= known.sequence && found?.hash !== known.hash) {

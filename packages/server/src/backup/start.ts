@@ -7,6 +7,7 @@ import {
   firstPosition,
   formatTime,
   type Head,
+  isFull,
   prune,
   Replay,
   skippedRevisions,
@@ -124,8 +125,8 @@ async function withRoom<Result>({ chain, settings, clock }: BackupBasis, run: ()
   try {
     return await run();
   } catch (error) {
-    if (!(chain.head && error instanceof BackupError && error.code === 'storage')) throw error;
-    const retention = { retentionMs: settings.backupRetentionMs, nowMs: clock.wallMs(), ranMs: 0 };
+    if (!chain.head || !isFull(error)) throw error;
+    const retention = { retentionMs: settings.backupRetentionMs, nowMs: clock.wallMs(), ranMs: 0, isFull: true };
     if ((await prune(chain.archive, chain.head, retention).catch(() => 0)) === 0) throw error;
     return run();
   }

@@ -1,4 +1,4 @@
-import { audit, prune } from '@dcache/backup';
+import { audit, isFull, prune } from '@dcache/backup';
 import type { BackupBasis } from './basis.js';
 
 /** The most time between two searches for old objects, in milliseconds. */
@@ -50,6 +50,7 @@ export class Upkeep {
       retentionMs,
       nowMs: node.nowMs(),
       ranMs: this.#prunedMs - this.#startedMs,
+      isFull: [...tasks.errors.values()].some(isFull),
       onDamage: ({ message }, isLatest) => {
         logger.warn({}, `${message}; an earlier snapshot stays`);
         if (isLatest) this.#repair('its last snapshot');

@@ -123,7 +123,7 @@ export class ClusterWatch {
       } catch (error) {
         onFatal(error as Error);
       }
-    } else this.#judge(own, this.#rivals());
+    } else if (fate.kind !== 'stand-by') this.#judge(own, this.#rivals());
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
