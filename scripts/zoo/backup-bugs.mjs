@@ -120,4 +120,10 @@ export const backupBugs = [
     file: 'server/dist/backup/node-backup.js',
     edits: [['maxMs === 0 ||', 'true ||']],
   },
+  {
+    name: 'inherits-the-silence',
+    story: 'the silence of a dead writer counts against its successor',
+    file: 'server/dist/backup/call.js',
+    edits: [['this.#heard?.hash === this.#chain.head?.hash', 'true']],
+  },
 ].map((bug) => ({ ...bug, simulation: 'backups' }));

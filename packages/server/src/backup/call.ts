@@ -4,19 +4,25 @@ import type { Timing } from './timing.js';
 
 /** Asks the writer for heartbeats, and measures its silence. `WriterLease` is the other side. */
 export class Call {
-  /** How long neither a heartbeat nor a record has arrived, in milliseconds. */
-  silentMs = 0;
   readonly #chain: Chain;
   readonly #timing: Timing;
   readonly #clock: Clock;
+  #silentMs = 0;
   #renewedMs: number | undefined;
   /** The last heartbeat and record, and the time until which their silence is counted. */
-  #heard: { readonly sign: string; readonly atMs: number } | undefined;
+  #heard:
+    | { readonly heartbeat: string | undefined; readonly hash: string | undefined; readonly atMs: number }
+    | undefined;
 
   constructor(chain: Chain, timing: Timing, clock: Clock) {
     this.#chain = chain;
     this.#timing = timing;
     this.#clock = clock;
+  }
+
+  /** How long neither a heartbeat nor a record has arrived, in milliseconds. The silence of a dead writer must not count against its successor. */
+  get silentMs(): number {
+    return this.#heard?.hash === this.#chain.head?.hash ? this.#silentMs : 0;
   }
 
   /** Call it after each poll of the chain. */
@@ -28,21 +34,21 @@ export class Call {
       await archive.renew('standby');
       this.#renewedMs = nowMs;
     }
-    const sign = `${head?.hash} ${await archive.signal('heartbeat')}`;
-    if (sign === this.#heard?.sign) {
+    const signs = { hash: head?.hash, heartbeat: await archive.signal('heartbeat') };
+    if (this.#heard && signs.hash === this.#heard.hash && signs.heartbeat === this.#heard.heartbeat) {
       // A stall counts little, because the same storage may have stalled the answer.
-      this.silentMs += Math.min(nowMs - this.#heard.atMs, 2 * pollMs);
-      this.#heard = { sign, atMs: nowMs };
+      this.#silentMs += Math.min(nowMs - this.#heard.atMs, 2 * pollMs);
+      this.#heard = { ...signs, atMs: nowMs };
       return;
     }
-    this.silentMs = 0;
+    this.#silentMs = 0;
     // From the answer, not from the request: the lease may have begun between the two.
-    this.#heard = { sign, atMs: this.#clock.monotonicMs() };
+    this.#heard = { ...signs, atMs: this.#clock.monotonicMs() };
   }
 
   /** Call it if the storage has failed. After an outage, the writer must have its full time to answer. */
   reset(): void {
-    this.silentMs = 0;
+    this.#silentMs = 0;
     this.#heard = undefined;
   }
 

@@ -123,7 +123,7 @@ export class ClusterWatch {
       } catch (error) {
         onFatal(error as Error);
       }
-    } else if (fate.kind !== 'stand-by') this.#judge(own, this.#rivals());
+    } else this.#judge(own, this.#rivals());
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
@@ -154,7 +154,8 @@ export class ClusterWatch {
     if (!foreign || (own === undefined && pool.size < 2)) return;
     const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
     const backup = this.#options.backup?.();
-    if (backup && backup.state !== 'active') return;
+    // Only a leader polls the backup often enough to tell a stranger from a successor.
+    if (backup && (!backup.leads || this.fate().kind === 'stand-by')) return;
     if (yields && !backup && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
       this.#sayYounger(foreign[0]);
       return;

@@ -6,6 +6,7 @@ import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { type Check, Violation } from '../violation.js';
 import { Bucket } from './bucket.js';
+import { Folder } from './folder.js';
 import { Instance, type InstanceOptions, type World } from './instance.js';
 import { Ledger } from './ledger.js';
 
@@ -117,8 +118,10 @@ export class Site implements World {
 
   /** Only the storage may prevent a start. The host then tries again. */
   crashed(instance: Instance, error: Error): void {
-    if (!(error instanceof BackupError && error.code === 'storage'))
-      this.fail('exception', `${instance.id} has ended: ${error.stack}`);
+    const code = error instanceof BackupError && error.code;
+    // A record names 16 predecessors, so an earlier disk is refused. The operator moves it away, as the error says.
+    if (code === 'foreign' && this.instances.length > 17) instance.folder = new Folder(this.newId(), true);
+    else if (code !== 'storage') this.fail('exception', `${instance.id} has ended: ${error.stack}`);
     instance.kill();
     this.scheduler.after(1_000, () => instance.process ?? instance.start());
   }
