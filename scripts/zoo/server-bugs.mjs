@@ -110,8 +110,8 @@ export const serverBugs = [
     file: 'raft/dist/disk/segment-store.js',
     edits: [
       [
-        'await this.#whenSpace(() => segment.file.writeDurably(frame, position));',
-        'await this.#whenSpace(() => segment.file.writeDurably(frame, position).catch(() => segment.file.sync()));',
+        'segment.file.writeDurably(frame, position)',
+        'segment.file.writeDurably(frame, position).catch(() => segment.file.sync())',
       ],
     ],
   },

@@ -360,7 +360,7 @@ export class CoreLoop {
       snapshot === undefined
         ? storage.append(entries, hardState, this.core.isAlone)
         : storage.applySnapshot(snapshot.metadata, hardState);
-    // A log in memory needs no sync: acknowledge in this turn.
+    // The write needs no sync, or is in memory: acknowledge in this turn.
     if (written === undefined) return done();
     if (this.#writes++ === 0) this.#writingSinceMs = startMs;
     written.then(

@@ -30,7 +30,7 @@ export interface LogStorage extends LogReader {
    * when both are durable. Calls are atomic and ordered: after a crash, either all entries of a call exist or none, and
    * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
    * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is final, and
-   * the storage cannot be used any more. A storage that is not durable returns undefined, and the caller continues at once.
+   * the storage cannot be used any more. Returns undefined if the call is complete, as always in memory, and the caller continues at once.
    *
    * With `isAlone`, no other node can get the entries before a call without it has resolved. The storage may then resolve before they
    * are durable, if its user has chosen that.

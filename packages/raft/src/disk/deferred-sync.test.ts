@@ -22,7 +22,7 @@ async function sample() {
   const storage = await open(disk, clock);
   await storage.append(entriesOf(1, 1, 1), { term: 1, vote: 1, commit: 0 });
   await turn();
-  const add = (): Promise<void> => {
+  const add = async (): Promise<void> => {
     const index = storage.lastIndex() + 1;
     return storage.append(entriesOf(1, index, index, 2_000), undefined, true);
   };
@@ -76,7 +76,7 @@ test('a failed sync ends the log without a further write', async () => {
   await assert.rejects(storage.sync(), { code: 'io' });
 });
 
-const syncing: Record<string, (storage: DiskStorage) => Promise<void>> = {
+const syncing: Record<string, (storage: DiskStorage) => Promise<void> | undefined> = {
   'a stop': (storage) => storage.close(),
   'a request': (storage) => storage.sync(),
   'a new term': (storage) => storage.append([], { term: 2, vote: 1, commit: 0 }, true),
@@ -122,7 +122,7 @@ test('a kill loses nothing, and a power failure leaves a prefix that lacks at mo
         const commit = acknowledged.at(-1)!.index;
         const entries = entriesOf(term, index, index, random.below(random.below(4) === 0 ? 6_000 : 200));
         history.push(...entries);
-        storage.append(entries, { term, vote: 1, commit }, true).then(
+        Promise.resolve(storage.append(entries, { term, vote: 1, commit }, true)).then(
           () => acknowledged.push({ index, atMs: clock.monotonicMs() }),
           () => {},
         );

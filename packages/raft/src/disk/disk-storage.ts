@@ -214,7 +214,14 @@ export class DiskStorage implements LogStorage {
     return this.#entries.firstIndexWithin(maxBytes);
   }
 
-  append(entries: readonly Entry[], hardState: HardState | undefined, isAlone = false): Promise<void> {
+  append(entries: readonly Entry[], hardState: HardState | undefined): Promise<void>;
+  append(entries: readonly Entry[], hardState: HardState | undefined, isAlone: boolean): Promise<void> | undefined;
+  append(entries: readonly Entry[], hardState: HardState | undefined, isAlone = false): Promise<void> | undefined {
+    const written = this.#append(entries, hardState, isAlone);
+    return isAlone ? written : Promise.resolve(written);
+  }
+
+  #append(entries: readonly Entry[], hardState: HardState | undefined, isAlone: boolean): Promise<void> | undefined {
     const { term, vote, commit } = this.#hardState;
     if (hardState !== undefined) this.#hardState = hardState;
     // A node that forgot its term would write other entries under the same index and term, and a backup could not tell them apart.
@@ -286,7 +293,7 @@ export class DiskStorage implements LogStorage {
     if (old !== undefined) await this.#fileSystem.remove(this.#pathOf(old));
   }
 
-  #reset(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
+  async #reset(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
     this.#entries.reset(metadata.index, metadata.term);
     this.#confState = metadata.confState;
     const { index, term } = metadata;

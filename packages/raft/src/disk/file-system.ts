@@ -48,6 +48,8 @@ export interface DiskFile {
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
   /** As `writeDurably`, without the sync. Unlike `write`, it never waits for other work of the process, and notices a lost lock. */
   writeUnsynced(bytes: Uint8Array, position: number): Promise<void>;
+  /** As `writeUnsynced`, before it returns. Returns false if that could block or has failed; then call `writeUnsynced`. */
+  tryWrite(bytes: Uint8Array, position: number): boolean;
   /**
    * Fills `into` with data from `position` on. Returns the number of bytes, which is smaller only at the end of the
    * file.
@@ -175,11 +177,20 @@ class NodeFile implements DiskFile {
     return this.#writeChecked(bytes, position, true);
   }
 
-  async writeUnsynced(bytes: Uint8Array, position: number): Promise<void> {
+  writeUnsynced(bytes: Uint8Array, position: number): Promise<void> {
+    return this.#writeChecked(bytes, position, false);
+  }
+
+  tryWrite(bytes: Uint8Array, position: number): boolean {
     // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file is being
     // synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has just answered.
-    if (!this.#isSyncing && performance.now() < this.#trustedUntilMs) writeAll(this.#handle.fd, bytes, position);
-    else await this.#writeChecked(bytes, position, false);
+    if (this.#isSyncing || performance.now() >= this.#trustedUntilMs) return false;
+    try {
+      writeAll(this.#handle.fd, bytes, position);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   async #writeChecked(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {

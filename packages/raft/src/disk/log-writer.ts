@@ -3,7 +3,7 @@ import type { Entry, HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { DeferredSync } from './deferred-sync.js';
 import { entryRecordOverhead, writeEntryRecord, writeHardStateRecord, writePlaceRecord } from './log-record.js';
-import type { Segment, SegmentStore } from './segment-store.js';
+import type { PayloadPlace, Segment, SegmentStore } from './segment-store.js';
 
 /** Index and term of an entry. */
 export interface LogPlace {
@@ -33,11 +33,12 @@ export interface WrittenEntry {
 interface Waiting extends LogWrite {
   /** Upper bound for the size of its records. */
   readonly bytes: number;
-  readonly resolve: () => void;
-  readonly reject: (error: RaftError) => void;
+  resolve: () => void;
+  reject: (error: RaftError) => void;
 }
 
 const mark: LogWrite = { entries: [], hardState: undefined, isMark: true };
+const ignore = (): void => {};
 const hardStateBytes = 25;
 const placeBytes = 17;
 /** Larger buffers are released after use. */
@@ -78,7 +79,7 @@ export class LogWriter {
       sync: () => segments.sync(),
       onSynced: () => {
         // If no frame followed, recovery would take damage in the synced frames for a torn end, and cut them.
-        if (!this.#isClosing) this.write({ ...mark, isDeferred: true }).catch(() => undefined);
+        if (!this.#isClosing) this.write({ ...mark, isDeferred: true })?.catch(ignore);
       },
       onFailure: (cause) => this.#fail(cause),
     });
@@ -107,20 +108,32 @@ export class LogWriter {
     return first;
   }
 
-  /** Resolves when this write and all earlier ones are durable, unless it is deferred. An empty write causes no sync. */
-  write(write: LogWrite): Promise<void> {
+  /**
+   * Resolves when this write and all earlier ones are complete. Returns undefined if they are complete already, which saves its caller
+   * a turn of the event loop. An empty write causes no sync.
+   */
+  write(write: LogWrite): Promise<void> | undefined {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     let { hardState } = write;
     if (!isEmpty(write)) {
       hardState ??= this.#lazyHardState;
       this.#lazyHardState = undefined;
     } else if (this.#queue.length === 0) {
-      return Promise.resolve();
+      return undefined;
+    }
+    const { reset, entries, isDeferred = false, isMark = false } = write;
+    const bytes = recordBytes(write);
+    const waiting: Waiting = { reset, entries, hardState, isDeferred, isMark, bytes, resolve: ignore, reject: ignore };
+    this.#queue.push(waiting);
+    if (this.#running === undefined) {
+      // A write that needs a sync waits for the others of this turn of the event loop, so that they share it.
+      const first = this.#mayDefer() ? this.#writeFrame(true) : Promise.resolve();
+      if (first === undefined) return undefined;
+      this.#running = this.#run(first);
     }
     return new Promise((resolve, reject) => {
-      const { reset, entries, isDeferred = false, isMark = false } = write;
-      this.#queue.push({ reset, entries, hardState, isDeferred, isMark, bytes: recordBytes(write), resolve, reject });
-      this.#running ??= this.#run();
+      waiting.resolve = resolve;
+      waiting.reject = reject;
     });
   }
 
@@ -130,15 +143,16 @@ export class LogWriter {
    * on disk always has the commit indexes before it. Otherwise, a node could restart with very old members. Resolves
    * when all earlier writes are complete.
    */
-  async writeLazily(hardState: HardState, isDeferred: boolean): Promise<void> {
-    if (this.#failure !== undefined) throw this.#failure;
-    if (this.#queue.length > 0) await this.write({ entries: [], hardState, isDeferred });
-    else this.#lazyHardState = hardState;
+  writeLazily(hardState: HardState, isDeferred: boolean): Promise<void> | undefined {
+    if (this.#failure !== undefined || this.#queue.length > 0)
+      return this.write({ entries: [], hardState, isDeferred });
+    this.#lazyHardState = hardState;
+    return undefined;
   }
 
   /** Resolves when all earlier writes are durable, also the deferred ones. */
-  sync(): Promise<void> {
-    return this.write(mark);
+  async sync(): Promise<void> {
+    await this.write(mark);
   }
 
   /** Writes everything that is waiting and refuses later writes. If the disk is full, the waiting writes fail. */
@@ -152,13 +166,19 @@ export class LogWriter {
     await this.#deferred.stop();
   }
 
-  async #run(): Promise<void> {
-    // Other writes in this turn of the event loop share the first frame.
-    await Promise.resolve();
+  /** Writes frames after `before` until the queue is empty. */
+  async #run(before: Promise<void>): Promise<void> {
     try {
+      await before;
       for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
-        if (!isEmpty(first)) await this.#writeFrame();
-        else this.#queue.shift()!.resolve();
+        if (isEmpty(first)) this.#queue.shift()!.resolve();
+        else if (this.#mayDefer()) await this.#writeFrame(true);
+        else {
+          // Both a synced frame and a new segment tell recovery that all frames before them are durable.
+          if (this.#segments.unsynced > 0) await this.#deferred.now();
+          if (this.#segments.room < this.#neededBytes) await this.#segments.roll(this.#neededBytes);
+          await this.#writeFrame(false);
+        }
       }
     } catch (cause) {
       this.#fail(cause);
@@ -175,27 +195,30 @@ export class LogWriter {
     this.#queue = [];
   }
 
-  async #writeFrame(): Promise<void> {
-    const segments = this.#segments;
-    const neededBytes = overheadBytes + this.#queue[0]!.bytes;
-    const fits = segments.room >= neededBytes;
-    const isDeferred = fits && this.#mayDefer();
-    if (!isDeferred && segments.unsynced > 0) await this.#deferred.now();
-    if (!fits) await segments.roll(neededBytes);
-    const { written, finished } = this.#fillPayload(segments.room);
+  /** The room for a frame with the first waiting write. */
+  get #neededBytes(): number {
+    return overheadBytes + this.#queue[0]!.bytes;
+  }
+
+  /** Returns undefined if the frame is complete. */
+  #writeFrame(isDeferred: boolean): Promise<void> | undefined {
+    const { written, finished } = this.#fillPayload(this.#segments.room);
     let maxIndex = 0;
     for (const { entry } of written) maxIndex = Math.max(maxIndex, entry.index);
-    const { segment, position } = await segments.write(this.#payload.finish(), maxIndex, isDeferred);
-    // A mark needs no sync: each one would cause the next, and an idle disk would never rest.
-    if (isDeferred && written.length > 0) this.#deferred.written();
-    for (const waiting of this.#queue.splice(0, finished)) waiting.resolve();
-    this.#onWritten(written, segment, position);
-    if (this.#payload.length > maxKeptBytes) this.#payload = new ByteWriter(64 * 1024);
+    const complete = ({ segment, position }: PayloadPlace): undefined => {
+      // A mark needs no sync: each one would cause the next, and an idle disk would never rest.
+      if (isDeferred && written.length > 0) this.#deferred.written();
+      for (const waiting of this.#queue.splice(0, finished)) waiting.resolve();
+      this.#onWritten(written, segment, position);
+      if (this.#payload.length > maxKeptBytes) this.#payload = new ByteWriter(64 * 1024);
+    };
+    const place = this.#segments.write(this.#payload.finish(), maxIndex, isDeferred);
+    return place instanceof Promise ? place.then(complete) : complete(place);
   }
 
   #mayDefer(): boolean {
     // The first frame of a segment must be durable, because it allows the removal of the segments before it.
-    if (!this.#segments.current?.hasFrame) return false;
+    if (!this.#segments.current?.hasFrame || this.#segments.room < this.#neededBytes) return false;
     return this.#queue.every((write) => write.isDeferred) && !this.#deferred.isOverdue;
   }
 

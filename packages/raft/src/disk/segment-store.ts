@@ -26,6 +26,12 @@ export interface Segment {
   hasFrame: boolean;
 }
 
+/** Where the payload of a frame begins. */
+export interface PayloadPlace {
+  readonly segment: Segment;
+  readonly position: number;
+}
+
 export interface SegmentStoreOptions {
   readonly fileSystem: FileSystem;
   readonly directory: string;
@@ -120,27 +126,26 @@ export class SegmentStore {
   }
 
   /**
-   * Writes a frame to the current segment. Resolves with the position of its payload when it is durable. A deferred frame has then only
-   * reached the operating system, and needs `sync` before the next synced frame or the next segment.
+   * Writes a frame to the current segment. It is complete when it is durable. A deferred frame is complete when the operating system has
+   * it, often before this returns. It needs `sync` before the next synced frame or the next segment.
    */
-  async write(
-    payload: Uint8Array,
-    maxIndex: number,
-    isDeferred: boolean,
-  ): Promise<{ readonly segment: Segment; readonly position: number }> {
+  write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadPlace | Promise<PayloadPlace> {
     const segment = this.current;
     assert(segment !== undefined && payload.length <= this.room, 'the current segment has no room for this frame');
-    const position = this.#position;
     assert(isDeferred || this.#unsynced === 0, 'a synced frame states that all frames before it are durable');
+    const position = this.#position;
     const frame = encodeCommitFrame(payload, this.#number, segment.salt, position, isDeferred ? this.#unsynced + 1 : 0);
-    if (isDeferred) {
-      await this.#whenSpace(() => segment.file.writeUnsynced(frame, position));
-      this.#unsynced++;
-    } else {
-      await this.#whenSpace(() => segment.file.writeDurably(frame, position));
-    }
-    this.#position += frameBytes(payload.length);
+    const complete = (): PayloadPlace => this.#advance(segment, frame.length, maxIndex, isDeferred);
+    if (!isDeferred) return this.#whenSpace(() => segment.file.writeDurably(frame, position)).then(complete);
+    if (segment.file.tryWrite(frame, position)) return complete();
+    return this.#whenSpace(() => segment.file.writeUnsynced(frame, position)).then(complete);
+  }
+
+  #advance(segment: Segment, bytes: number, maxIndex: number, isDeferred: boolean): PayloadPlace {
+    const position = this.#position;
+    this.#position += bytes;
     this.#number++;
+    if (isDeferred) this.#unsynced++;
     segment.maxIndex = Math.max(segment.maxIndex, maxIndex);
     segment.hasFrame = true;
     return { segment, position: position + frameOverheadBytes - 1 };

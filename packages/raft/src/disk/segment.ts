@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { Copies } from '@dcache/base';
 import { RaftError } from '../errors.js';
 
 /**
@@ -37,6 +38,7 @@ const frameHeaderBytes = 32;
 const trailer = 0xdc;
 const magic = new TextEncoder().encode('DCRAFTWL');
 const version = 1;
+const frames = new Copies();
 
 export interface SegmentHeader {
   /** The first segment of a log has number 1. Each new one gets the next number. */
@@ -98,9 +100,9 @@ export function encodeCommitFrame(
   salt: number,
   position: number,
   unsynced = 0,
-): Uint8Array<ArrayBuffer> {
-  const bytes = new Uint8Array(frameBytes(payload.length));
-  const view = new DataView(bytes.buffer);
+): Uint8Array {
+  const bytes = frames.allocate(frameBytes(payload.length));
+  const view = new DataView(bytes.buffer, bytes.byteOffset, frameHeaderBytes);
   bytes.set(payload, frameHeaderBytes);
   bytes[frameHeaderBytes + payload.length] = trailer;
   view.setUint32(0, payload.length);

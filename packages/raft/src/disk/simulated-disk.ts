@@ -316,6 +316,17 @@ class SimulatedFile implements DiskFile {
   }
 
   async write(bytes: Uint8Array, position: number): Promise<void> {
+    this.#write(bytes, position);
+  }
+
+  /** As on a real disk, not while a sync is running. */
+  tryWrite(bytes: Uint8Array, position: number): boolean {
+    const isReady = this.#disk.heldSyncs === 0 && this.#generation === this.#disk.generation;
+    if (isReady) this.#write(bytes, position);
+    return isReady;
+  }
+
+  #write(bytes: Uint8Array, position: number): void {
     this.#check();
     this.#disk.grow(this.#inode, position + bytes.length, this.#path);
     this.#inode.bytes.set(bytes, position);

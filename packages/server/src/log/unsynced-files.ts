@@ -17,7 +17,10 @@ function unsyncedFile(file: DiskFile): DiskFile {
     size: () => file.size(),
     write: (bytes, position) => file.write(bytes, position),
     writeUnsynced: (bytes, position) => file.writeUnsynced(bytes, position),
-    writeDurably: (bytes, position) => file.writeUnsynced(bytes, position),
+    writeDurably: async (bytes, position) => {
+      if (!file.tryWrite(bytes, position)) await file.writeUnsynced(bytes, position);
+    },
+    tryWrite: (bytes, position) => file.tryWrite(bytes, position),
     read: (into, position) => file.read(into, position),
     readSync: (into, position) => file.readSync(into, position),
     sync: async () => {},

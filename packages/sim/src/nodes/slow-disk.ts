@@ -32,6 +32,7 @@ function slowFile(file: DiskFile, passed: () => Promise<void>, isLying: boolean)
     size: () => file.size(),
     write: (bytes, position) => file.write(bytes, position),
     writeUnsynced: (bytes, position) => file.writeUnsynced(bytes, position),
+    tryWrite: (bytes, position) => file.tryWrite(bytes, position),
     read: (into, position) => file.read(into, position),
     readSync: (into, position) => file.readSync(into, position),
     close: () => file.close(),
