@@ -82,6 +82,8 @@ const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
  * between taking the lock and its first frame, because it reads, rewrites and syncs the log first.
  */
 const trustMs = 10;
+/** The disk counts as responsive for this long after the start of a write that has ended. A caller that writes less often loses little. */
+const responsiveMs = 20;
 
 /** The file system of the machine. */
 export const nodeFileSystem: FileSystem = {
@@ -154,6 +156,7 @@ class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
   readonly #lock: LockMark | undefined;
   #trustedUntilMs = 0;
+  #responsiveUntilMs = 0;
   #isSyncing = false;
 
   constructor(handle: FileHandle, lock: LockMark | undefined) {
@@ -184,9 +187,15 @@ class NodeFile implements DiskFile {
   tryWrite(bytes: Uint8Array, position: number): boolean {
     // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file is being
     // synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has just answered.
-    if (this.#isSyncing || performance.now() >= this.#trustedUntilMs) return false;
+    const startMs = performance.now();
+    if (this.#isSyncing || startMs >= this.#responsiveUntilMs) return false;
     try {
+      if (startMs >= this.#trustedUntilMs) {
+        checkOwned(this.#handle.fd, this.#lock);
+        this.#trustedUntilMs = startMs + trustMs;
+      }
       writeAll(this.#handle.fd, bytes, position);
+      this.#responsiveUntilMs = startMs + responsiveMs;
       return true;
     } catch {
       return false;
@@ -200,6 +209,7 @@ class NodeFile implements DiskFile {
       await writeInWorker(this.#handle.fd, bytes, position, { lock: this.#lock, syncs, isTrusted });
     else await this.#writeInPool(bytes, position, syncs);
     // Counted from the start, so that a slow write or a pause of the process earns no trust.
+    this.#responsiveUntilMs = startMs + responsiveMs;
     this.#trustedUntilMs = startMs + trustMs;
   }
 
