@@ -55,6 +55,8 @@ export class CommandStarter {
   #moment: Moment | undefined;
   /** The time at which the steps of the current group have ended, or 0. Those of an engine end one by one. */
   #endMs = 0;
+  /** The same for the group before. */
+  #earlierEndMs = 0;
   /** Set while a command waits for the prefixes of its keys. */
   #prefixes: KeyPrefixes | undefined;
   /** The place of the reply to a command that runs outside of the steps. */
@@ -85,6 +87,7 @@ export class CommandStarter {
   /** Commands that start or end together share one reading of the clocks. Call this when time may have passed. */
   forgetTime(): void {
     this.#moment = undefined;
+    if (this.#endMs !== 0) this.#earlierEndMs = this.#endMs;
     this.#endMs = 0;
   }
 
@@ -197,8 +200,11 @@ export class CommandStarter {
     if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
     const endMs = this.#endMs;
     const isCounted = asked.kind !== 'read' || !this.#host.client.isNoTouch;
+    const { accounting, scripts } = this.#host.client.server;
+    // A command is not slow because its client has sent many before it, or because the interpreter had to be loaded once.
+    const turnMs = Math.max(this.#earlierEndMs, asked.runsScript ? scripts.loadedMs : 0);
     // The time in which a client has waited for data says nothing about the server.
-    if (isCounted) this.#host.client.server.accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs);
+    if (isCounted) accounting.done(asked, args, asked.canWait ? endMs : startMs, error, endMs, turnMs);
     // The commands behind a wait without a reply do not run.
     if (reply === noReply) this.#host.client.end();
   }

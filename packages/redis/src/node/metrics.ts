@@ -19,7 +19,7 @@ export interface Metrics {
   done(
     series: Series,
     startMs: number,
-    about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined },
+    about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined; turnMs?: number },
     endMs?: number,
   ): void;
   doneTogether(series: Series, startMs: number, count: number, key: Uint8Array): void;

@@ -63,8 +63,18 @@ export class Accounting {
       if (protocol === 'resp') this.#before.set(verb, { verb, count, sumSeconds, counts: counts.slice() });
   }
 
-  /** A command that began at `startMs` of `performance.now()` has ended, by default now; `thrown` is its error, if any. */
-  done(command: CommandSpec, args: Arguments, startMs: number, thrown?: unknown, endMs?: number): void {
+  /**
+   * A command that began at `startMs` of `performance.now()` has ended, by default now; `thrown` is its error, if any.
+   * The slow log counts its time from `turnMs` on, if that is later.
+   */
+  done(
+    command: CommandSpec,
+    args: Arguments,
+    startMs: number,
+    thrown?: unknown,
+    endMs?: number,
+    turnMs: number = startMs,
+  ): void {
     let series = this.#series.get(command);
     if (!series) {
       series = this.#metrics.of('resp', command.name);
@@ -72,7 +82,7 @@ export class Accounting {
     }
     const key = firstKey(command, args);
     const error = thrown === undefined ? undefined : faultOf(thrown);
-    this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error }, endMs);
+    this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error, turnMs }, endMs);
   }
 
   /** Counts the keys of a command for OBJECT FREQ. They have the form of the store. */

@@ -20,6 +20,8 @@ export interface Script extends LuaSource {
 /** The scripts that this node knows, and the interpreter, which is created for the first one. */
 export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
+  /** When the interpreter was ready, by `performance.now()`; 0 before. */
+  loadedMs = 0;
   readonly #limit: TimeLimitOptions;
   #machine: LuaMachine<RespReply> | undefined;
   /** The libraries that were decoded last, and their bytes. */
@@ -94,6 +96,7 @@ export class Scripts {
         return !isLibrary && !(script && this.cache.ownersOf(script).includes(writers));
       },
     });
+    this.loadedMs ||= performance.now();
     return this.#machine;
   }
 }

@@ -49,6 +49,8 @@ export interface RequestDetails {
   readonly id?: number | undefined;
   readonly key?: Uint8Array | undefined;
   readonly error?: DcacheError | undefined;
+  /** When its turn came, if it has waited behind others of its connection. The slow log counts from then on. */
+  readonly turnMs?: number;
   /** Its headers or metadata, for the client's trace. */
   readonly headers?: TraceHeaders | undefined;
 }
@@ -145,7 +147,8 @@ export class RequestMetrics {
     if (this.frequencies.isOn && !error) this.#countKey(series, about.key);
     if (error) this.failed(series.protocol, error.code);
     if (error) this.noteError(series.protocol, error.message);
-    if (ms >= this.slow.floorMs) this.slow.note(series, ms, about.key, error?.code);
+    const ownMs = Math.min(ms, doneMs - (about.turnMs ?? startMs));
+    if (ownMs >= this.slow.floorMs) this.slow.note(series, ownMs, about.key, error?.code);
     if (this.#debug) this.#tell(this.#debug, series, ms, about);
     if (this.#tracing?.isOn) {
       const endMs = Date.now();

@@ -22,7 +22,7 @@ test('a request at or above the threshold is logged with its key, a faster one i
 
 test('at most ten lines per second are written, and the next line contains the number of the others', () => {
   const { log, lines, clock } = slowLog(100);
-  for (let i = 0; i < 25; i++) log.note(get, 200, utf8('k'));
+  for (let i = 0; i < 25; i++) log.note(get, 200, utf8(`k${i}`));
   assert.equal(lines.length, 10);
   clock.pass(1_000);
   log.note(get, 200, utf8('k'));
@@ -31,6 +31,15 @@ test('at most ten lines per second are written, and the next line contains the n
   clock.pass(1_000);
   log.note(get, 200, utf8('k'));
   assert.equal(lines[11]?.['unsaid'], undefined);
+});
+
+test('equal requests of one second get one line', () => {
+  const { log, lines } = slowLog(100);
+  for (const key of ['a', 'a', 'b', 'a']) log.note(get, 200, utf8(key));
+  assert.deepEqual(
+    lines.map((line) => line['key']),
+    ['a', 'b'],
+  );
 });
 
 test('the twenty slowest requests of the last ten minutes are stored, and floorMs excludes the others', () => {

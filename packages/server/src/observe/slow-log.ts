@@ -20,7 +20,7 @@ const rememberedMs = 10 * 60_000;
 const linesPerSecond = 10;
 
 /**
- * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten per second. The slowest
+ * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten different ones per second. The slowest
  * ones of the last ten minutes are shown on the overview page. A fast request costs only a comparison with `floorMs`.
  */
 export class SlowLog {
@@ -33,7 +33,8 @@ export class SlowLog {
   /** Slowest first. Invariant: at most `maxSlow` requests. */
   #slowest: SlowRequest[] = [];
   #second = -1;
-  #lines = 0;
+  /** The requests that were logged in this second. Those of a pipeline end together, and would give equal lines. */
+  readonly #said = new Set<string>();
   #unsaid = 0;
 
   /** With `thresholdMs` 0, nothing is logged. */
@@ -105,12 +106,14 @@ export class SlowLog {
     const second = Math.floor(this.#clock.monotonicMs() / 1_000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#lines = 0;
+      this.#said.clear();
     }
-    if (this.#lines++ >= linesPerSecond) {
+    const request = `${slow.protocol} ${slow.verb} ${slow.error} ${slow.key}`;
+    if (this.#said.has(request) || this.#said.size >= linesPerSecond) {
       this.#unsaid++;
       return;
     }
+    this.#said.add(request);
     const { atMs: _, error, ...fields } = slow;
     this.#logger.warn(
       {
