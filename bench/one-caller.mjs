@@ -1,23 +1,19 @@
-// The latency of a caller that sends one command and waits, beside redis-server. Prints the tables of docs/performance.md, in which
+// The latency of a caller that sends one command and waits, beside redis-server. Prints a table of docs/performance.md, in which
 // each time is a median in microseconds, with its ratio to Redis in the same round. Needs Linux, and a network namespace of its own
 // for the count of TCP segments. Uses the bundle in lib/.
 //
-//   applications | servers   only this table
 //   --rounds N               default 5
 //   --other BIN              also compares SET with the program of another version
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually } from '@dcache/testing';
 import { Bench, median } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 
-const { values: options, positionals } = parseArgs({
+const { values: options } = parseArgs({
   options: { rounds: { type: 'string', default: '5' }, other: { type: 'string' } },
-  allowPositionals: true,
 });
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
 const roundMs = 500;
@@ -65,56 +61,11 @@ async function print(head, rows) {
       const of = (pick) => median(rounds.map((results) => pick(results[at], results[0])));
       const us = of((one) => one.us);
       const ratio = of((one, reference) => one.us / reference.us).toPrecision(2);
-      const segments = rounds[0][at].segments === undefined ? '' : `, ${of((one) => one.segments).toFixed(0)} segments`;
+      const segments = `, ${of((one) => one.segments).toFixed(0)} segments`;
       return `${us.toFixed(us < 10 ? 1 : 0)}${at === 0 ? '' : ` (${ratio}×)`}${segments}`;
     });
     console.log(`| ${[name, ...texts].join(' | ')} |`);
   }
-}
-
-async function application(where) {
-  const child = fork(pathOf('one-caller-application.mjs'), [where]);
-  const [port] = await once(child, 'message');
-  const tell = async (...order) => {
-    child.send(order);
-    return (await once(child, 'message'))[0];
-  };
-  return { child, port, tell };
-}
-
-async function applications(bench) {
-  const redis = await application(`redis://127.0.0.1:${(await startRedis(bench)).rpc}`);
-  const single = await application('{}');
-  const peers = await Promise.all([0, 1, 2].map(async () => `127.0.0.1:${await freePort()}`));
-  const three = await Promise.all(peers.map((listen) => application(JSON.stringify({ listen, peers, expect: 3 }))));
-  const roles = await Promise.all(three.map(({ tell }) => tell('role')));
-  const follower = three[roles.findIndex((role) => role !== 'leader')];
-  for (const { tell } of [redis, single, follower]) await tell('fill');
-  const ways = [
-    [redis, 'plain'],
-    ...[single, follower].flatMap((one) => ['plain', 'accelerated'].map((reader) => [one, reader])),
-  ];
-  const command = (order) =>
-    ways.map(([{ tell }, reader]) => async (ms) => ({ us: await tell(order, reader, ms) }));
-  const request = (writesEvery) =>
-    ways.map(([{ port }, reader]) => async (ms) => {
-      const { us } = await drive(
-        port,
-        (count) => `GET /${reader}/${writesEvery}/${count} HTTP/1.1\r\nhost: app\r\n\r\n`,
-        ms,
-      );
-      return { us };
-    });
-  await print(
-    ['ioredis', 'Redis', 'one instance', 'with `accelerate`', 'follower of three', 'with `accelerate`'],
-    [
-      ['`GET`', ...command('get')],
-      ['web request with four reads; one in 20 writes twice', ...request(20)],
-      ['web request with four reads and two writes', ...request(1)],
-      ['`SET`', ...command('set')],
-    ],
-  );
-  for (const { child } of [redis, single, ...three]) child.kill('SIGKILL');
 }
 
 async function servers(bench) {
@@ -166,8 +117,5 @@ async function servers(bench) {
   );
 }
 
-for (const measure of [applications, servers]) {
-  if (positionals.length > 0 && !positionals.includes(measure.name)) continue;
-  const bench = new Bench();
-  await measure(bench).finally(() => bench.end());
-}
+const bench = new Bench();
+await servers(bench).finally(() => bench.end());

@@ -1,4 +1,4 @@
-// Compares the server with references, in these parts: http grpc durable latency start metrics tls. Without arguments,
+// Compares the server with references, in these parts: http grpc durable tls. Without arguments,
 // these parts run. The three nodes and the load generator share the processors of this machine. The part versions
 // compares releases of Node.js and runs only if it is named. Options: --rounds N (5) --seconds N (3) --releases DIR
 import { parseArgs } from 'node:util';
@@ -6,13 +6,10 @@ import { Bench } from './cluster.mjs';
 import { durable } from './server/durable.mjs';
 import { grpc } from './server/grpc.mjs';
 import { http } from './server/http.mjs';
-import { latency } from './server/latency.mjs';
-import { metrics } from './server/metrics.mjs';
-import { start } from './server/start.mjs';
 import { tls } from './server/tls.mjs';
 import { versions } from './server/versions.mjs';
 
-const parts = { http, grpc, durable, latency, start, metrics, tls, versions };
+const parts = { http, grpc, durable, tls, versions };
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {

@@ -1,78 +1,158 @@
-// What I/O threads cost or give in a cluster of three nodes, beside a cluster without them in the same run. All nodes and the load
-// share the cores of this machine, so the processor time of the nodes for each request counts. Needs Linux and Node.js 23.1 or
-// later. Options: --threads 1,2 --modes auto,always --rounds N (31), --seconds S (0.15), --only POST
-// Many short rounds even out the noise of a machine. `--threads 0` shows how much is left. In the mode `auto`, threads only come into
-// use in rounds of five seconds or more.
+// The processor time of the threads of a node for each operation, without and with --io-threads. The load comes from
+// this process, with 64 connections and values of 100 bytes. For gRPC, 8 connections have 8 concurrent calls each. Needs
+// Linux and Node.js 23.1 or later. Options: --threads N (2), --rounds N (3), --seconds S (2), --only gRPC
+import { once } from 'node:events';
+import { readdirSync, readFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { parseArgs } from 'node:util';
+import { Client } from '@dcache/client';
 import { Bench, median } from './cluster.mjs';
-import { answerOf, http, sendAgain } from './requests.mjs';
-import { cpuOf } from './threads-time.mjs';
 
 const { values } = parseArgs({
   options: {
-    threads: { type: 'string', default: '1,2' },
-    modes: { type: 'string', default: 'auto,always' },
-    rounds: { type: 'string', default: '31' },
-    seconds: { type: 'string', default: '0.15' },
+    threads: { type: 'string', default: '2' },
+    rounds: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '2' },
     only: { type: 'string', default: '' },
   },
 });
-const others = values.modes.split(',').flatMap((mode) => values.threads.split(',').map((count) => ({ mode, count })));
-const [rounds, seconds] = [values.rounds, values.seconds].map(Number);
+const [threads, rounds, seconds] = [values.threads, values.rounds, values.seconds].map(Number);
+const connections = 64;
+const callsOfConnection = 8;
 const value = 'x'.repeat(100);
 
+const resp = (...args) => `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
+
+/** Operations, each with the node that serves it. `of` makes the request of a connection, and `call` makes a gRPC call. */
 const operations = [
-  { name: 'HTTP GET, local', of: (key) => http(`GET /${key}?consistency=local`) },
-  { name: 'HTTP GET, linearizable', of: (key) => http(`GET /${key}`) },
-  { name: 'HTTP POST', of: (key) => http(`POST /${key}`, value) },
+  { name: 'RESP GET, local', node: 'local', of: (key) => resp('GET', key) },
+  { name: 'HTTP GET, local', node: 'local', of: (key) => http(`GET /${key}`) },
+  { name: 'gRPC Get, local', node: 'local', call: (client, key) => client.get(key) },
+  { name: 'RESP MGET, local', node: 'local', of: (key) => resp('MGET', key, 'key1', 'missing') },
+  { name: 'RESP GET, linearizable', node: 'linearizable', of: (key) => resp('GET', key) },
+  { name: 'HTTP GET, linearizable', node: 'linearizable', of: (key) => http(`GET /${key}`) },
+  { name: 'RESP SET', node: 'linearizable', of: (key) => resp('SET', key, value) },
+  { name: 'HTTP POST', node: 'linearizable', of: (key) => http(`POST /${key}`, value) },
+  { name: 'gRPC Get, linearizable', node: 'linearizable', call: (client, key) => client.get(key) },
+  { name: 'gRPC Set', node: 'linearizable', call: (client, key) => client.set(key, value) },
 ];
-const loads = [64, 4].flatMap((connections) => operations.map((operation) => ({ ...operation, connections })));
 
 const bench = new Bench();
 try {
-  const clusters = [];
-  for (const { mode, count } of [{ mode: 'auto', count: '0' }, ...others])
-    clusters.push(await bench.cluster(() => ['--io-threads', count, '--io-threads-mode', mode]));
-  for (const nodes of clusters) for (let i = 0; i < 64; i++) await answerOf(nodes[0].rpc, http(`POST /key${i}`, value));
-  // Before that, the compiler of Node.js takes more time than the requests.
-  for (const nodes of clusters)
-    await Promise.all(operations.map((load) => measure(nodes, { ...load, connections: 12 }, 6)));
-  console.log(`Three nodes. µs: their processor time for each request, without I/O threads. Then the speed with threads relative to
-that: by processor time, and (by requests a second). Medians of ${rounds} interleaved rounds. The columns name --io-threads and its mode.\n`);
-  row('', 'connections', 'µs', ...others.map(({ mode, count }) => `${count}, ${mode}`));
-  for (const load of loads.filter(({ name }) => name.includes(values.only))) {
+  const kinds = [0, threads].flatMap((count) => ['local', 'linearizable'].map((level) => ({ count, level })));
+  const nodes = [];
+  for (const { count, level } of kinds) {
+    const flags = ['--resp', '--read-consistency', level, '--io-threads', String(count), '--io-threads-mode', 'always'];
+    const [node] = await bench.cluster(() => flags, [], { count: 1 });
+    nodes.push({ ...node, count, level });
+  }
+  console.log(`µs of processor time for each operation, medians of ${rounds} rounds\n`);
+  row('', 'one thread', 'main thread', 'I/O threads', 'ops/s before', 'ops/s after');
+  for (const operation of operations.filter(({ name }) => name.includes(values.only))) {
     const results = [];
     for (let round = 0; round < rounds; round++) {
       const measured = [];
-      for (const nodes of clusters) measured.push(await measure(nodes, load, seconds));
+      for (const node of nodes) if (node.level === operation.node) measured.push(await measure(node, operation));
       results.push(measured);
     }
-    const ratios = others.map((_, i) => {
-      const time = median(results.map((measured) => measured[0].us / measured[i + 1].us));
-      const rate = median(results.map((measured) => measured[i + 1].rate / measured[0].rate));
-      return `${time.toFixed(2)} (${rate.toFixed(2)})`;
-    });
-    row(load.name, load.connections, median(results.map(([first]) => first.us)).toFixed(1), ...ratios);
+    const of = (index, field) => median(results.map((measured) => measured[index][field]));
+    const cells = [of(0, 'main'), of(1, 'main'), of(1, 'threads')];
+    row(operation.name, ...cells.map((us) => us.toFixed(1)), Math.round(of(0, 'rate')), Math.round(of(1, 'rate')));
   }
+  console.log(`
+If each thread has a core, a node with N I/O threads does at most 1,000,000 / (main thread) operations a second, and at most
+N x 1,000,000 / (I/O threads).`);
 } finally {
   bench.end();
 }
 
-/** The processor time of all nodes for each request in µs, and the requests a second. Each node has a third of the connections. */
-async function measure(nodes, { connections, of }, seconds) {
+/** Processor time in µs for each operation: of the main thread, and of all I/O threads. */
+async function measure({ rpc, child }, { of, call }) {
   let done = 0;
   const onDone = () => done++;
-  const opened = Array.from({ length: connections }, (_, i) => sendAgain(nodes[i % 3].rpc, of(`key${i}`), onDone));
-  const stops = await Promise.all(opened);
-  await new Promise((resolve) => setTimeout(resolve, 50));
-  const cpuUs = () => nodes.reduce((sum, { child }) => sum + cpuOf(child).all, 0);
-  const [before, cpu, startMs] = [done, cpuUs(), performance.now()];
+  const keys = Array.from({ length: connections }, (_, index) => `key${index}`);
+  for (const key of keys) await answerOf(rpc, http(`POST /${key}`, value));
+  const stops = call
+    ? keys
+        .filter((_, i) => i % callsOfConnection === 0)
+        .map((key) => callAgain(rpc, (client) => call(client, key), onDone))
+    : await Promise.all(keys.map((key) => sendAgain(rpc, of(key), onDone)));
+  await new Promise((resolve) => setTimeout(resolve, 500));
+  const [before, cpu, startMs] = [done, cpuOf(child), performance.now()];
   await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
-  const [count, cpuAfter, ms] = [done - before, cpuUs(), performance.now() - startMs];
-  for (const stop of stops) stop();
-  return { us: (cpuAfter - cpu) / count, rate: (count / ms) * 1_000 };
+  const [count, cpuAfter, ms] = [done - before, cpuOf(child), performance.now() - startMs];
+  await Promise.all(stops.map((stop) => stop()));
+  return {
+    main: (cpuAfter.main - cpu.main) / count,
+    threads: (cpuAfter.threads - cpu.threads) / count,
+    rate: (count / ms) * 1_000,
+  };
 }
 
-function row(name, ...cells) {
-  console.log(name.padEnd(24) + cells.map((cell) => String(cell).padStart(14)).join(''));
+/** As `sendAgain`, for several concurrent gRPC calls on a connection of their own. */
+function callAgain(port, call, onDone) {
+  const client = new Client({ address: `127.0.0.1:${port}` });
+  let isStopped = false;
+  const run = async () => {
+    while (!isStopped) {
+      await call(client);
+      onDone();
+    }
+  };
+  const runs = Array.from({ length: callsOfConnection }, run);
+  return async () => {
+    isStopped = true;
+    await Promise.all(runs);
+    await client.close();
+  };
+}
+
+function row(...cells) {
+  console.log(cells.map((cell, i) => (i === 0 ? String(cell).padEnd(24) : String(cell).padStart(14))).join(''));
+}
+
+/** Processor time of the main thread, of all I/O threads, and of all threads of a process, in µs. */
+function cpuOf({ pid }) {
+  const cpu = { main: 0, threads: 0, all: 0 };
+  for (const id of readdirSync(`/proc/${pid}/task`)) {
+    const task = `/proc/${pid}/task/${id}`;
+    const us = Number(readFileSync(`${task}/schedstat`, 'latin1').split(' ')[0]) / 1_000;
+    cpu.all += us;
+    if (Number(id) === pid) cpu.main += us;
+    else if (readFileSync(`${task}/comm`, 'latin1').startsWith('io-')) cpu.threads += us;
+  }
+  return cpu;
+}
+
+/** Requests are plain bytes, because a client library would take more processor time than a node. */
+function http(line, body = '') {
+  return `${line} HTTP/1.1\r\nhost: localhost\r\n${body && `content-length: ${body.length}\r\n`}\r\n${body}`;
+}
+
+/** Sends a request again whenever it is answered, also after the server has ended the connection. Returns a function that ends this. */
+async function sendAgain(port, request, onDone) {
+  let socket;
+  const open = () => {
+    const own = connect({ port, host: '127.0.0.1', noDelay: true });
+    own.on('data', () => {
+      onDone();
+      own.write(request);
+    });
+    own.on('end', () => {
+      own.destroy();
+      open();
+    });
+    own.write(request);
+    socket = own;
+  };
+  open();
+  await once(socket, 'connect');
+  return () => socket.destroy();
+}
+
+async function answerOf(port, request) {
+  const socket = connect(port, '127.0.0.1');
+  socket.write(request);
+  await once(socket, 'data');
+  socket.destroy();
 }
