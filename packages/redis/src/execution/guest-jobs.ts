@@ -11,7 +11,10 @@ import { type Job, JobStop } from '../command/job.js';
 import type { JobLink, SendResults } from '../node/peers.js';
 import { freeBytes } from './job-run.js';
 
-/** Requests that their senders have ended, and that may still arrive on another connection. */
+/**
+ * How many ended requests are remembered. After a reconnection, the end of a request can overtake the request itself. Its sender then
+ * repeats the jobs, so the late request must not run.
+ */
 const maxEnded = 10_000;
 
 type Results = JobResults<2 | 3>['results'];
@@ -20,7 +23,7 @@ type End = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 interface Request {
   readonly from: number;
   readonly stops: readonly JobStop[];
-  /** That of the sender's last message, because the connection of an earlier one may have ended. */
+  /** Sends the results on the connection of the sender's last message, because that of an earlier one may be closed. */
   end: End;
 }
 
@@ -51,7 +54,7 @@ export class GuestJobs {
     const all = jobs.map((job, at) =>
       this.#run({ ...job, fits: (bytes) => bytes <= job.maxBytes, stop: stops[at], guest: { request, at } }),
     );
-    // The sender learns an unknown outcome from the log.
+    // A job with an unknown outcome gets no result. Its sender then looks for a receipt in the log, and can tell its client the truth.
     const settled = Promise.all(all).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
@@ -98,7 +101,10 @@ interface Done {
   readonly hasEffect: boolean;
 }
 
-/** The receipts for the jobs of other nodes in one transaction. All nodes store them, so they lack reads and large replies. */
+/**
+ * The receipts for the jobs of other nodes in one transaction. They enlarge the log of every node, and are needed only after a failure.
+ * So an error stands in for the reply to a read, which can be repeated, and for a large reply.
+ */
 export function receiptsOf(all: readonly Done[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<Job['guest']>['request'], Results[number][]>();
   for (const { queued, outcomes, bytes, hasEffect } of all) {

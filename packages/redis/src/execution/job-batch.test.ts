@@ -18,7 +18,7 @@ function compute(node: HandNode, jobs: readonly Job[], isSingle = false) {
   const batch = new JobBatch(node.server, parked, queued, isSingle);
   const write = batch.compute(node.find, 1);
   const outcomes = queued.map((one) =>
-    batch.runs
+    batch.taken
       .find((run) => run.queued === one)
       ?.outcomes.map(shown)
       .join(' '),
@@ -64,7 +64,7 @@ test('a step whose reply has no memory is undone with its messages, and the earl
     node.job('INCR n'),
   ]);
   assert.deepEqual(outcomes, ['*2 q x', ':1', '', undefined]);
-  assert.ok(batch.runs.at(-1)!.neededBytes! >= 5_000);
+  assert.ok(batch.taken.at(-1)!.neededBytes! >= 5_000);
   node.apply(write as Command);
   assert.deepEqual([node.machine.keyCount, batch.effects.length], [0, 0]);
 });

@@ -22,11 +22,14 @@ import { receiptsOf } from './guest-jobs.js';
 import { commandOf, lacksScript, roundResultOf, runJobStep, waitsForMessages } from './job-step.js';
 import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
 
-/** Time after which no further step begins, in milliseconds. */
+/** No further step begins after this time, in milliseconds. A batch blocks the event loop, so reads and heartbeats wait for it. */
 const maxMs = 20;
-/** The same for the size of the writes and replies. A larger step could exceed the smallest cache, so it comes first in a batch. */
+/**
+ * No further step begins when the writes and replies have this size. A step that alone writes more must be the first of its batch: it
+ * could exceed the smallest cache, and its refusal would take the other steps with it.
+ */
 const maxBytes = 524_288;
-/** The same with keyspace notifications. It is below the limit of `PendingWrites`, so that each write has its notification. */
+/** The limit for the writes with keyspace notifications. Above its own limit, `PendingWrites` merges writes, which loses notifications. */
 const maxToldBytes = 32_768;
 
 /** What a job has done in a batch. */
@@ -37,14 +40,16 @@ export interface BatchedJob {
   readonly written: (readonly string[])[];
   /** The size of the replies. */
   bytes: number;
-  /** Whether a second run would differ from none. */
+  /** Whether it has written or has queued an effect. It must then not be repeated, so a job of another node needs a receipt. */
   hasEffect: boolean;
   hasPublished: boolean;
+  /** The size of a reply for which the client has no memory. The client reserves it, and sends the step again. */
   neededBytes: number | undefined;
+  /** Whether this node does not know the digest of a script. The sender then sends the text. */
   lacksScript: boolean;
 }
 
-/** Why a step has no effect. Without an error and a size, it must come first in another batch. */
+/** A step that is left out: it has failed, or its reply needs memory. With neither field, it is too large to share a batch. */
 interface Undone {
   readonly queued: QueuedJob;
   readonly at: number;
@@ -53,7 +58,7 @@ interface Undone {
 }
 
 /** Ends an attempt in which a step has failed after a write. */
-const startAgain = new Error('the steps of a batch must run again');
+const startAgain = new Error('the steps of a batch must batched again');
 
 /**
  * Whether a cache without eviction exceeds its limit. It refuses a transaction only at its first write. So each step then needs a
@@ -93,7 +98,7 @@ export class JobBatch {
   /** The keys whose waiting jobs this batch serves. After a failure, they must be served again. */
   readonly names: TextSet;
   /** The jobs that have a result in the last attempt. */
-  runs: BatchedJob[] = [];
+  taken: BatchedJob[] = [];
   /** The keys whose waiting jobs have not all been served. */
   unserved: TextSet = new TextSet();
   /** To be called when the writes are in the log. */
@@ -102,7 +107,7 @@ export class JobBatch {
   /** The number of steps with an outcome. */
   stepCount = 0;
   #maxSteps: number;
-  /** The step that has ended the attempt before. */
+  /** The step that was undone in the previous attempt. This attempt must skip it, or it would fail in the same way for ever. */
   #undone: Undone | undefined;
   /** No step begins after this time. */
   #untilMs = 0;
@@ -131,7 +136,8 @@ export class JobBatch {
       this.effects.push(effect);
       if (isMessage) this.#messages++;
     };
-    // If a script may exceed the limit of the cache, it does so alone: as the first step, or after a refusal of all.
+    // The permission to exceed the memory limit covers the whole transaction. So only a first step gets it, and ends the batch.
+    // If the cache refuses a later script with `allow-oom`, `JobQueue` repeats each step alone, and the script gets it then.
     const exceed = (): void => {
       this.#mayExceed ||= this.stepCount === 0;
     };
@@ -145,20 +151,21 @@ export class JobBatch {
       }
   }
 
-  /** Gives the waiting jobs of this batch back. */
+  /** Marks the jobs of the last attempt as not taken, so that another attempt or batch can run them. */
   release(): void {
-    for (const { queued } of this.runs) queued.isTaken = false;
+    for (const { queued } of this.taken) queued.isTaken = false;
   }
 
   #attempt(entries: Entries, overlay: Overlay): Command | 'read' | 'nothing' {
     this.release();
     [this.#entries, this.#overlay] = [entries, overlay];
-    [this.runs, this.effects, this.unserved] = [[], [], new TextSet(this.names)];
+    [this.taken, this.effects, this.unserved] = [[], [], new TextSet(this.names)];
     this.stepCount = 0;
     this.#replyBytes = 0;
     this.#isOver = false;
     this.#mayExceed = false;
-    // The steps before a failed one have kept the limit once, and the failed one may have taken long.
+    // A repeated attempt ignores `maxMs`; its steps have fitted into that time before. If it ended before the undone step, that step
+    // would not get its error, and a script that has exceeded its time would run again in the next batch.
     this.#untilMs = this.#undone ? Number.POSITIVE_INFINITY : this.#server.clock.monotonicMs() + maxMs;
     this.#serveWaiting();
     for (const queued of this.jobs) {
@@ -167,36 +174,38 @@ export class JobBatch {
     }
     this.writes = overlay.writes;
     // Without a receipt, another node would send its job again after a failure, and the messages would arrive twice.
-    const needsReceipt = this.runs.some(({ queued, hasPublished }) => hasPublished && queued.job.guest);
+    const needsReceipt = this.taken.some(({ queued, hasPublished }) => hasPublished && queued.job.guest);
     if (!overlay.isChanged && !needsReceipt)
-      return this.runs.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
-    const atomic = { mayExceed: this.#mayExceed, receipts: receiptsOf(this.runs, this.#server) };
+      return this.taken.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
+    const atomic = { mayExceed: this.#mayExceed, receipts: receiptsOf(this.taken, this.#server) };
     return { type: CommandType.transaction, checks: overlay.checks, writes: this.writes, atomic };
   }
 
   #runJob(queued: QueuedJob): void {
     const { steps, guest, stop, hasTexts, isAlone, maxBytes: maxReplyBytes } = queued.job;
-    const run = newRun(queued);
+    const batched = newBatchedJob(queued);
     const isWait = steps[0]!.kind === 'wait';
-    if (this.#isGivenUp(queued) || (guest && stop!.isStopped && !isWait)) return this.#take(run);
+    // The sender has ended the request, so the job must not begin. A result without outcomes tells it that nothing was done.
+    if (this.#isGivenUp(queued) || (guest && stop!.isStopped && !isWait)) return this.#take(batched);
+    // A job with a plan was parked, and is queued again only because its wait has ended.
     if (queued.plan) {
-      run.outcomes.push(nullArray);
-      return this.#take(run);
+      batched.outcomes.push(nullArray);
+      return this.#take(batched);
     }
     for (const step of steps) {
-      if (run.hasPublished && waitsForMessages(step, this.#server)) break;
-      run.lacksScript = guest !== undefined && !hasTexts && lacksScript(step, this.#server);
-      if (run.lacksScript || !this.#runStep(run, () => this.#runWatched(step))) break;
-      const reply = run.outcomes.at(-1);
-      if (isWait && (reply === undefined || reply === nullArray) && this.#parks(run)) return;
+      if (batched.hasPublished && waitsForMessages(step, this.#server)) break;
+      batched.lacksScript = guest !== undefined && !hasTexts && lacksScript(step, this.#server);
+      if (batched.lacksScript || !this.#runStep(batched, () => this.#runWatched(step))) break;
+      const reply = batched.outcomes.at(-1);
+      if (isWait && (reply === undefined || reply === nullArray) && this.#parks(batched)) return;
       if (!isAlone) this.#serveWaiting();
-      if (this.#isOver || run.bytes > maxReplyBytes / 2 || roundResultOf(step, reply)?.isOver === false) break;
+      if (this.#isOver || batched.bytes > maxReplyBytes / 2 || roundResultOf(step, reply)?.isOver === false) break;
     }
     this.#isOver ||= isAlone;
-    if (run.outcomes.length > 0 || run.neededBytes || run.lacksScript) this.#take(run);
+    if (batched.outcomes.length > 0 || batched.neededBytes || batched.lacksScript) this.#take(batched);
   }
 
-  /** The values of watched keys are not kept, because they can be many and large. */
+  /** Runs a step unless a watched key has changed. It reads those keys past the overlay, which would keep all their values in memory. */
   #runWatched(step: TrackedStep): RespReply {
     const { states, cleared, checks } = this.#overlay.entries;
     for (const check of step.watched) {
@@ -217,19 +226,20 @@ export class JobBatch {
     outcomes[0] = nullArray;
     if (!plan) return false;
     this.#parked.add(queued, plan);
-    // What it has seen may never reach the log.
+    // An earlier step of this batch may have taken the items. If the batch fails, they are still there, and no change of the key
+    // would wake this job.
     for (const key of plan.keys) this.names.add(nameOf(key));
     return true;
   }
 
-  /** Another node runs its job again when the term is over in which it has sent it. */
+  /** A sender repeats its job when a later term has begun without a receipt. If this node ran the old copy too, it would apply twice. */
   #isGivenUp({ job: { guest } }: QueuedJob): boolean {
     return guest !== undefined && guest.request.term !== this.#server.cache.jobs?.term;
   }
 
-  #take(run: BatchedJob): void {
-    run.queued.isTaken = true;
-    this.runs.push(run);
+  #take(batched: BatchedJob): void {
+    batched.queued.isTaken = true;
+    this.taken.push(batched);
   }
 
   /** Serves the jobs that wait for changed keys. They can change further keys. */
@@ -245,13 +255,13 @@ export class JobBatch {
         const isThere = this.#overlay.entries.peekMeta(key)?.collection?.type === type;
         if (!isThere && !lost) continue;
         if (this.#isOver) return;
-        const run = newRun(queued);
+        const batched = newBatchedJob(queued);
         if (this.#isGivenUp(queued)) {
-          this.#take(run);
+          this.#take(batched);
           continue;
         }
-        const hasRun = this.#runStep(run, () => (isThere ? replying(() => serve(this.#entries, key)) : lost), true);
-        if (hasRun ? run.outcomes[0] !== undefined : run.neededBytes) this.#take(run);
+        const hasRun = this.#runStep(batched, () => (isThere ? replying(() => serve(this.#entries, key)) : lost), true);
+        if (hasRun ? batched.outcomes[0] !== undefined : batched.neededBytes) this.#take(batched);
         else if (!hasRun) return;
         else if (group !== undefined) empty.add(group);
       }
@@ -260,10 +270,10 @@ export class JobBatch {
   }
 
   /** Adds the outcome of a step. Returns false if the step has none. With `mayFindNothing`, an undefined reply is no step. */
-  #runStep(run: BatchedJob, work: () => RespReply, mayFindNothing = false): boolean {
-    const { queued, outcomes } = run;
+  #runStep(batched: BatchedJob, work: () => RespReply, mayFindNothing = false): boolean {
+    const { queued, outcomes } = batched;
     const at = outcomes.length;
-    if (this.#undone?.queued === queued && this.#undone.at === at) return this.#leaveOut(run, this.#undone);
+    if (this.#undone?.queued === queued && this.#undone.at === at) return this.#leaveOut(batched, this.#undone);
     const { written } = this.#entries;
     const overlay = this.#overlay;
     const { changes } = overlay.entries;
@@ -276,40 +286,40 @@ export class JobBatch {
       const reply = work();
       const bytes = bytesOf(reply);
       if (this.stepCount > 0 && written.bytes - writtenBefore > maxBytes) undone = { queued, at };
-      else if (!queued.job.fits(run.bytes + bytes)) undone = { queued, at, neededBytes: bytes };
+      else if (!queued.job.fits(batched.bytes + bytes)) undone = { queued, at, neededBytes: bytes };
       else {
         outcomes.push(reply);
         if (mayFindNothing && reply === undefined) return true;
-        run.bytes += bytes;
-        run.hasEffect ||= overlay.entries.changes > changes || this.effects.length > effects;
-        run.hasPublished ||= this.#messages > messages;
-        this.#ended(run, names, bytes);
+        batched.bytes += bytes;
+        batched.hasEffect ||= overlay.entries.changes > changes || this.effects.length > effects;
+        batched.hasPublished ||= this.#messages > messages;
+        this.#ended(batched, names, bytes);
         return true;
       }
     } catch (thrown) {
       const error = thrown instanceof RespError ? thrown : toDcacheError(thrown);
-      // The earlier steps may have caused this error.
+      // The steps of a batch share the limits of its overlay. So this step may succeed as the first one of the next batch.
       const isShared = this.stepCount > 0 && 'code' in error && error.code === 'too-large';
       undone = isShared ? { queued, at } : { queued, at, error };
     }
     this.effects.length = effects;
-    if (overlay.entries.changes === changes) return this.#leaveOut(run, undone);
+    if (overlay.entries.changes === changes) return this.#leaveOut(batched, undone);
     this.#undone = undone;
     this.#maxSteps = this.stepCount + 1;
     throw startAgain;
   }
 
-  #leaveOut(run: BatchedJob, { error, neededBytes }: Undone): boolean {
-    run.neededBytes = neededBytes;
-    if (error) run.outcomes.push(error);
-    if (error) this.#ended(run, [], 0);
+  #leaveOut(batched: BatchedJob, { error, neededBytes }: Undone): boolean {
+    batched.neededBytes = neededBytes;
+    if (error) batched.outcomes.push(error);
+    if (error) this.#ended(batched, [], 0);
     else this.#isOver ||= neededBytes === undefined || this.#undone !== undefined;
     return error !== undefined;
   }
 
-  #ended(run: BatchedJob, names: readonly string[], replyBytes: number): void {
+  #ended(batched: BatchedJob, names: readonly string[], replyBytes: number): void {
     const { clock, notifications } = this.#server;
-    run.written.push(names);
+    batched.written.push(names);
     this.#replyBytes += replyBytes;
     if (!this.#parked.isEmpty)
       for (const name of names) {
@@ -327,7 +337,7 @@ export class JobBatch {
   }
 }
 
-function newRun(queued: QueuedJob): BatchedJob {
+function newBatchedJob(queued: QueuedJob): BatchedJob {
   return {
     queued,
     outcomes: [],

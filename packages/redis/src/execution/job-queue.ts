@@ -19,7 +19,10 @@ import { ParkedJobs, type QueuedJob } from './parked-jobs.js';
 
 /** Maximum number of jobs in one transaction. */
 const maxTogether = 256;
-/** The checks of a transaction fail only if its entry first removes something. */
+/**
+ * Limit for the repetitions of a job whose checks fail. No write comes between a batch and its entry. So a check fails only if that entry
+ * itself first removes a key, such as an expired one, and a repetition nearly always succeeds.
+ */
 const maxFailures = 100;
 /** A job does not begin after it has waited for this time, in milliseconds. */
 const maxQueuedMs = 20_000;
@@ -70,12 +73,12 @@ export class JobQueue {
     });
   }
 
-  /** Gives the waiting jobs back, because there is another leader. */
+  /** Ends the parked jobs with `notRun`, so that they go to the new leader. A taken job must wait: its entry can still be committed. */
   releaseParked(): void {
     for (const queued of this.#parked.all) if (!queued.isTaken) this.#settle(queued, notRun);
   }
 
-  /** The job ends in a batch, because only the log can confirm that there was nothing for it. */
+  /** Queues a job whose wait is over. It must not get its empty reply at once: a deposed leader would miss items that its successor has. */
   #stopWaiting(queued: QueuedJob): void {
     if (!queued.isParked || queued.isTaken) return;
     this.#parked.delete(queued);
@@ -90,7 +93,7 @@ export class JobQueue {
     let batch: JobBatch | undefined;
     const compute: Transact = (find, nowMs) => {
       batch ??= this.#nextBatch();
-      const taken = batch.runs;
+      const taken = batch.taken;
       const write = batch.compute(find, nowMs);
       this.#keepRest(batch, taken);
       return write;
@@ -111,7 +114,7 @@ export class JobQueue {
     return new JobBatch(this.#server(), this.#parked, this.#jobs.splice(0, maxTogether), isSingle);
   }
 
-  /** The first job is the oldest, except for those whose wait for items has ended. */
+  /** Refuses the jobs that have waited for `maxQueuedMs`. Those that were parked are exempt, because their clients have chosen to wait. */
   #dropOverdue(): void {
     const dueMs = this.#server().clock.monotonicMs() - maxQueuedMs;
     const isOverdue = ({ sinceMs, plan }: QueuedJob): boolean => sinceMs < dueMs && !plan;
@@ -121,7 +124,10 @@ export class JobQueue {
     this.#jobs = this.#jobs.filter((queued) => !isOverdue(queued));
   }
 
-  /** What a batch has not run is left for the next one. `before` are its runs of an earlier attempt. */
+  /**
+   * Puts the jobs that a batch has not reached at the front of the queue, which keeps their order. `before` are the jobs that it had taken
+   * when it was last computed. `#stopWaiting` ignores a taken job, so a wait that has ended since then must be ended again.
+   */
   #keepRest(batch: JobBatch, before: readonly BatchedJob[]): void {
     const rest = batch.jobs.filter(({ isTaken, isParked }) => !isTaken && !isParked);
     batch.jobs = batch.jobs.filter(({ isTaken, isParked }) => isTaken && !isParked);
@@ -141,11 +147,12 @@ export class JobQueue {
     }
     if (refused.size > 0) this.#parked.markReady(batch.names);
     const isAllRefused = refused.size > 0 && results.every(isRefused);
+    // A full cache decides by the first write. A later step may only delete, so each gets its own chance.
     if (isAllRefused && batch.stepCount > 1) return this.#again(batch, batch.stepCount);
     const { guard, cache, relay } = this.#server();
     if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
     const revision = reply?.revision ?? cache.revision;
-    for (const { queued, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.runs) {
+    for (const { queued, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.taken) {
       if (refused.size > 0)
         for (const [at, names] of written.entries()) outcomes[at] = refusalOf(names, refused) ?? outcomes[at];
       const revisions = queued.job.isAlone ? results.map((one) => one.revision) : undefined;
@@ -160,20 +167,21 @@ export class JobQueue {
   #checksFailed(batch: JobBatch, reply: Reply): void {
     if (reply.type !== ReplyType.preconditionFailed)
       return this.#failed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
-    if (batch.runs.every(({ queued }) => ++queued.failures < maxFailures)) return this.#again(batch, 0);
+    if (batch.taken.every(({ queued }) => ++queued.failures < maxFailures)) return this.#again(batch, 0);
     const message = `other clients wrote the same keys ${maxFailures} times in between; nothing was done`;
     this.#failed(batch, new DcacheError('busy', message), false);
   }
 
-  /** `hasNotRun` means that this node runs no jobs now. */
+  /** With `hasNotRun`, the cache has refused before it asked for a batch, as on a follower. That concerns all queued and parked jobs, too. */
   #failed(batch: JobBatch, error: unknown, hasNotRun: boolean): void {
-    // For example, their writes together exceed an entry of the log.
+    // One step may have caused the error, or only their total size. Each runs alone, so that no client gets the error of another.
     if (batch.stepCount > 1 && isOfOneWrite(error)) return this.#again(batch, batch.stepCount);
     const result = error instanceof NotAppendedError ? notRun : toDcacheError(error);
     const others = hasNotRun ? [...this.#jobs.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
-    for (const queued of [...batch.jobs, ...batch.runs.map((run) => run.queued), ...others])
+    for (const queued of [...batch.jobs, ...batch.taken.map((batched) => batched.queued), ...others])
       this.#settle(queued, result);
-    // Otherwise the next batch would fail at once, again and again. The jobs that remain are those of a batch that is not over.
+    // The items that this batch has taken may still be there for other parked jobs. But `markReady` asks for a batch, so on a node that
+    // refuses each one it would cause an endless loop.
     if (!hasNotRun) this.#parked.markReady(batch.names);
   }
 
@@ -182,7 +190,7 @@ export class JobQueue {
     batch.release();
     this.#singles += singles;
     this.#jobs = [...batch.jobs, ...this.#jobs];
-    for (const { queued } of batch.runs) if (queued.job.stop?.isStopped) this.#stopWaiting(queued);
+    for (const { queued } of batch.taken) if (queued.job.stop?.isStopped) this.#stopWaiting(queued);
     this.#parked.markReady(batch.names);
     if (this.#jobs.length > 0) this.#ask();
   }

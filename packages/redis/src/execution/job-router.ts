@@ -9,7 +9,10 @@ import { JobQueue, notRun } from './job-queue.js';
 import { commandOf } from './job-step.js';
 import { SentJobs } from './sent-jobs.js';
 
-/** A job that was away for this time has had a leader, in milliseconds. */
+/**
+ * A blocking command that returns unserved after this time, in milliseconds, was parked at a leader. Its time limit for finding a leader
+ * then begins again. Otherwise a BLPOP that has waited for an hour would fail at once in an election.
+ */
 const parkedMs = 1_000;
 
 function hasRun(result: JobResult | DcacheError): boolean {

@@ -61,7 +61,7 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
     }
     hasTexts ||= result.lacksScript === true;
     if (first.isDone || !result.neededBytes) continue;
-    // The reply can grow meanwhile.
+    // The data can grow before the next attempt. With the exact size, a job on a growing key would be repeated without end.
     maxBytes = Math.max(Math.ceil(1.25 * result.neededBytes), 2 * maxBytes);
     await first.openRoom().read(async (admit) => admit(maxBytes));
   }
@@ -83,7 +83,7 @@ function toJobStep({ asked, args, database, members, watched, remember, owner }:
   return { kind, commands: [sent({ asked, args, database })], watched, remember };
 }
 
-/** EVAL instead of EVALSHA, for a leader that has restarted. */
+/** Turns EVALSHA into EVAL. A restarted leader has lost its scripts, but the client relies on a script that this node has confirmed. */
 function withText(name: string, args: Arguments, { scripts }: RespServer): Arguments {
   const script = scripts.get(textOf(args[1]!));
   return script ? [Buffer.from(name.replace('sha', '')), script.text, ...args.slice(2)] : args;

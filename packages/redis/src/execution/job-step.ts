@@ -19,8 +19,9 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
 }
 
 /**
- * Whether a step needs another transaction than an earlier script that has published. Scripts share one, because some queues publish
- * in each of them.
+ * Whether a step must wait for the next batch if an earlier step of its job has published. Messages are sent only after their
+ * transaction, so a write in the same one would overtake them. Scripts do not wait: some queues publish in each script, and a
+ * pipeline would need one entry of the log for each.
  */
 export function waitsForMessages({ commands }: TrackedStep, server: RespServer): boolean {
   return commands.some(({ args }) => {

@@ -27,7 +27,7 @@ export class ParkedJobs {
   #ready = new TextSet();
   #stopListening: (() => void) | undefined;
 
-  /** `onReady` is called when a key has changed for which a job waits. It must not call the cache. */
+  /** `onReady` is called when a key has changed for which a job waits. That can be while an entry is applied, so it must not read the cache. */
   constructor(server: () => RespServer, onReady: () => void) {
     this.#server = server;
     this.#onReady = onReady;
@@ -57,7 +57,7 @@ export class ParkedJobs {
       if (jobs) jobs.add(queued);
       else this.#byName.set(name, new Set([queued]));
     }
-    // Changes cost nothing while no client waits.
+    // A listener is called for every write of the node. So it exists only while a job waits.
     this.#stopListening ??= this.#server().cache.listen((change) => this.#changed(change));
   }
 
@@ -88,6 +88,7 @@ export class ParkedJobs {
   }
 
   #changed({ kind, key }: Change): void {
+    // A change without a key concerns a whole database, so every waiting job must look again.
     if (kind !== 'expire') this.markReady(key.length === 0 ? this.#byName.keys() : [nameOf(key)]);
   }
 }

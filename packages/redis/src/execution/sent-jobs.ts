@@ -31,7 +31,7 @@ export interface SentJobsParts {
 
 interface Sent {
   readonly job: Job;
-  /** The term in which the form of the job was chosen. */
+  /** The term in which the job was routed. If it ends before the job is sent, the job is routed again: this node may lead by then. */
   readonly term: number;
   readonly settle: (result: JobResult | DcacheError) => void;
 }
@@ -63,7 +63,7 @@ interface Request {
  *             node asks the leader to end the request, and takes receipts as results.
  *   ended     The leader will append nothing more for it. But what it has appended can still be applied.
  *
- * Invariant: a job is given back for another run only if this node has applied an entry that is behind all entries of the request,
+ * Invariant: a job is given back for a repetition only if this node has applied an entry that is behind all entries of the request,
  * and has seen no receipt. That entry is one of a later term, or a fence that was appended after the end. A timeout or the word of
  * the leader proves nothing. Without this proof, the outcome is unknown after `maxUnknownMs`.
  *
@@ -74,7 +74,7 @@ interface Request {
 export class SentJobs {
   readonly #parts: SentJobsParts;
   readonly #nonce = randomInt(1, 2 ** 48 - 1);
-  /** The same as bytes. */
+  /** The nonce as it begins each receipt for this node. */
   readonly #secret: Uint8Array = new ByteWriter(8).u64(this.#nonce).copy();
   readonly #requests = new Map<number, Request>();
   #waiting: Sent[] = [];
@@ -93,7 +93,7 @@ export class SentJobs {
 
   /** Handles a receipt in the log. */
   confirm(content: Uint8Array): void {
-    // Only this node and the leader know the nonce, so no client can have chosen the rest.
+    // Every node sees all receipts. Only this node and the leader know the nonce, so one that begins with it is safe to decode.
     if (this.#requests.size === 0 || Buffer.compare(content.subarray(0, 8), this.#secret) !== 0) return;
     const request = this.#requests.get(requestOfResults(content).number);
     if (request?.phase === 'doubted' || request?.phase === 'ended') this.#take(request, content);
@@ -105,7 +105,7 @@ export class SentJobs {
     const { nonce, number } = requestOfResults(payload);
     const request = nonce === this.#nonce ? this.#requests.get(number) : undefined;
     if (!request) return;
-    // The leader answers a request once, so no result follows.
+    // The leader answers a request once. So a job that has no result now can only get one from the log.
     this.#doubt(request, this.#take(request, payload) ? 'ended' : 'doubted');
   }
 
@@ -114,7 +114,7 @@ export class SentJobs {
     for (const request of this.#requests.values()) this.#doubt(request, 'doubted');
   }
 
-  /** Receipts may have been missed. */
+  /** This node has skipped entries, as with a snapshot. A missing receipt then no longer proves that a job was not applied. */
   missed(): void {
     for (const request of this.#requests.values()) request.hasGap = true;
   }
@@ -129,7 +129,7 @@ export class SentJobs {
         for (const { args } of commands) for (const one of args) bytes += one.length + 4;
       if (term !== this.#parts.link.term) settle({ outcomes: [] });
       else if (bytes > maxTransactionBytes) settle(entryTooLarge(bytes, maxTransactionBytes));
-      // The results of a request come together, so a job that waits has its own.
+      // The results of a request come together. So a blocking command gets its own request, or it would delay the others.
       else if (job.stop) this.#send([sent]);
       else {
         if (together.length === maxJobs || allBytes + bytes > maxBytes) {
