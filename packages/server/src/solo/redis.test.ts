@@ -39,6 +39,19 @@ test('time passes at once when the test says so', async () => {
   assert.ok(left > 0 && left <= 100, `${left} ms are left`);
 });
 
+test('the slow log does not count the wait of a command in its own pipeline', async () => {
+  const { client } = await start();
+  const busy = 'local from = os.clock() while os.clock() - from < 0.03 do end';
+  const startMs = performance.now();
+  await client.pipeline(Array.from({ length: 10 }, () => ['eval', busy, '0'])).exec();
+  const allUs = 1_000 * (performance.now() - startMs);
+  const entries = (await client.slowlog('GET', -1)) as [number, number, number, string[]][];
+  const times = entries.filter(([, , , [verb]]) => verb === 'eval').map(([, , us]) => us);
+  assert.equal(times.length, 10);
+  // With their waits, the times would overlap, and add up to five times the whole.
+  assert.ok(times.reduce((sum, us) => sum + us) < 3 * allUs, `${times} of ${allUs}`);
+});
+
 test('a command that waits ends when its time has passed', async () => {
   const { redis, client } = await start();
   const waiting = client.blpop('queue', 600);
