@@ -216,7 +216,10 @@ export class Succession {
     const leads = this.#isRunning && node.leaderTerm() !== undefined;
     const isCalm = this.#hasWritten && group.hasLeader && !this.standsBy && !this.#handover.isSealed;
     // The leader polls for its followers.
-    if (isCalm && !leads) return this.#call.end();
+    if (isCalm && !leads) {
+      lease.forget();
+      return this.#call.end();
+    }
     const pollsAll = !isCalm || lease.isNeeded || clock.monotonicMs() - this.#polledAllMs >= timing.idlePollMs;
     if (pollsAll) this.#polledAllMs = clock.monotonicMs();
     try {

@@ -32,9 +32,10 @@ export class UploadSchedule {
   /** Only valid on the leader. */
   get ageMs(): number {
     const { uploader, clock } = this.#basis;
-    if (uploader.isComplete) return 0;
-    this.#waitingSinceMs ??= clock.monotonicMs();
-    return Math.ceil(clock.monotonicMs() - this.#waitingSinceMs);
+    const nowMs = clock.monotonicMs();
+    // A handover and `BGSAVE` upload, too.
+    this.#waitingSinceMs = uploader.isComplete ? undefined : (this.#waitingSinceMs ?? nowMs);
+    return Math.ceil(nowMs - (this.#waitingSinceMs ?? nowMs));
   }
 
   get status(): BackupStatus {

@@ -35,6 +35,11 @@ export class WriterLease {
     this.#call = { mark: undefined, untilMs: this.#beganMs + 3 * this.#timing.pollMs };
   }
 
+  /** Another node leads. Otherwise this one would refuse writes in its next term, for a call that has long ended. */
+  forget(): void {
+    this.#call = undefined;
+  }
+
   /** Reads the call, and answers it. */
   async poll(): Promise<void> {
     const { takeoverMs, signalMs } = this.#timing;
