@@ -60,7 +60,8 @@ function* subscribe(
     waits.push(heard);
   });
   const reply = new RespReplies(replies);
-  if (waits.length === 0) return yield* announced(reply, client);
+  client.hasChangedSubscriptions = true;
+  if (waits.length === 0) return reply;
   return Promise.all(waits).then(
     () => reply,
     (error: Error) => {
@@ -88,7 +89,7 @@ function* unsubscribe(
   kind: SubscriptionKind,
   given: Arguments,
   client: RespClient,
-): Steps<RespReply | Promise<RespReply>> {
+): Steps<RespReply> {
   const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
   if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
   // All end in one step. Otherwise a message could follow the confirmation of its end.
@@ -99,15 +100,21 @@ function* unsubscribe(
   const replies: RespPush[] = [];
   for (const [at, one] of names.entries())
     if (replies.push(new RespPush([label, given[at] ?? bytesOf(one), counts[at]])) % stepReplies === 0) yield;
-  return yield* announced(new RespReplies(replies), client);
+  client.hasChangedSubscriptions = true;
+  return new RespReplies(replies);
 }
 
-/** Holds a reply until the other nodes know the change. A client that publishes there right after it would otherwise get the old count. */
-function* announced(reply: RespReply, { server }: RespClient): Steps<RespReply | Promise<RespReply>> {
-  const { remoteSubscribers, relay } = server;
-  if (!remoteSubscribers) return reply;
-  yield* remoteSubscribers.feed.sending();
-  return relay.confirm?.()?.then(() => reply) ?? reply;
+/** Resolves when the other nodes that answer know the present subscriptions. Undefined if there is nothing to wait for. */
+export function announceSubscriptions({
+  remoteSubscribers,
+  relay,
+  resources,
+}: RespServer): Promise<unknown> | undefined {
+  if (!remoteSubscribers || !relay.links?.others().length) return undefined;
+  return (async () => {
+    for (const _ of remoteSubscribers.feed.sending()) await resources.slices.next();
+    await relay.confirm?.();
+  })();
 }
 
 /** Runs the first step at once, and each further one in a later turn of the event loop. */

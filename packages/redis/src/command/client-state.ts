@@ -43,6 +43,8 @@ export class ClientState {
   revision = 0;
   /** It has published a message since its last write. Its next write waits until the other nodes have that message. */
   hasPublished = false;
+  /** It has changed its subscriptions since its last replies were sent. The next ones wait until the other nodes know that. */
+  hasChangedSubscriptions = false;
   /** `CLIENT NO-TOUCH`: its reads count neither for eviction nor in the metrics. */
   isNoTouch = false;
   /** `CLIENT REPLY`. */

@@ -74,3 +74,21 @@ test('a node announces a write with very many arguments before it builds the ent
   await node.commitAll();
   assert.deepEqual([node.announcements, replies()], [1, ':2 :1']);
 });
+
+test('the replies to a pipeline of subscriptions wait for one confirmation of the other nodes', async () => {
+  const node = new HandNode();
+  const confirmations: (() => void)[] = [];
+  const confirm = (): Promise<void> => new Promise((resolve) => confirmations.push(resolve));
+  Object.assign(node.server.relay, { confirm, links: { others: () => [2] } });
+  Object.assign(node.server, { remoteSubscribers: { feed: { sending: () => [] } } });
+  const { send, replies } = node.connect();
+  await send('SUBSCRIBE first', 'SUBSCRIBE second');
+  await send('UNSUBSCRIBE first');
+  assert.deepEqual([replies(), confirmations.length], ['', 1]);
+  confirmations[0]!();
+  await turn();
+  assert.match(replies(), /subscribe first :1 .*subscribe second :2$/);
+  confirmations[1]!();
+  await turn();
+  assert.match(replies(), /unsubscribe first :1$/);
+});

@@ -7,6 +7,7 @@ import {
   type RespRequestReader,
   RespTooLargeError,
 } from '@dcache/protocol/commands';
+import { announceSubscriptions } from '../admin/pubsub.js';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from '../command/command.js';
 import { StepQueue } from '../execution/step-queue.js';
 import { requestReader, tooLarge } from '../syntax/sizes.js';
@@ -66,6 +67,8 @@ export class RespConnection implements QuickConnection {
   /** Input has arrived since the last call of `endHalf`. */
   #hasNewInput = false;
   #isScheduled = false;
+  /** See `#announce`. Nothing is sent meanwhile. Nothing is admitted either, or further subscriptions could hold the replies without end. */
+  #isAnnouncing = false;
   /** A command that waits for those before it. */
   #next: Arguments | undefined;
   #hasInputEnded = false;
@@ -241,7 +244,7 @@ export class RespConnection implements QuickConnection {
     const steps = this.#steps;
     this.#quick.release();
     this.#starter.forgetTime();
-    while (steps.mayBegin && !this.#starter.isRunning) {
+    while (steps.mayBegin && !this.#starter.isRunning && !this.#isAnnouncing) {
       this.#admit();
       const { next } = steps;
       if (!next || this.#starter.isRunning) break;
@@ -258,7 +261,7 @@ export class RespConnection implements QuickConnection {
     this.#hold();
     // Stop reading from a client that does not read. A little more is read, because only reading shows that a client has
     // disconnected. Otherwise it would keep its place while others wait for memory.
-    const isBusy = this.#next || steps.first || this.#starter.isRunning || !this.#hasRoom();
+    const isBusy = this.#next || steps.first || this.#starter.isRunning || this.#isAnnouncing || !this.#hasRoom();
     const isFull = this.#reader.heldBytes >= maxAheadBytes && isBusy;
     if (isFull || this.#givesWay || this.#memory.waitsForRequests) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
@@ -345,7 +348,9 @@ export class RespConnection implements QuickConnection {
     this.#replies.write();
     this.#failed?.look();
     const steps = this.#steps;
+    if (this.client.hasChangedSubscriptions && !this.#isAnnouncing) this.#announce();
     if (
+      this.#isAnnouncing ||
       this.#failed?.isWaiting ||
       steps.holdsReplies ||
       (steps.isRunning && isOnlyQueued(steps.first, this.#output.writer.length))
@@ -353,6 +358,22 @@ export class RespConnection implements QuickConnection {
       return;
     this.#output.send();
     if (this.#isEnding) this.#output.end(this.#hasInputEnded);
+  }
+
+  /**
+   * Holds the replies until the other nodes know the subscriptions. A PUBLISH there right after a reply would otherwise return the old
+   * count. The wait is here and not in the command, so that a pipeline of subscriptions takes one round trip.
+   */
+  #announce(): void {
+    this.client.hasChangedSubscriptions = false;
+    const announced = announceSubscriptions(this.client.server);
+    this.#isAnnouncing = announced !== undefined;
+    const release = (): void => {
+      this.#isAnnouncing = false;
+      if (!this.#isGone) this.#flush();
+      this.#schedule();
+    };
+    announced?.then(release).catch(this.destroy);
   }
 
   #push(reply: RespReply): boolean {

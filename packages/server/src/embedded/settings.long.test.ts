@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import { freePort } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
@@ -24,7 +26,7 @@ test('the settings of CONFIG SET reach a later node, and survive a flush and a s
     for (const setting of settings) assert.deepEqual(await one.call('CONFIG', 'GET', setting[0]), setting);
   };
   const listen = `127.0.0.1:${await freePort()}`;
-  const options = { backup: pathToFileURL(folder).href, notifyKeyspaceEvents: 'gK' };
+  const options = { backup: pathToFileURL(join(folder, 'backup')).href, notifyKeyspaceEvents: 'gK' };
   const first = new Application(t, { ...options, listen });
   assert.deepEqual(await first.call('CONFIG', 'GET', 'notify-*'), ['notify-keyspace-events', 'gK']);
   await Promise.all([
@@ -40,4 +42,20 @@ test('the settings of CONFIG SET reach a later node, and survive a flush and a s
   await later.stop();
   await first.stop();
   await check(new Application(t, options));
+});
+
+test('a snapshot brings its functions to a cluster that has stored settings, and these stay', async (t) => {
+  const port = await freePort();
+  const bin = fileURLToPath(new URL('../../../client/bin/dcache-client.js', import.meta.url));
+  const client = (command: string) =>
+    promisify(execFile)(process.execPath, [bin, '--addr', `127.0.0.1:${port}`, command, join(folder, 'file')]);
+  const one = new Application(t, { port });
+  await one.call('FUNCTION', 'LOAD', library);
+  await one.call('CONFIG', 'SET', 'notify-keyspace-events', 'gK');
+  await client('snapshot-save');
+  await one.call('FUNCTION', 'FLUSH');
+  await one.call('CONFIG', 'SET', 'notify-keyspace-events', 'xE');
+  await client('snapshot-restore');
+  assert.equal(await one.call('FCALL', 'one', '0'), 1);
+  assert.deepEqual(await one.call('CONFIG', 'GET', 'notify-*'), ['notify-keyspace-events', 'xE']);
 });
