@@ -3,6 +3,8 @@
 //
 //   STORE…        only these; see application/stores.mjs
 //   --rounds N    default 7
+//   --warm-up N   requests of each kind before the first round; default 4000, after which V8 has compiled most code
+//   --write       replaces the tables in both files
 //   --other LIB   also runs the embedded stores with the folder lib/ of another version
 //   --install     see scripts/packed.mjs
 //
@@ -11,10 +13,17 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { installPacked, isInstallOnly } from '../scripts/packed.mjs';
 import { stores } from './application/stores.mjs';
-import { Bench, median } from './cluster.mjs';
+import { report } from './application/tables.mjs';
+import { Bench } from './cluster.mjs';
 
 const { values: options, positionals } = parseArgs({
-  options: { rounds: { type: 'string', default: '7' }, other: { type: 'string' }, install: { type: 'boolean' } },
+  options: {
+    rounds: { type: 'string', default: '7' },
+    'warm-up': { type: 'string', default: '4000' },
+    write: { type: 'boolean' },
+    other: { type: 'string' },
+    install: { type: 'boolean' },
+  },
   allowPositionals: true,
 });
 const unknown = positionals.find((name) => !Object.hasOwn(stores, name));
@@ -31,9 +40,9 @@ if (isInstallOnly) process.exit();
 
 const lib = fileURLToPath(new URL('../lib', import.meta.url));
 const rows = (positionals.length > 0 ? positionals : Object.keys(stores)).flatMap((name) => {
-  const { start, isEmbedded } = stores[name];
-  const row = (title, lib) => ({ title, start: (bench) => start({ bench, packages, lib }), samples: {} });
-  return [row(name, lib), ...(isEmbedded && options.other ? [row(`${name}, other version`, options.other)] : [])];
+  const { title, loses, start, isEmbedded } = stores[name];
+  const row = (title, lib) => ({ title, loses, start: (bench) => start({ bench, packages, lib }), samples: {} });
+  return [row(title, lib), ...(isEmbedded && options.other ? [row(`${title}, other version`, options.other)] : [])];
 });
 
 /** Column -> a measurement of `count` requests. */
@@ -46,10 +55,9 @@ const warm = {
   'run a job': (application, count) => application.ask('run', count, 1),
   '20 jobs at once': (application, count) => application.ask('run', 2 * count, 20),
 };
-/** V8 has compiled the code after about this many requests. */
-const warmUpCount = 4_000;
-const roundCount = 400;
-const coldStarts = 3;
+const warmUpCount = Number(options['warm-up']);
+const roundCount = 200;
+const coldStarts = Math.floor(Number(options.rounds) / 2) || 1;
 
 function note({ samples }, column, value) {
   samples[column] ??= [];
@@ -77,7 +85,4 @@ for (let round = 0; round < coldStarts; round++)
       note(row, 'add the first 200 jobs', await (await row.start(bench)).ask('addFirst', 200)),
     );
 
-const columns = Object.keys(rows[0].samples);
-console.log(`| microseconds for each | ${columns.join(' | ')} |\n|${'---|'.repeat(columns.length + 1)}`);
-for (const { title, samples } of rows)
-  console.log(`| ${title} | ${columns.map((column) => median(samples[column])?.toFixed(0) ?? '').join(' | ')} |`);
+report(rows, options.write);

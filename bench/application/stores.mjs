@@ -9,19 +9,28 @@ import { medianUs } from '../cluster.mjs';
 import { startRedis } from '../redis.mjs';
 
 export const stores = {
-  'redis-memory': redis(),
-  'redis-everysec': redis('--appendonly', 'yes', '--appendfsync', 'everysec'),
-  'redis-always': redis('--appendonly', 'yes', '--appendfsync', 'always'),
-  postgres: { start: startPostgres },
-  memory: embedded(() => ({})),
-  everysec: embedded((dataDir) => ({ dataDir, fsync: 'everysec' })),
-  always: embedded((dataDir) => ({ dataDir })),
-  three: { isEmbedded: true, start: startThree },
+  everysec: {
+    title: "dcache, `dataDir`, `fsync: 'everysec'`",
+    loses: '2 s',
+    ...embedded((dataDir) => ({ dataDir, fsync: 'everysec' })),
+  },
+  'redis-everysec': { title: 'Redis, `appendfsync everysec`', loses: '2 s', ...redis('everysec') },
+  always: { title: 'dcache, `dataDir`', loses: 'nothing', ...embedded((dataDir) => ({ dataDir })) },
+  'redis-always': { title: 'Redis, `appendfsync always`', loses: 'nothing', ...redis('always') },
+  postgres: { title: 'PostgreSQL', loses: 'nothing', start: startPostgres },
+  memory: { title: 'dcache in memory', loses: 'everything, as does a restart', ...embedded(() => ({})) },
+  three: {
+    title: 'dcache, follower of three with `dataDir`',
+    loses: 'nothing, even with a lost disk',
+    isEmbedded: true,
+    start: startThree,
+  },
 };
 
 const newFolder = ({ bench }) => mkdtempSync(join(bench.folder, 'data-'));
 
-function redis(...flags) {
+function redis(fsync) {
+  const flags = ['--appendonly', 'yes', '--appendfsync', fsync];
   const start = async (context) => {
     const { rpc } = await startRedis(
       context.bench,
