@@ -119,6 +119,8 @@ export const special: Readonly<Record<string, Episode>> = {
     if (pair.length !== 2 || site.running.length !== 2 || pair[0]!.node!.group.log.others().length !== 1)
       return undefined;
     const [killed, { writer }] = [site.scheduler.pick(pair), site.ledger];
+    // If it leads, the survivor does not hear of this commit.
+    await site.write(killed);
     killed.kill();
     if (site.scheduler.chance(0.5)) site.start({ expect: 2 });
     if (!site.isDurable) return 'unknown';

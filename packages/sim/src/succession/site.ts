@@ -150,7 +150,7 @@ export class Site implements World {
     const awake = this.instances.filter(({ process }) => process && !process.isPaused);
     for (const one of this.instances) {
       if (!awake.includes(one) || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
-      if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => this.#write(one));
+      if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => void this.write(one));
       if (!awake.includes(one) || !one.agent) continue;
       const heard = awake.filter((other) => other !== one && other.side === one.side && scheduler.chance(0.8));
       const agents = heard.flatMap(({ agent }) => agent ?? []);
@@ -158,11 +158,12 @@ export class Site implements World {
     }
   }
 
-  #write(instance: Instance): void {
+  /** Writes a new key. Never rejects. */
+  async write(instance: Instance): Promise<void> {
     const { node, process, history } = instance;
     if (node?.group.requests.state !== 'open' || !history || process!.isPaused) return;
     const write = { key: `key ${++this.#writes}`, history, sentMs: this.scheduler.nowMs };
-    node.group.requests
+    await node.group.requests
       .write({ type: CommandType.set, key: utf8(write.key), value: utf8('1'), ttlMs: 0, flags: 0 })
       .then(
         () => this.ledger.acknowledge(write),
