@@ -33,7 +33,7 @@ export function whyNotReleased(): string | false {
  */
 export async function buildReleased(
   folder: string,
-  commit: Released = released[0],
+  commit: string = released[0],
 ): Promise<{ readonly server: string; readonly client: string }> {
   const place = join(folder, commit.slice(0, 8));
   const archive = join(place, 'released.tar');
