@@ -76,7 +76,7 @@ export {
   librariesKey,
 } from './database.js';
 export { maxDurationMs, parseDuration } from './duration.js';
-export { earlierForm, hasEarlierForm } from './earlier-form.js';
+export { earlierForm, hasEarlierForm, type JobForm } from './earlier-form.js';
 export { entryTooLarge, maxEntryBytes, maxTransactionBytes } from './entry-size.js';
 export { DcacheError, type ErrorCode, errorMetadata, errorTable, NotAppendedError, toDcacheError } from './errors.js';
 export { atTime, ExpireOnly, type Expiry, ExpiryType, keepExpiry } from './expiry.js';

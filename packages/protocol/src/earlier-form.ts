@@ -6,6 +6,9 @@ import { timesFields } from './levels.js';
 import { withMarkerChecks } from './marker-checks.js';
 import type { RemoteJob } from './resp/job-codec.js';
 
+/** What the encoding of the result of a job has depended on. */
+export type JobForm = Pick<RemoteJob, 'steps' | 'version'> & { readonly isEarlier?: boolean };
+
 /** Whether a leader of version 0.2.0 can run the first step of a job. */
 export function hasEarlierForm({ steps: [step], isAlone, hasTexts }: RemoteJob): boolean {
   const isKnown = step!.kind === 'single' || step!.kind === 'transaction';
