@@ -6,7 +6,9 @@ import { eventually, freePort } from '@dcache/testing';
 /** Starts a server without snapshots, which ends with `bench`. The result has the fields of a node. */
 export async function startRedis(bench, flags = [], program = 'redis-server') {
   const rpc = await freePort();
-  const child = bench.start(program, ['--port', String(rpc), '--save', '', '--bind', '127.0.0.1', ...flags]);
+  // A replica writes a file even without snapshots.
+  const files = ['--save', '', '--dir', bench.folder, '--dbfilename', `${rpc}.rdb`];
+  const child = bench.start(program, ['--port', String(rpc), ...files, '--bind', '127.0.0.1', ...flags]);
   await eventually('Redis answers', () => ask(rpc, ['PING']));
   return { rpc, child };
 }
