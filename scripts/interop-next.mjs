@@ -2,7 +2,7 @@
 // app, and two servers with connected caches serve it. Both servers must serve what one of them has rendered, fetched
 // or resized. After a revalidation on one server, both must render again. Next.js has 370 MB, so it is not a
 // dependency: this script installs it into a temporary folder, or into the folder in `INTEROP_KEEP` (see packed.mjs).
-// The last line is `N passed, M failed`.
+// `--quick` builds only the app of the recipe. The last line is `N passed, M failed`.
 import { spawn } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -83,7 +83,12 @@ let failed = 0;
 let passed = 0;
 try {
   folder = installPacked('next', common, ['next@16', 'react@19', 'react-dom@19']);
-  for (const [name, files] of Object.entries(isInstallOnly ? {} : apps)) {
+  if (!isInstallOnly) {
+    const test = [join(recipe, '../../scripts/test.mjs'), 'packages/bcache/src/adapters/next-isr.test.ts'];
+    run(process.execPath, test, folder, { NEXT_DIR: folder, NODE_TEST_CONTEXT: undefined });
+  }
+  const chosen = process.argv.includes('--quick') ? { recipe: apps.recipe } : apps;
+  for (const [name, files] of Object.entries(isInstallOnly ? {} : chosen)) {
     console.log(`${name}:`);
     for (const old of ['app', 'public', 'recipe', '.next']) rmSync(join(folder, old), { recursive: true, force: true });
     if (name === 'recipe') {

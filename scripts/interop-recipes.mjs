@@ -1,5 +1,6 @@
 // Runs the recipes of docs/recipes.md as their readers do: with the installed package, in a temporary folder. The
 // recipe for Next.js runs in interop-next.mjs, because Next.js is large. Exits 1 if a recipe fails.
+// `--quick` runs only those that need no other framework than Express.
 import { spawn } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -11,6 +12,7 @@ import { parseAllDocuments } from 'yaml';
 import { installPacked, isInstallOnly, run } from './packed.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+const isQuick = process.argv.includes('--quick');
 const packages = [
   ...[
     'express@5',
@@ -36,7 +38,11 @@ const packages = [
     '@types/node@20',
   ],
 ];
-const folder = installPacked('recipes', { 'package.json': '{ "private": true }' }, packages);
+const folder = installPacked(
+  'recipes',
+  { 'package.json': '{ "private": true }' },
+  isQuick ? packages.filter((name) => name.startsWith('express')) : packages,
+);
 if (isInstallOnly) process.exit();
 const examples = join(folder, 'examples');
 cpSync(join(root, 'examples'), examples, { recursive: true });
@@ -44,7 +50,7 @@ cpSync(join(root, 'examples'), examples, { recursive: true });
 const children = new Set();
 /** Sends one request after the other on its connection. */
 const busyProxy = { begin: 'GET / HTTP/1.1\r\nHost: a\r\n', rest: '\r\n', isBusy: true };
-const recipes = { express, fastify, nestjs, cluster, pm2, kubernetes, jest, vitest, redisTests };
+const recipes = { express, cluster, kubernetes, ...(!isQuick && { fastify, nestjs, pm2, jest, vitest, redisTests }) };
 let failed = 0;
 for (const [name, recipe] of Object.entries(recipes)) {
   try {

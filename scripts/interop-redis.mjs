@@ -3,6 +3,7 @@
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
 // The commands that Redis 7.0 lacks get the tests of Redis 8.0. Arguments choose some units, such as `scripting`, or `newer`.
 // Some units also run through a follower of three nodes. With `--follower`, all chosen units of Redis 7.0 do. That takes too long for CI.
+// `--quick` leaves out the three longest units.
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -186,16 +187,18 @@ async function passes(names, title, { sources = source, isFollower = false } = {
   const passed = lines.filter((line) => line.startsWith('[ok]')).length;
   const failed = lines.filter((line) => /^\[(err|exception)\]/.test(line));
   if (code !== 0 || failed.length > 0) console.log(lines.slice(-60).join('\n'));
+  const slow = lines.filter((line) => /^ *\d\d+ seconds - /.test(line));
+  if (slow.length > 0) console.log(slow.join('\n'));
   console.log(`${title}: ${passed} of Redis's own tests passed, ${failed.length} failed; the suite ended with ${code}`);
   return code === 0 && failed.length === 0 && passed > 0;
 }
 
 const isFollower = process.argv.includes('--follower');
-const chosen = process.argv.slice(2).filter((name) => name !== '--follower');
+const chosen = process.argv.slice(2).filter((name) => !name.startsWith('--'));
 const groups =
   chosen.length > 0
     ? [chosen.filter((name) => name !== 'newer')].filter(({ length }) => length > 0)
-    : [units, longUnits];
+    : [units, ...(process.argv.includes('--quick') ? [] : [longUnits])];
 const waiting = groups.map((names) => [names, names === units ? 'most units' : names.join(', '), { isFollower }]);
 if (chosen.length === 0 && !isFollower) waiting.push([followerUnits, 'through a follower', { isFollower: true }]);
 if (chosen.length === 0 || chosen.includes('newer')) waiting.push([newerUnits, 'Redis 8.0', { sources: newerSource }]);

@@ -1,6 +1,6 @@
 // Checks this commit and prepares its release in the folder release: the tarball, the Helm chart, the notes and their checksums.
 // Then it creates the tag. It publishes and pushes nothing. HELM names the program of Helm.
-// Options: --dry-run creates no tag. --skip-tests is for a commit that has passed CI.
+// Options: --dry-run creates no tag. --skip-tests is for a commit that has passed `npm run test:full`.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,10 +25,7 @@ if (faults.length > 0) fail(faults.join('\nrelease: '));
 
 run(process.execPath, 'scripts/manifests.mjs', '--check');
 run(helm, 'lint', '--strict', chart);
-if (!flags.includes('--skip-tests')) {
-  run('npm', 'run', 'check');
-  run('npm', 'test', '--', 'all');
-}
+if (!flags.includes('--skip-tests')) run('npm', 'run', 'test:full');
 
 rmSync('release', { recursive: true, force: true });
 mkdirSync('release');

@@ -47,6 +47,7 @@ const computing = [
   'sim/bcache/story.long.test.ts',
   'sim/cache/run.long.test.ts',
   'sim/nodes/all-faults.long.test.ts',
+  'sim/nodes/deployment.long.test.ts',
   'sim/nodes/mutations.long.test.ts',
   'sim/nodes/run.long.test.ts',
   'sim/raft/run.long.test.ts',
@@ -57,9 +58,17 @@ const waiting = [
   'bcache/reporter.long.test.ts',
   'integration/address-reuse.test.ts',
   'integration/downtime.test.ts',
+  'integration/fuzz.test.ts',
+  'integration/many-nodes.test.ts',
   'integration/voters.test.ts',
+  'raft/disk/recovery.long.test.ts',
+  'raft/durable.long.test.ts',
   'raft/full-disk.long.test.ts',
   'serf/conflict.long.test.ts',
+  'serf/seeker.long.test.ts',
+  'serf/test/interop/interop.long.test.ts',
+  'server/bootstrap-expect.long.test.ts',
+  'server/failed-entry.long.test.ts',
   'server/server.long.test.ts',
 ];
 
@@ -194,8 +203,8 @@ async function runAll(tests) {
   const among = (names) => tests.filter(({ name }) => names.includes(name));
   const others = tests.filter(({ name }) => !computing.includes(name) && !waiting.includes(name));
   const kinds = [
-    // The fast tests spend half of their time waiting, so two run per processor.
-    { title: 'general tests', tests: others, atOnce: wanted.length === 0 ? 2 * processors : processors },
+    // The fast tests spend half of their time waiting, so two run per processor. The others wait for a third.
+    { title: 'general tests', tests: others, atOnce: wanted.length === 0 ? 2 * processors : processors + 1 },
     { title: 'tests that wait', tests: among(waiting), atOnce: processors >> 1 },
     { title: 'tests that compute', tests: among(computing), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);

@@ -33,7 +33,7 @@ const quick = new Set([
   ...['snapshot-forgets-the-sessions', 'snapshot-forgets-the-keys', 'overtakes-a-failed-write'],
   ...['run-without-the-one-before', 'message-overtakes-a-write', 'write-overtakes-a-message'],
   ...['takes-the-leaders-word', 'waits-for-a-forgotten-job', 'log-time-goes-back'],
-  ...['commits-without-a-holder', 'counts-no-keys'],
+  ...['commits-without-a-holder', 'counts-no-keys', 'job-returns-its-arguments'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;

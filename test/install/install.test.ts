@@ -2,6 +2,7 @@
  * Installs the packages in empty applications: the root package from its tarball and from git, and each workspace
  * package from its tarball.
  */
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -10,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace, eventually, freePort } from '@dcache/testing';
+import { copyWorkspace, eventually, freePort, onlyInFullRun } from '@dcache/testing';
 import { http, run } from '../integration/harness.js';
 import { RespWire } from '../integration/resp-wire.js';
 import { compileSamples, runSamples } from './samples.js';
@@ -257,14 +258,14 @@ test('the exports of the server behave like the originals, and load the server o
   assert.equal(await program(app, 'b.cjs', `const { Client, createCache } = require('dcache'); ${loaded}`), 'false\n');
 });
 
-test('the package can be installed from git, without a build step for the user', async () => {
+test('the package can be installed from git, without a build step for the user', { skip: onlyInFullRun }, async () => {
   const app = await application(`git+file://${root}`);
   await writesAndReads(app);
   // npm does not run `prepack` for a package from git.
   await checkLinks(join(app, 'node_modules', 'dcache'));
 });
 
-test('each package of the workspace can be installed from its tarball alone', async () => {
+test('each package of the workspace can be installed from its tarball alone', { skip: onlyInFullRun }, async () => {
   const manifests: { readonly name: string; readonly version: string; readonly private?: boolean }[] = [];
   for (const name of await readdir(join(copy, 'packages')))
     manifests.push(JSON.parse(await readFile(join(copy, 'packages', name, 'package.json'), 'utf8')));
@@ -301,7 +302,7 @@ test('each package of the workspace can be installed from its tarball alone', as
   }
 });
 
-test('a file that was deleted since the last packing is not packed again', async () => {
+test('a file that was deleted since the last packing is not packed again', { skip: onlyInFullRun }, async () => {
   const own = await mkdtemp(join(folder, 'workspace-'));
   copyWorkspace(root, own);
   const page = join(own, 'packages/server/page/old.txt');

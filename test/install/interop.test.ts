@@ -1,13 +1,19 @@
 /** Tests bcache with Keyv, NestJS and Next.js, and the server with programs for Redis. Each of them is installed with bcache into its own folder. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { isFullRun } from '@dcache/testing';
 import { run } from '../integration/harness.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 async function passes(script: string): Promise<void> {
-  const { code, stdout, stderr } = await run(process.execPath, [`scripts/${script}`], { cwd: root });
+  const { code, stdout, stderr } = await run(
+    process.execPath,
+    [`scripts/${script}`, ...(isFullRun ? [] : ['--quick'])],
+    { cwd: root },
+  );
   assert.equal(code, 0, (stdout + stderr).slice(-4_000));
 }
 

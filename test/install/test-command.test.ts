@@ -1,6 +1,9 @@
 /** Tests `npm test -- FILE`. */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -43,4 +46,18 @@ test('the chosen tests run, and the slowest files are named', () => {
   const { status, text } = npmTest(['packages/testing/src/until.ts', 'packages/testing/src/turn.ts']);
   assert.equal(status, 0, text);
   assert.match(text, /The slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until|turn)\.test\.js\n){2}/);
+});
+
+test('a skipped test fails the check of CI, unless it is listed or has run in another step', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'dcache-skips-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const [file, record, list] = [join(folder, 'a.test.cjs'), join(folder, 'record'), join(folder, 'list')];
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, TEST_RECORD: record };
+  const check = (skip: boolean, listed: string): number | null => {
+    writeFileSync(file, `const { test } = require('node:test'); test('one'); test('two', { skip: ${skip} });`);
+    writeFileSync(list, listed);
+    spawnSync(process.execPath, ['--test', '--test-reporter=./scripts/test-times.mjs', file], { cwd: root, env });
+    return spawnSync(process.execPath, ['scripts/check-skips.mjs', record, list], { cwd: root }).status;
+  };
+  assert.deepEqual([check(true, '# a reason\n\n'), check(true, 'a.test: two'), check(false, '')], [1, 0, 0]);
 });

@@ -85,7 +85,7 @@ test('a body with a wrong length is never stored', async () => {
 
 test('a broken configuration file, or an unknown key in one, ends the program with one line that names the file', async () => {
   const files: [string, string, RegExp][] = [
-    ['broken.json', '{"http": tru}', /is broken: line 1, column 10: "tru" stands where a value is expected/],
+    ['broken.json', '{"http": tru}', /is broken: line 1, column 10: this is no JSON/],
     ['broken.toml', 'http = = true\n', /is broken: /],
     ['broken.yaml', 'http: true\n  rpc: [1,\n', /is broken: line \d, column \d/],
     ['broken.hcl', 'http = \n', /is broken: /],

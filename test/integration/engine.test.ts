@@ -1,4 +1,5 @@
 /** Nodes with Valkey or Redis as their engine: a single server, and a cluster. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -7,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Client } from '@dcache/client';
-import { eventually, until } from '@dcache/testing';
+import { eventually, isFullRun, until } from '@dcache/testing';
 import { Cluster, clientBin, Node, run } from './harness.js';
 import { noRedis, RedisEngine } from './redis-engine.js';
 
@@ -15,8 +16,9 @@ const here = dirname(fileURLToPath(import.meta.url));
 
 /** Test files whose expectations are the same with and without an engine. */
 const suites = [
-  ...['abilities', 'client', 'command-line', 'default-ttl', 'grpc', 'idempotency', 'pubsub', 'redis-clients'],
-  ...['redis-differential', 'redis-libraries', 'redis-waiting'],
+  ...['abilities', 'default-ttl', 'grpc', 'idempotency', 'pubsub', 'redis-differential', 'redis-waiting'],
+  // These test clients more than the engine.
+  ...(isFullRun ? ['client', 'command-line', 'redis-clients', 'redis-libraries'] : []),
 ];
 
 test('the protocol tests pass with an engine, too', { skip: noRedis }, async () => {

@@ -1,4 +1,5 @@
 /** Clusters whose nodes have I/O threads pass the tests of clusters without them. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,11 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, noThreads as skip } from '@dcache/testing';
 import { dcacheBin, http } from './harness.js';
-
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-const skip = major > 23 || (major === 23 && minor > 0) ? false : 'I/O threads need Node.js 23.1 or later';
 
 const suites = {
   'gRPC calls': 'grpc',

@@ -1,9 +1,10 @@
 /** The same requests in all protocols get the same answers from every kind of node. */
+
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { fromUtf8 } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, noThreads } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { startRedis } from 'dcache/testing';
 import { Cluster, http, Node } from './harness.js';
@@ -29,8 +30,6 @@ async function single(...flags: string[]): Promise<Started> {
   return { port: node.rpcPort, stop: () => node.kill() };
 }
 
-const [major, minor] = process.versions.node.split('.').map(Number) as [number, number];
-
 const kinds: Readonly<Record<string, Kind>> = {
   'a follower of a cluster': {
     start: async () => {
@@ -53,7 +52,7 @@ const kinds: Readonly<Record<string, Kind>> = {
     lacks: ['collections as JSON', 'tracking', 'one count of hits'],
   },
   'a node with I/O threads': {
-    skip: major * 100 + minor < 2301 && 'I/O threads need Node.js 23.1',
+    skip: noThreads,
     start: () => single('--standalone', '--io-threads', '2', '--io-threads-mode', 'always'),
   },
   'an embedded node': { start: () => embedRedis({ http: true }), lacks: ['grpc'] },

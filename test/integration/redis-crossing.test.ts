@@ -1,12 +1,13 @@
 /** A few seeds of `npm run fuzz:commands -- --only crossing`. */
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { noThreads } from '@dcache/testing';
+import { noThreads, seedCount } from '@dcache/testing';
 import type { Counts } from '../fuzz/comparison.js';
 import { CrossingSearch } from '../fuzz/crossing.js';
 import { allPlaces } from '../fuzz/crossing-places.js';
 
-const seedsPerPlace = 3;
+const seedsPerPlace = seedCount(20, 3);
 const counts: Counts = { commands: 0, compared: 0, succeeded: new Set(), differences: new Map() };
 const search = new CrossingSearch(counts);
 after(() => search.stop());

@@ -1,10 +1,11 @@
 /** Sends the same commands to dcache and to Redis. The replies must be equal, byte for byte. */
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, seedCount } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../fuzz/newer.js';
 import { engine, Node, ofCluster } from './harness.js';
@@ -229,7 +230,7 @@ describe('beside a real Redis', { skip }, () => {
     ...['NOSUCH k', 'KEYS nothing*', 'RANDOMKEY k', 'CLIENT GETNAME', 'CLIENT SETNAME n', 'WAIT 0 0'],
   ];
 
-  for (let seed = 1; seed <= 40; seed++)
+  for (let seed = 1; seed <= seedCount(40, 4); seed++)
     test(`random commands get the same replies (seed ${seed})`, async () => {
       const random = new SeededRandom(seed);
       const pick = (list: readonly string[]): string => list[random.below(list.length)]!;
@@ -258,7 +259,7 @@ describe('beside a real Redis', { skip }, () => {
     });
 
   for (const { name, next } of typeCases)
-    for (let seed = 1; seed <= 6; seed++)
+    for (let seed = 1; seed <= seedCount(6); seed++)
       test(`random commands for ${name} get the same replies (seed ${seed})`, async () => {
         const random = new SeededRandom(seed);
         const pick = (list: readonly string[]): string => list[random.below(list.length)]!;

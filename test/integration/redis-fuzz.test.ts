@@ -1,7 +1,9 @@
 /** A short run of `npm run fuzz:commands`, with fixed seeds. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { seedCount } from '@dcache/testing';
 import { Arena, whyNotFuzzed } from '../fuzz/arena.js';
 import { BlockSearch } from '../fuzz/blocks.js';
 import { caseOf, describeCase } from '../fuzz/cases.js';
@@ -11,7 +13,7 @@ import { examine, runSeed } from '../fuzz/search.js';
 import { engine } from './harness.js';
 
 const skip = whyNotFuzzed || (engine !== undefined && 'an engine holds the data');
-const seeds = 50;
+const seeds = seedCount(50);
 
 test('a seed always gives the same case', () => {
   assert.equal(describeCase(caseOf(1)), describeCase(caseOf(1)));

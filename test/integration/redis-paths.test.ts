@@ -1,9 +1,10 @@
 /** Random commands have the same replies, data, TTLs and events on every path through a cluster, and in Redis. */
+
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, seedCount } from '@dcache/testing';
 import { definitions, commands as table } from 'dcache/simulation';
 import { Redis } from 'ioredis';
 import type { Mode } from '../fuzz/cases.js';
@@ -20,7 +21,7 @@ import { Cluster } from './harness.js';
 
 const skip = spawnSync('redis-server', ['--version']).status !== 0 && 'there is no redis-server';
 /** For a longer search: `DCACHE_PATH_SEEDS=5000`. */
-const seeds = Number(process.env['DCACHE_PATH_SEEDS'] ?? 40);
+const seeds = Number(process.env['DCACHE_PATH_SEEDS'] ?? seedCount(40, 5));
 const commandsOfCase = 25;
 const databases = [0, 1, 2, 15];
 

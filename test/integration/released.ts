@@ -8,8 +8,9 @@ import { run } from './harness.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** The released states whose data this version opens, the last one first. They are 0.3.0, 0.2.0, and three of 0.1.0. */
+/** The released states whose data this version opens, the last one first. They are 0.4.0, 0.3.0, 0.2.0, and three of 0.1.0. */
 export const released = [
+  '922b91e61b902c39cb2f9a4c83e996c92f3afc77',
   'ea29bfbd386b0fb2fdd9a756b0fd2d1c692e8221',
   '695c53aa29e57dcd4ce150e86057f1d2df57ffb3',
   'bc238fc21d7feb3025ab0a8928dabe876e12dc0d',

@@ -256,7 +256,7 @@ for (const place of ['log', 'snapshot'])
       return replies;
     };
     try {
-      node.bin = (await builtRelease(released[1])).server;
+      node.bin = (await builtRelease(released[2])).server;
       node.start('--standalone');
       await new Cluster([node]).formed(1);
       await send(
@@ -361,7 +361,7 @@ test('version 0.2.0 is refused with the way to upgrade it', {
   const [first] = cluster.nodes as [Node];
   const old = await Node.create('old');
   try {
-    old.bin = (await builtRelease(released[1])).server;
+    old.bin = (await builtRelease(released[2])).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
       /old runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/.test(first.output),

@@ -61,7 +61,7 @@ test('a counter expires exactly after its time, even if the clock has fractions 
   for (let i = 0; i < 50; i++) {
     clock.pass(0.123456);
     assert.equal(cache.increment('n', 1, '1d'), 1);
-    clock.pass(86_400_000);
+    clock.pause(86_400_000);
     assert.equal(cache.get('n'), undefined);
   }
 });

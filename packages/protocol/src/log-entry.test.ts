@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, BytesError, ByteWriter, CollectionType, utf8 } from '@dcache/base';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { anyItemsUpdate, record } from '#test/items-update.js';
 import { checkCommand } from './check-command.js';
@@ -174,7 +175,7 @@ test('whatever a field contains, a command that passes the check can be decoded'
         assert.deepEqual(encodeLogEntry(decodeLogEntry(bytes)), bytes);
       }
     }),
-    { numRuns: 600, seed: 1, endOnFailure: true },
+    { numRuns: seedCount(600), seed: 1, endOnFailure: true },
   );
   assert.ok(counts.accepted > 1_000 && counts.refused > 1_000);
 });

@@ -44,7 +44,9 @@ interface IncrementalCache {
   revalidateTag(tags: readonly string[], durations?: { expire?: number }): Promise<void>;
 }
 
-test('Next.js treats the entries of this handler as those of its own', { skip: nextDir === undefined }, async () => {
+test('Next.js treats the entries of this handler as those of its own', {
+  skip: nextDir === undefined && 'npm run interop:next runs it',
+}, async () => {
   const require = createRequire(`${nextDir}/`);
   const { IncrementalCache: Cache } = require('next/dist/server/lib/incremental-cache/index.js') as {
     IncrementalCache: new (options: object) => IncrementalCache;

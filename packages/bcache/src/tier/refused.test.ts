@@ -139,7 +139,7 @@ test('a time to live above 30 days works with memcached', async () => {
   }
   for (const [key, ttl] of Object.entries(ttls)) assert.equal(await cache.getOrSet(key, fails), `${ttl}`);
   cache.set('another', '');
-  clock.pass(40 * 86_400_000);
+  clock.pause(40 * 86_400_000);
   assert.equal(await cache.getOrSet('year', fails), '365d');
   assert.equal(await cache.getOrSet('long', () => 'expired'), 'expired');
   await cache.close();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { HandClock, turn } from '@dcache/testing';
+import { HandClock, seedCount, turn } from '@dcache/testing';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import type { Entry, HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
@@ -141,7 +141,8 @@ test('a flipped bit has no effect, or an error names the file', async () => {
   for (const [name, bytes] of files) {
     const end = Math.min(bytes.length, bytes.findLastIndex((byte) => byte !== 0) + 600);
     for (let at = 0; at < end; at++)
-      for (let bit = 0; bit < 8; bit++) {
+      for (let turn = 0; turn < seedCount(8, 1); turn++) {
+        const bit = (at + turn) % 8;
         const rotten = bytes.slice();
         rotten[at]! ^= 1 << bit;
         await judge(withFile(files, name, rotten), name, [content], `bit ${bit} of byte ${at} of ${name}`);
@@ -182,7 +183,7 @@ test('any failed sync ends the log with an error that names the file, and no ack
 });
 
 test('on a disk of any size, a full disk refuses or delays writes, and no acknowledged data is lost', async () => {
-  for (let capacityBytes = 0; capacityBytes <= 400_000; capacityBytes += 4_096) {
+  for (let capacityBytes = 0; capacityBytes <= 400_000; capacityBytes += (5 * 4_096) / seedCount(5)) {
     const disk = new SimulatedDisk({ capacityBytes });
     const clock = new HandClock();
     let acknowledged = 0;

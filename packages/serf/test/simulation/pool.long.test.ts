@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import { lan, type Timing } from '#src/core/config.js';
 import { minSuspicionMs } from '#src/core/lifeguard.js';
 import { SimulatedPool } from './pool.js';
 
 /** Number of seeds. A normal test run uses few. */
-const seeds = Number(process.env['SERF_SIMULATION_SEEDS'] ?? 2);
+const seeds = Number(process.env['SERF_SIMULATION_SEEDS'] ?? seedCount(2));
 /** The first seed, so that several processes can share the work. */
 const firstSeed = Number(process.env['SERF_SIMULATION_FIRST_SEED'] ?? 1);
 /** Simulated minutes for each seed. */

@@ -42,7 +42,7 @@ async function startCluster(t: TestContext, { isDurable = false, more = [] as re
 }
 
 // The tests mostly wait, so some of them run at once.
-describe('deployments', { concurrency: 3 }, () => {
+describe('deployments', { concurrency: 2 }, () => {
   test('instances without a handler leave at a signal, and still end by that signal', async (t) => {
     const { all, add, servesAt } = await startCluster(t);
     const [next] = [await add(), await add(), await add()];

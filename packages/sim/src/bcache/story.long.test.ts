@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import { hasReleased, releasedReplica } from './released.js';
 import { runStory, upgrade } from './story.js';
 
@@ -10,14 +11,15 @@ for (const [nodes, seeds] of [
   [4, 40],
 ] as const)
   test(`${nodes} nodes with wrong clocks hold the same data in the end, and nothing that was deleted or overwritten`, () => {
-    for (let seed = 0; seed < seeds; seed++) assert.deepEqual(runStory(seed, { nodes }).faults, [], `seed ${seed}`);
+    for (let seed = 0; seed < seedCount(seeds); seed++)
+      assert.deepEqual(runStory(seed, { nodes }).faults, [], `seed ${seed}`);
   });
 
 test('nodes of this version and of the released one hold the same data during an upgrade', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
   const options = { nodes: 4, ...upgrade(await releasedReplica()) };
-  for (let seed = 0; seed < 24; seed++) assert.deepEqual(runStory(seed, options).faults, [], `seed ${seed}`);
+  for (let seed = 0; seed < seedCount(24); seed++) assert.deepEqual(runStory(seed, options).faults, [], `seed ${seed}`);
 });
 
 test('a seed determines the whole run', () => {

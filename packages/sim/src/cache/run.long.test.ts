@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import { cacheMutations } from './replica.js';
 import { simulateCache } from './run.js';
 
@@ -7,7 +8,7 @@ const policies = ['sieve', 's3fifo', 'fifo', 'none'] as const;
 
 for (const eviction of policies)
   test(`${eviction}: three replicas with random writes and expiry have equal states at equal indexes, also after a snapshot and a power failure`, async () => {
-    for (let seed = 1; seed <= 2; seed++) {
+    for (let seed = 1; seed <= seedCount(2); seed++) {
       const result = await simulateCache({ seed, eviction });
       assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation?.message}`);
       // Each replica must have had the events that this run is meant to test.

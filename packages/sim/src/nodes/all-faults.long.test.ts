@@ -1,12 +1,14 @@
 /** This takes as long as all of `run.long.test.ts`, so it has its own file, and can use another processor. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import { hold, sum } from '#test/runs.js';
 import { applicationEvents } from './applications.js';
 import { countedEvents } from './faults.js';
 
 test('complete nodes keep all guarantees to their clients under all faults, and every promise settles', async () => {
-  const summaries = await hold(500);
+  const summaries = await hold(seedCount(500, 50));
   assert.ok(sum(summaries, 'operations') > 60 * summaries.length);
   assert.ok(sum(summaries, 'changes') > 2 * summaries.length);
   assert.ok(sum(summaries, 'crashes') > summaries.length);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { turn } from '@dcache/testing';
+import { seedCount, turn } from '@dcache/testing';
 import { counted, hold, runApart, sum } from '#test/runs.js';
 import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
@@ -11,29 +11,30 @@ import { simulateDriver } from './run.js';
 import { stallRuns } from './stalled-disks.js';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
-  const summaries = await hold(40, pipelineRuns);
+  const summaries = await hold(seedCount(40), pipelineRuns);
   for (const event of [...pipelineEvents, ...publisherEvents])
     assert.ok(counted(summaries, event) > summaries.length, event);
 });
 
 test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
-  const summaries = await hold(15, stallRuns);
+  const summaries = await hold(seedCount(15), stallRuns);
   assert.ok(counted(summaries, 'stall checked') > 3 * summaries.length);
 });
 
 test('while all clocks are right, no TTL ends early after pauses, suspensions and restarts', async () => {
   const faults = ['pause', 'pause', 'sleep', 'isolate', 'heal', 'kill', 'blackout', 'hung disk', 'transfer'] as const;
-  await hold(20, { size: 3, hasRightClocks: true, faults });
+  await hold(seedCount(20), { size: 3, hasRightClocks: true, faults });
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {
-  const summaries = await hold(25, { size: 25 });
+  const summaries = await hold(seedCount(25, 2), { size: 25 });
   assert.ok(counted(summaries, 'departure') > 2 * summaries.length);
 });
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
-  const summaries = await hold(25, { isDurable: false, faults: lossFaults });
-  for (const event of ['renewal', 'paused majority', 'split']) assert.ok(counted(summaries, event) >= 5, event);
+  const summaries = await hold(seedCount(25), { isDurable: false, faults: lossFaults });
+  for (const event of ['renewal', 'paused majority', 'split'])
+    assert.ok(counted(summaries, event) >= seedCount(5), event);
   assert.ok(counted(summaries, 'recovery') > counted(summaries, 'renewal'), 'half of the voters keep the data');
 });
 
@@ -41,8 +42,8 @@ test('a cluster in memory continues after a majority has restarted, but not afte
 const exodus = { size: 25, isDurable: false, faults: ['exodus'], durationMs: 2_000, faultEveryMs: 300 } as const;
 
 test('if half of the nodes leave a slow machine at once, the leader replaces the voters among them in time', async () => {
-  const summaries = await hold(4, { ...exodus, isRestless: false, overloadPausesMs: [500] });
-  assert.deepEqual([counted(summaries, 'exodus'), counted(summaries, 'recovery')], [4, 0]);
+  const summaries = await hold(seedCount(4), { ...exodus, isRestless: false, overloadPausesMs: [500] });
+  assert.deepEqual([counted(summaries, 'exodus'), counted(summaries, 'recovery')], [summaries.length, 0]);
 });
 
 test('if a majority of the voters stops before it is replaced, the other nodes continue', async () => {
@@ -51,7 +52,7 @@ test('if a majority of the voters stops before it is replaced, the other nodes c
 });
 
 test('a run takes at least a minute, with 500 operations and 10 faults', async () => {
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= seedCount(8); seed++) {
     const { violation, summary } = await runApart({ seed });
     assert.equal(violation, undefined, `seed ${seed} breaks ${violation?.check}: ${violation?.message}`);
     assert.ok(summary.size >= 3 && summary.size <= 7);
@@ -67,13 +68,17 @@ test('a run with many unknown outcomes can be checked', async () => {
 });
 
 test('a log on disk survives several power failures in a row, with torn sectors', async () => {
-  const summaries = await hold(15, { size: 3, isDurable: true, faults: ['crash', 'crash', 'disk', 'heal', 'pause'] });
+  const summaries = await hold(seedCount(15), {
+    size: 3,
+    isDurable: true,
+    faults: ['crash', 'crash', 'disk', 'heal', 'pause'],
+  });
   assert.ok(sum(summaries, 'crashes') > 3 * summaries.length);
 });
 
 test('a failed sync ends the process and loses no acknowledged data; with a full disk, writes are refused until there is space (pitfalls 4, 5)', async () => {
   const faults = ['sync-error', 'sync-error', 'full', 'crash', 'heal'] as const;
-  await hold(10, { size: 3, isDurable: true, faults, durationMs: 25_000 });
+  await hold(seedCount(10), { size: 3, isDurable: true, faults, durationMs: 25_000 });
 });
 
 test('while a majority has free disk space, no write is refused because of a full disk: the leader is replaced (pitfall 5)', async () => {
@@ -89,7 +94,7 @@ test('while a majority has free disk space, no write is refused because of a ful
 test('full disks end no node and lose no acknowledged data, also with partitions and crashes', async () => {
   const faults = ['full', 'full', 'full-one', 'crash', 'split', 'isolate', 'heal', 'pause', 'transfer'] as const;
   // This matters in one of six runs.
-  const summaries = await hold(30, { size: 3, isDurable: true, faults });
+  const summaries = await hold(seedCount(30), { size: 3, isDurable: true, faults });
   assert.ok(
     summaries.some(({ told }) => (told['disk-full'] ?? 0) > 0),
     'no disk was full when it mattered',
@@ -98,16 +103,16 @@ test('full disks end no node and lose no acknowledged data, also with partitions
 
 test('if a process ends while its machine continues, a later power failure loses no promised data (pitfall 39)', async () => {
   const faults = ['kill', 'kill', 'crash', 'sync-error', 'disk', 'isolate', 'heal'] as const;
-  const summaries = await hold(15, { size: 3, isDurable: true, faults });
+  const summaries = await hold(seedCount(15), { size: 3, isDurable: true, faults });
   assert.ok(sum(summaries, 'crashes') > 3 * summaries.length);
 });
 
 test('voters keep their promises to a leader with unstable links, while votes are lost and refusals delayed (pitfall 40)', async () => {
-  await hold(20, { size: 3, faults: ['flap', 'flap', 'votes'] });
+  await hold(seedCount(20), { size: 3, faults: ['flap', 'flap', 'votes'] });
 });
 
 test('lease reads are never stale while leaders are isolated or paused, or their wall clocks are set (pitfall 11)', async () => {
-  await hold(20, { size: 3, faults: ['isolate', 'heal', 'split', 'pause', 'jump', 'transfer'] });
+  await hold(seedCount(20), { size: 3, faults: ['isolate', 'heal', 'split', 'pause', 'jump', 'transfer'] });
 });
 
 test('a new leader may commit the removal of a node that an earlier leader found silent', async () => {
@@ -133,7 +138,7 @@ test('a run releases all its memory at the end', async () => {
 });
 
 test('a seed always gives exactly the same run of complete nodes', async () => {
-  for (const seed of [2, 3, 4]) {
+  for (const seed of [2, 3, 4].slice(0, seedCount(3))) {
     const first = await runApart({ seed, traceLines: 1_000_000 });
     const second = await runApart({ seed, traceLines: 1_000_000 });
     assert.deepEqual(first.trace, second.trace);

@@ -5,11 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { seedCount } from '@dcache/testing';
 import { type RunOptions, type RunResult, type RunSummary, simulate } from './run.js';
 
 /** Runs seeds that must have no violation. An error contains the command that repeats the run. */
 function hold(count: number, options: Omit<RunOptions, 'seed'>, from = 1): RunSummary[] {
-  return Array.from({ length: count }, (_, index) => {
+  return Array.from({ length: seedCount(count) }, (_, index) => {
     const result = simulate({ ...options, seed: from + index });
     assert.equal(
       result.violation,
@@ -29,7 +30,7 @@ const total = (
   name: 'elections' | 'committed' | 'operations' | 'changes' | 'crashes',
 ) => summaries.reduce((sum, summary) => sum + summary[name], 0);
 
-test('hundreds of clusters keep all guarantees with partitions, crashes, pauses and membership changes, and recover', () => {
+test('clusters keep all guarantees with partitions, crashes, pauses and membership changes, and recover', () => {
   const summaries = hold(500, {});
   // The runs must contain enough events.
   assert.ok(total(summaries, 'elections') > 3 * summaries.length);

@@ -1,4 +1,5 @@
 /** Preparations of updates that name many items. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, item, noBytes, SeededRandom, times, utf8 } from '@dcache/base';
@@ -16,6 +17,7 @@ import {
   PutRule,
   UpdateType,
 } from '@dcache/protocol';
+import { seedCount } from '@dcache/testing';
 import { del, Machine, set, start } from '#test/state-machine.js';
 
 const { hash, list, sortedSet, set: members } = CollectionType;
@@ -55,7 +57,7 @@ function randomUpdate(random: SeededRandom, type: CollectionType): ItemsUpdate {
 }
 
 test('a prepared update has the same effect as another one, whatever has happened since', () => {
-  for (let seed = 0; seed < 200; seed++) {
+  for (let seed = 0; seed < seedCount(200); seed++) {
     const random = new SeededRandom(seed + 1);
     const pick = <const Item>(items: readonly Item[]): Item => items[random.below(items.length)]!;
     const [maxBytes, eviction] = [pick([2 ** 26, 2 ** 26, 150_000]), pick(['sieve', 'none'])];

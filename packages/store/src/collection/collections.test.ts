@@ -12,6 +12,7 @@ import {
   SeededRandom,
   utf8,
 } from '@dcache/base';
+import { seedCount } from '@dcache/testing';
 import { ArrayCollection } from '#test/array-collection.js';
 import { Store } from '../store.js';
 
@@ -148,7 +149,7 @@ function compare(collection: Collection | undefined, model: ArrayCollection, dra
 
 // The model of a stream is slow.
 for (const [name, type] of Object.entries(CollectionType))
-  for (const spread of [30, 300, type === CollectionType.stream ? 600 : 4_000])
+  for (const spread of [30, 300, type === CollectionType.stream ? 600 : seedCount(4_000, 1_200)])
     test(`a ${name} of up to ${spread} items is that of the model, whatever is open`, () => {
       const draw = new Draw(type, spread);
       const store = new Store({ maxBytes: 2 ** 30 });

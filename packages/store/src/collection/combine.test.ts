@@ -13,6 +13,7 @@ import {
   SeededRandom,
   utf8,
 } from '@dcache/base';
+import { seedCount } from '@dcache/testing';
 import { Store } from '../store.js';
 import { orderingScores } from './score-order.js';
 
@@ -50,7 +51,7 @@ const scoresOf = (collection: Collection): ReadonlyMap<string, number> =>
 test('combinations have the members and scores that maps give, whatever the sizes and forms of the sources', () => {
   const random = new SeededRandom(3);
   const sizes = [0, 1, 10, 200, 3_000];
-  for (let run = 0; run < 150; run++) {
+  for (let run = 0; run < seedCount(150); run++) {
     const store = new Store({ maxBytes: 1e9 });
     const type = run % 2 === 0 ? set : sortedSet;
     const sources = Array.from({ length: 1 + random.below(4) }, (_, at) => {

@@ -1,0 +1,10 @@
+/** Whether tests run at their full size: `npm run test:full`. Otherwise they fit into the time of CI. */
+export const isFullRun: boolean = process.env['FULL_TESTS'] === '1';
+
+/** The number of seeds or repetitions: `full` in the full run, and otherwise the first `few`, by default a fifth. */
+export function seedCount(full: number, few: number = Math.ceil(full / 5)): number {
+  return isFullRun ? full : few;
+}
+
+/** The reason to skip a slow test whose kind of check another one has, too. It must be in `.ci/skips.txt`. */
+export const onlyInFullRun: string | false = !isFullRun && 'only in npm run test:full';
