@@ -109,8 +109,8 @@ export async function decodeObject<Header>(bytes: Uint8Array, where: string): Pr
   return { header, entries: reader.raw(reader.remaining), hash: hash.toString('hex') };
 }
 
-export async function hashOf(chunks: readonly Uint8Array[]): Promise<Hash> {
-  const hash = createHash('sha256');
+export async function hashOf(chunks: readonly Uint8Array[], algorithm = 'sha256'): Promise<Hash> {
+  const hash = createHash(algorithm);
   let bytes = 0;
   for (const chunk of chunks)
     for (let at = 0; at < chunk.length; at += sliceBytes) {

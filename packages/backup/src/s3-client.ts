@@ -1,10 +1,11 @@
-import { createHash, getFips } from 'node:crypto';
+import { getFips } from 'node:crypto';
 import type { Agent } from 'node:http';
-import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import type { CredentialsCache } from './credentials.js';
 import { BackupError } from './errors.js';
 import { agentFor, exchange, type HttpResponse, proxyAdvice } from './http-exchange.js';
+import { hashOf } from './record.js';
 import { type Content, type Credentials, sizeOf } from './storage.js';
 
 export interface S3ClientOptions {
@@ -31,8 +32,6 @@ export interface S3Request {
 const retryMs = [100, 400, 1_200, 2_400];
 /** The least pause after 429, in milliseconds. R2 allows one write a second for a key, so an earlier retry is in vain. */
 const throttledMs = 1_000;
-/** Other tasks run after each slice of a checksum. */
-const sliceBytes = 1_048_576;
 
 /** Signs, sends and repeats requests to one bucket. */
 export class S3Client {
@@ -139,20 +138,8 @@ function adviceOf(
 
 /** A bucket with Object Lock demands a checksum. Every storage knows MD5, while some refuse the newer headers. FIPS mode lacks MD5. */
 async function checksumOf({ chunks }: Content): Promise<Record<string, string>> {
-  const [header, hash] = getFips()
-    ? ['x-amz-checksum-sha256', createHash('sha256')]
-    : ['content-md5', createHash('md5')];
-  let bytes = 0;
-  for (const chunk of chunks)
-    for (let at = 0; at < chunk.length; at += sliceBytes) {
-      const slice = chunk.subarray(at, at + sliceBytes);
-      hash.update(slice);
-      bytes += slice.length;
-      if (bytes < sliceBytes) continue;
-      bytes = 0;
-      await turn();
-    }
-  return { [header]: hash.digest('base64') };
+  const [header, algorithm] = getFips() ? ['x-amz-checksum-sha256', 'sha256'] : ['content-md5', 'md5'];
+  return { [header]: (await hashOf(chunks, algorithm)).digest('base64') };
 }
 
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
