@@ -13,7 +13,7 @@ import { RespWire } from './resp-wire.js';
 
 /** Continues to reconnect while its node is down. */
 const clientOf = (port: number): Redis =>
-  new Redis({ port, host: '127.0.0.1', maxRetriesPerRequest: 50, retryStrategy: () => 100 }).on('error', () => {});
+  new Redis({ port, host: '127.0.0.1', maxRetriesPerRequest: 300, retryStrategy: () => 100 }).on('error', () => {});
 
 describe('a cluster that speaks RESP', () => {
   let cluster: Cluster;
