@@ -60,7 +60,7 @@ const maxFolderFiles = 40;
  * only file that may call it.
  */
 const owners = {
-  ReplyQueue: 'connection/connection.ts',
+  ReplyQueue: 'connection/connection-output.ts',
   RespRequestReader: 'syntax/sizes.ts',
   HttpGetFastPath: 'api/http/plain-path.ts',
   HttpSetFastPath: 'api/http/plain-path.ts',
