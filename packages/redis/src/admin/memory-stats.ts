@@ -1,4 +1,4 @@
-import { RespDouble, RespMap, type RespReply } from '@dcache/protocol/commands';
+import { librariesKey, RespDouble, RespMap, type RespReply } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import { infoSection } from './info.js';
 
@@ -9,7 +9,8 @@ export function memoryStats(server: RespServer): RespReply {
   const ratio = (field: string): RespReply => new RespDouble(of(field));
   const used = of('used_memory');
   const percentOf = (whole: number): RespReply => new RespDouble(whole === 0 ? 100 : (100 * used) / whole);
-  const { entries } = server.data.usage.stats();
+  const hasLibraries = server.hasCache && server.cache.store.get(librariesKey) !== undefined;
+  const entries = server.data.usage.stats().entries - Number(hasLibraries);
   const noOverhead = new RespMap([
     ['overhead.hashtable.main', 0],
     ['overhead.hashtable.expires', 0],

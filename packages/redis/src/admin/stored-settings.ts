@@ -79,12 +79,16 @@ export async function storeSettings(settings: Settings, server: RespServer): Pro
   }
 }
 
-async function write(settings: Settings, { cache }: RespServer): Promise<void> {
+async function write(settings: Settings, { cache, notifications }: RespServer): Promise<void> {
+  // A node of version 0.4.0 changes the flags without storing them. Only a write makes all nodes apply the stored ones again.
+  const isOverridden = settings.some(
+    ([name, text]) => name === 'notify-keyspace-events' && !notifications.hasFlags(text),
+  );
   const read = () => cache.look({ level: 'linearizable' }, () => cache.store.get(librariesKey));
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await read();
     const present = FunctionLibraries.decode(found?.value);
-    if (settings.every(([name, text]) => present.settings.get(name) === text)) return;
+    if (!isOverridden && settings.every(([name, text]) => present.settings.get(name) === text)) return;
     const value = new FunctionLibraries(present.all, [...present.settings, ...settings]).encode();
     // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
     const condition = { type: found ? ConditionType.revision : ConditionType.absent, revision: found?.revision ?? 0 };

@@ -73,6 +73,12 @@ export class Notifications {
     this.#stop = this.isOn ? this.#listen((change) => this.#changed(change)) : () => {};
   }
 
+  /** Whether `text` names exactly the present flags. Throws a `RespError`. */
+  hasFlags(text: string): boolean {
+    const flags = new Set(parseFlags(text));
+    return flags.size === this.#flags.size && [...flags].every((letter) => this.#flags.has(letter));
+  }
+
   get isOn(): boolean {
     return this.#flags.has('K') || this.#flags.has('E');
   }

@@ -139,7 +139,15 @@ export class SnapshotRestore {
     const { all } = present.all.length === 0 || (replace && theirs.all.length > 0) ? theirs : present;
     // The entry also has the settings of CONFIG SET, on which the clients of this cluster rely.
     const merged = new FunctionLibraries(all, [...theirs.settings, ...present.settings]);
-    await this.#write({ type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 });
+    const command = { type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 };
+    try {
+      await this.#write(command);
+    } catch (error) {
+      // The keys that will be replaced take the room. After any other refusal, they must still be there.
+      if (!replace || !(error instanceof DcacheError) || error.code !== 'full') throw error;
+      await this.#write({ type: CommandType.clear });
+      await this.#write(command);
+    }
     return 0;
   }
 

@@ -47,8 +47,8 @@ test('the settings of CONFIG SET reach a later node, and survive a flush and a s
 test('a snapshot brings its functions to a cluster that has stored settings, and these stay', async (t) => {
   const port = await freePort();
   const bin = fileURLToPath(new URL('../../../client/bin/dcache-client.js', import.meta.url));
-  const client = (command: string) =>
-    promisify(execFile)(process.execPath, [bin, '--addr', `127.0.0.1:${port}`, command, join(folder, 'file')]);
+  const client = (...words: string[]) =>
+    promisify(execFile)(process.execPath, [bin, '--addr', `127.0.0.1:${port}`, ...words, join(folder, 'file')]);
   const one = new Application(t, { port });
   await one.call('FUNCTION', 'LOAD', library);
   await one.call('CONFIG', 'SET', 'notify-keyspace-events', 'gK');
@@ -58,4 +58,13 @@ test('a snapshot brings its functions to a cluster that has stored settings, and
   await client('snapshot-restore');
   assert.equal(await one.call('FCALL', 'one', '0'), 1);
   assert.deepEqual(await one.call('CONFIG', 'GET', 'notify-*'), ['notify-keyspace-events', 'xE']);
+
+  await t.test('also in place of the keys of a full cache, and they count as no key', async () => {
+    await one.call('FUNCTION', 'FLUSH');
+    await one.call('SETRANGE', 'large', '2000000', 'x');
+    await one.call('CONFIG', 'SET', 'maxmemory', '1mb');
+    await client('snapshot-restore', '--replace');
+    assert.equal(await one.call('FCALL', 'one', '0'), 1);
+    assert.match(String(await one.call('MEMORY', 'STATS')), /keys\.count,0,/);
+  });
 });

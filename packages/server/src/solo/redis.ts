@@ -1,6 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { ArgumentError, formatAddress, isLoopback, type Known, warnOfUnknownOptions } from '@dcache/base';
 import { DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
+import { keyCountOf } from '@dcache/state';
 import type { Authorize } from '../api/access.js';
 import type { ClientApis } from '../api/client-apis.js';
 import type { ServerStatus } from '../observe/status.js';
@@ -231,7 +232,8 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
     if (authorization !== `Bearer ${password}`) throw new DcacheError('unauthenticated', 'the password is wrong');
   };
   const statusOf = (at: number): ServerStatus => {
-    const { entries, liveBytes } = cache.store.stats();
+    const entries = keyCountOf(cache.store);
+    const { liveBytes } = cache.store.stats();
     const all = servers();
     return {
       id: all[at]!.id,
