@@ -1,6 +1,6 @@
-import { replacementOf } from './differences.js';
 import { type Random, SeededRandom } from '@dcache/base';
 import type { Mode } from './cases.js';
+import { replacementOf } from './differences.js';
 import { CommandGenerator, dataCommands, fillCommands } from './generator.js';
 import type { Words } from './words.js';
 

@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, seedCount } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
@@ -17,8 +17,8 @@ async function persistenceOf(application: Application): Promise<unknown[]> {
   return [await setting('appendonly'), await setting('appendfsync'), /aof_enabled:(\d)/.exec(info)?.[1]];
 }
 
-/** Each start takes a second. `KILLS=100` is the full test. */
-const kills = Number(process.env['KILLS'] ?? 10);
+/** Each start takes a second. */
+const kills = seedCount(100, 10);
 
 test(`with everysec, ${kills} kills under load lose no acknowledged write`, async (t) => {
   const options = { dataDir: newFolder(), fsync: 'everysec' } as const;

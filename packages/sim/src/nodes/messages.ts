@@ -14,6 +14,8 @@ export class Messages {
   readonly #said = new Map<string, number>();
   readonly #fail: (violation: Violation) => void;
   readonly #publishers = new Map<NodeId, { readonly node: CacheNode; readonly name: string; readonly heard: Heard }>();
+  /** The last PUBLISH of each node. It can wait for the counts of other nodes, and a connection runs the next one only after it. */
+  readonly #last = new WeakMap<CacheNode, Promise<unknown>>();
   #lives = 0;
   published = 0;
   delivered = 0;
@@ -41,7 +43,10 @@ export class Messages {
     const number = (this.#said.get(name) ?? 0) + 1;
     this.#said.set(name, number);
     this.published++;
-    return ask(node.connect(), 'publish', channel, `${name} ${number}`);
+    const send = (): Promise<unknown> => ask(node.connect(), 'publish', channel, `${name} ${number}`);
+    const sent = this.#last.get(node)?.then(send, send) ?? send();
+    this.#last.set(node, sent);
+    return sent;
   }
 
   /** Whether all `nodes` have received the last message of each publisher. */

@@ -378,7 +378,7 @@ class DriverRun {
   /** Requires that messages published on the repaired cluster reach every node. */
   async #reachAll(deadlineMs: number): Promise<void> {
     const nodes = this.#cluster.staying().map(({ node }) => node!);
-    for (const node of nodes) await this.#messages.publish(node);
+    for (const node of nodes) this.#cluster.watch(this.#messages.publish(node));
     await this.#await(deadlineMs, 'a message of each node to reach all', () => this.#messages.isLevel(nodes));
   }
 

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import { simulateSuccession } from './run.js';
 
 test('with a backup, somebody serves, one history goes on, and no write is lost silently', async () => {
   const happened = new Set<string>();
-  for (let seed = 1; seed <= 25; seed++) {
+  for (let seed = 1; seed <= seedCount(1_000, 25); seed++) {
     const { violation, summary } = await simulateSuccession({ seed });
     assert.equal(violation, undefined, `replay: npm run sim -- --backups --from ${seed} --seeds 1`);
     for (const name of summary.counts.keys()) happened.add(name);
