@@ -77,7 +77,7 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   readonly connection: Connection<StreamOwner>;
   readonly requests: RequestBudget;
   readonly answers: ResponseBudget;
-  readonly #parts: SessionOptions;
+  readonly #context: SessionOptions;
   readonly #socket: Socket;
   readonly #writer: SocketWriter;
   readonly #keepalive: KeepaliveWatch;
@@ -97,22 +97,22 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   #lastHeaders: HeaderList | undefined;
   #lastTarget: Target | undefined;
 
-  constructor(socket: Socket, parts: SessionOptions) {
+  constructor(socket: Socket, context: SessionOptions) {
     this.#socket = socket;
     this.#writer = new SocketWriter(socket);
-    this.#keepalive = parts.makeKeepalive();
-    this.#parts = parts;
-    this.#deadlines = new Deadlines(parts.clock);
-    this.connection = new Connection(this, { maxStreams: parts.maxCalls, streamWindow: initialWindow });
+    this.#keepalive = context.makeKeepalive();
+    this.#context = context;
+    this.#deadlines = new Deadlines(context.clock);
+    this.connection = new Connection(this, { maxStreams: context.maxCalls, streamWindow: initialWindow });
     this.requests = new RequestBudget(maxRunningBytes, (isFull) => {
       this.#isFull = isFull;
       this.#readOrPause();
     });
-    this.#unread = parts.answers.open(() => socket.destroy());
+    this.#unread = context.answers.open(() => socket.destroy());
     this.answers = new ResponseBudget(maxWaitingBytes, () => this.#waitingBytes, this.#unread);
     socket.on('data', (chunk: Buffer) => this.#onChunk(chunk));
     socket.on('drain', () => this.#onDrain());
-    socket.on('error', (error) => parts.logger.debug({ err: error }, 'a gRPC connection failed'));
+    socket.on('error', (error) => context.logger.debug({ err: error }, 'a gRPC connection failed'));
     // A client that closes its side has finished, and nothing else would close ours.
     socket.on('end', () => socket.destroy());
     socket.on('close', () => this.#onClose());
@@ -126,15 +126,15 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   }
 
   get maxMessageBytes(): number {
-    return this.#parts.maxMessageBytes;
+    return this.#context.maxMessageBytes;
   }
 
   get budget(): SharedBudget {
-    return this.#parts.budget;
+    return this.#context.budget;
   }
 
   get sharedHeaders(): SharedHeaders {
-    return this.#parts.sharedHeaders;
+    return this.#context.sharedHeaders;
   }
 
   /** Whether the socket is full. If so, `owner.drained()` is called when it has room again. */
@@ -152,16 +152,16 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
 
   /** The headers that report an error to the client. */
   failure(error: StatusError, path: string | undefined): readonly string[] {
-    return statusHeaders(this.#parts.onFailure?.(error, path) ?? error);
+    return statusHeaders(this.#context.onFailure?.(error, path) ?? error);
   }
 
   /** The same for a client that does not use gRPC: without `grpc-status`. */
   errorHeaders(error: StatusError): readonly string[] {
-    return metadataHeaders(this.#parts.onFailure?.(error, undefined) ?? error);
+    return metadataHeaders(this.#context.onFailure?.(error, undefined) ?? error);
   }
 
   handlerFailed(error: unknown, path: string): void {
-    this.#parts.logger.error({ err: error, path }, 'a gRPC handler threw');
+    this.#context.logger.error({ err: error, path }, 'a gRPC handler threw');
   }
 
   /** Accepts no new calls, and closes when the running ones have ended. */
@@ -184,7 +184,7 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
 
   /** Closes the connection after an exception of this process. */
   fail(error: unknown): void {
-    this.#parts.logger.error({ from: this.peer, err: error }, 'a connection failed');
+    this.#context.logger.error({ from: this.peer, err: error }, 'a connection failed');
     this.destroy();
   }
 
@@ -206,7 +206,7 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   }
 
   headers(stream: Stream<StreamOwner>, headers: HeaderList, isEnd: boolean): void {
-    if (this.#calls >= this.#parts.maxCalls) return this.connection.reset(stream, ErrorCode.refusedStream);
+    if (this.#calls >= this.#context.maxCalls) return this.connection.reset(stream, ErrorCode.refusedStream);
     if (headers !== this.#lastHeaders) {
       this.#lastTarget = this.#targetOf(headers);
       this.#lastHeaders = headers;
@@ -219,11 +219,11 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
     }
     if ('error' in target) return refuse(this, stream, target.error, target.path);
     const { route, encoding, timeoutMs, metadata } = target;
-    const refusal = this.#parts.authorize?.(route.method.path, metadata);
+    const refusal = this.#context.authorize?.(route.method.path, metadata);
     if (refusal) return refuse(this, stream, refusal, route.method.path);
     if (timeoutMs === 0) return refuse(this, stream, tooLate, route.method.path);
     const isTimed = timeoutMs !== Number.POSITIVE_INFINITY;
-    const nowMs = isTimed ? this.#parts.clock.monotonicMs() : 0;
+    const nowMs = isTimed ? this.#context.clock.monotonicMs() : 0;
     this.#calls++;
     const call = new ActiveCall(this, stream, route, metadata, encoding, nowMs + timeoutMs);
     stream.owner = call;
@@ -247,7 +247,7 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   }
 
   malformed(fault: string): void {
-    this.#parts.logger.debug({ from: this.peer }, `a malformed request: ${fault}`);
+    this.#context.logger.debug({ from: this.peer }, `a malformed request: ${fault}`);
   }
 
   /** There is output. All output of one turn of the event loop is written at once. */
@@ -275,7 +275,7 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
     }
     if (method !== 'POST') return { http: wrongMethod(method) };
     if (!/^application\/grpc($|[+;])/.test(type)) return { http: wrongContentType(type) };
-    const route = this.#parts.routes.get(path);
+    const route = this.#context.routes.get(path);
     if (!route)
       return { error: { code: Status.unimplemented, fault: 'no-method', details: `there is no method ${path}` }, path };
     if (encoding !== undefined && !isAcceptedEncoding(encoding)) {
@@ -316,8 +316,8 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   flush(): void {
     this.#isFlushing = false;
     if (this.#socket.destroyed) return;
-    const parts = this.connection.takeOutput();
-    const hasRoom = parts.length === 0 || this.#writer.write(parts);
+    const context = this.connection.takeOutput();
+    const hasRoom = context.length === 0 || this.#writer.write(context);
     if (this.connection.isClosed || (this.connection.hasLeft && this.#isIdle)) {
       this.#socket.setTimeout(lastWordsMs, () => this.#socket.destroy());
       this.#writer.end();
@@ -365,7 +365,7 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
     this.connection.abandon();
     this.answers.close();
     this.#unread.close();
-    this.#parts.onClose(this);
+    this.#context.onClose(this);
   }
 }
 

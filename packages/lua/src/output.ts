@@ -5,7 +5,7 @@ import { tooMuchMemory } from './errors.js';
 /** Up to this length, a loop is faster than `copyWithin`. */
 const loopBytes = 32;
 
-export interface OutputParts {
+export interface OutputContext {
   readonly c: Pick<CApi, 'malloc' | 'free' | 'lua_pushlstring'>;
   readonly bytes: Uint8Array;
   spendBytes(count: number): void;
@@ -18,12 +18,12 @@ export interface OutputParts {
 export class Output {
   start: number;
   length = 0;
-  readonly #vm: OutputParts;
+  readonly #vm: OutputContext;
   readonly #firstStart: number;
   readonly #firstCapacity: number;
   #capacity: number;
 
-  constructor(vm: OutputParts, start: number, capacity: number) {
+  constructor(vm: OutputContext, start: number, capacity: number) {
     this.#vm = vm;
     this.start = this.#firstStart = start;
     this.#capacity = this.#firstCapacity = capacity;

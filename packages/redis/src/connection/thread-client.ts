@@ -28,7 +28,7 @@ export interface RespThreadCounts {
 
 /** The Redis clients of an I/O thread, and what they share. */
 export class RespThread {
-  readonly #thread: SharedParts;
+  readonly #thread: SharedContext;
 
   constructor(thread: IoThread) {
     const { metrics } = thread;
@@ -55,7 +55,7 @@ export class RespThread {
   }
 }
 
-interface SharedParts extends IoThread {
+interface SharedContext extends IoThread {
   readonly gets: GetFastPath;
   readonly accounting: Accounting;
   /** Clients with a part of a command. */
@@ -72,7 +72,7 @@ const commands = new Map([...stringCommands, ...keyCommands].map((command) => [c
  * thread, which has a `RespConnection` for each client with all of its state. When that is idle again, it says so.
  */
 class ThreadRespClient {
-  readonly #thread: SharedParts;
+  readonly #thread: SharedContext;
   readonly #socket: Socket;
   readonly #relay: MainConnection;
   readonly #writer = new RespReplyWriter();
@@ -92,7 +92,7 @@ class ThreadRespClient {
   #hasEnded = false;
   #isEnding = false;
 
-  constructor(socket: Socket, thread: SharedParts) {
+  constructor(socket: Socket, thread: SharedContext) {
     this.#thread = thread;
     this.#socket = socket;
     this.#unread = new UnreadReplies(socket, thread.resources);

@@ -20,7 +20,7 @@ const retryMs = 50;
 /** Maximum time for which the result of a job may stay unknown after a failure, in milliseconds. */
 const maxUnknownMs = 10_000;
 
-export interface SentJobsParts {
+export interface SentJobsContext {
   readonly link: Pick<JobLink, 'send' | 'term'>;
   /** Resolves when this node has applied everything that is committed. */
   readonly barrier: () => Promise<unknown>;
@@ -72,7 +72,7 @@ interface Request {
  * the receipt first, and the client gets its item.
  */
 export class SentJobs {
-  readonly #parts: SentJobsParts;
+  readonly #context: SentJobsContext;
   readonly #nonce = randomInt(1, 2 ** 48 - 1);
   /** The nonce as it begins each receipt for this node. */
   readonly #secret: Uint8Array = new ByteWriter(8).u64(this.#nonce).copy();
@@ -80,14 +80,14 @@ export class SentJobs {
   #waiting: Sent[] = [];
   #number = 0;
 
-  constructor(parts: SentJobsParts) {
-    this.#parts = parts;
+  constructor(context: SentJobsContext) {
+    this.#context = context;
   }
 
   /** Sends a job with the others of this turn. Never rejects. An error concerns all steps. */
   run(job: Job): Promise<JobResult | DcacheError> {
     return new Promise((settle) => {
-      if (this.#waiting.push({ job, term: this.#parts.link.term, settle }) === 1) setImmediate(() => this.#flush());
+      if (this.#waiting.push({ job, term: this.#context.link.term, settle }) === 1) setImmediate(() => this.#flush());
     });
   }
 
@@ -127,7 +127,7 @@ export class SentJobs {
       let bytes = 0;
       for (const { commands } of job.steps)
         for (const { args } of commands) for (const one of args) bytes += one.length + 4;
-      if (term !== this.#parts.link.term) settle({ outcomes: [] });
+      if (term !== this.#context.link.term) settle({ outcomes: [] });
       else if (bytes > maxTransactionBytes) settle(entryTooLarge(bytes, maxTransactionBytes));
       // The results of a request come together. So a blocking command gets its own request, or it would delay the others.
       else if (job.stop) this.#send([sent]);
@@ -149,7 +149,7 @@ export class SentJobs {
     const { term, job } = first;
     const number = ++this.#number;
     const jobs = all.map((one) => one.job);
-    if (!this.#parts.link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs }))) {
+    if (!this.#context.link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs }))) {
       for (const { settle } of all) settle({ outcomes: [] });
       return;
     }
@@ -193,7 +193,7 @@ export class SentJobs {
 
   /** Ends a request, and finds out which jobs were applied. */
   async #resolve(request: Request): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#context;
     const untilMs = clock.monotonicMs() + maxUnknownMs;
     let isProved = false;
     while (request.open.size > 0) {
@@ -212,7 +212,7 @@ export class SentJobs {
 
   /** Makes one attempt. Resolves with true if this node has applied every entry of the request that will ever be applied. */
   async #prove({ number, term, phase }: Request): Promise<boolean> {
-    const { link, barrier, fence } = this.#parts;
+    const { link, barrier, fence } = this.#context;
     if (link.term === 0) return false;
     if (link.term === term && phase !== 'ended') {
       link.send(encodeJobRequest({ number, term, nonce: this.#nonce, jobs: [] }));

@@ -12,7 +12,7 @@ import type { Peers } from '../peers/peers.js';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.js';
 import { type RedisPorts, type RedisRole, servesRedis } from '../settings/redis-ports.js';
 import type { WatchSource } from '../watch/watch-service.js';
-import { ClientApis, openResp, type ProtocolParts, type SharedParts } from './client-apis.js';
+import { ClientApis, openResp, type ProtocolContext, type SharedContext } from './client-apis.js';
 import { ClientResources, mainBytes } from './client-resources.js';
 import type { AdminHandler } from './grpc/admin.js';
 import type { ValueViews } from './http/get-fast-path.js';
@@ -96,10 +96,10 @@ export class ApiServer {
     const { tls } = security;
     const openFiles = openFileLimit();
     const maxConnections = connectionLimit(openFiles, settings.ioThreads, settings.maxConnections);
-    const [shared, resp, hasRedis] = [this.#sharedParts(), this.#respParts(maxConnections), servesRedis(settings)];
+    const [shared, resp, hasRedis] = [this.#sharedContext(), this.#respContext(maxConnections), servesRedis(settings)];
     if (!hasRedis && 'jobs' in options.data && options.data.jobs)
       this.#runJobsOnDemand(options.data.jobs, () => openResp(shared, resp));
-    const http: ProtocolParts['http'] = {
+    const http: ProtocolContext['http'] = {
       idleTimeoutMs: settings.httpIdleTimeoutMs,
       internal: (path) => answerInternal(path, diagnostics, this.#history, hasRedis),
       views,
@@ -135,7 +135,7 @@ export class ApiServer {
     return [(await options.makePort?.(port, apis)) ?? makePort(port), port];
   }
 
-  #sharedParts(): SharedParts {
+  #sharedContext(): SharedContext {
     const { settings, security, engine, data, time, watches, handler, limits, logger, metrics, guard, clock } =
       this.#options;
     const { tokens } = security;
@@ -148,7 +148,7 @@ export class ApiServer {
     };
   }
 
-  #respParts(maxConnections: number): NonNullable<ProtocolParts['resp']> {
+  #respContext(maxConnections: number): NonNullable<ProtocolContext['resp']> {
     const { settings, diagnostics, data, relay, engine, isAlive, portOf, canServe, forceQuorum, backup } =
       this.#options;
     return {

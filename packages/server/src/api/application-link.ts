@@ -11,7 +11,7 @@ const reportMs = 50;
 /** The ports whose application has asked for the store. It asks only once. */
 const opened = new WeakSet<MessagePort>();
 
-export interface ApplicationLinkParts extends Pick<NodeBasis, 'metrics' | 'clock'> {
+export interface ApplicationLinkContext extends Pick<NodeBasis, 'metrics' | 'clock'> {
   readonly port: MessagePort;
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'leaseTable' | 'log' | 'time' | 'stateMachine'>;
@@ -23,24 +23,24 @@ export interface ApplicationLinkParts extends Pick<NodeBasis, 'metrics' | 'clock
  * the tests of an application may have replaced its timers.
  */
 export class ApplicationLink {
-  readonly #parts: ApplicationLinkParts;
+  readonly #context: ApplicationLinkContext;
   readonly #memory = new SharedArrayBuffer(8 * Object.keys(Shared).length);
   readonly #numbers = new SharedNumbers(this.#memory);
 
-  constructor(parts: ApplicationLinkParts) {
-    this.#parts = parts;
+  constructor(context: ApplicationLinkContext) {
+    this.#context = context;
     this.#numbers.store(Shared.clockAhead, Number.POSITIVE_INFINITY);
-    parts.resp.onAttention = (isOn) => {
+    context.resp.onAttention = (isOn) => {
       this.#numbers.store(Shared.needsAll, Number(isOn));
     };
     // A standby that resumes is a new node with a new store. The lease of the old one has ended for good.
-    parts.port.removeAllListeners('message').on('message', (message: ToNode) => this.#take(message));
-    parts.port.unref();
-    if (opened.has(parts.port)) this.#start();
+    context.port.removeAllListeners('message').on('message', (message: ToNode) => this.#take(message));
+    context.port.unref();
+    if (opened.has(context.port)) this.#start();
   }
 
   #take(message: ToNode): void {
-    const { clock, group } = this.#parts;
+    const { clock, group } = this.#context;
     const numbers = this.#numbers;
     // The message was on its way for some time, so the clocks differ by less than this.
     numbers.store(Shared.clockAhead, Math.min(numbers.load(Shared.clockAhead), clock.monotonicMs() - message.atMs));
@@ -53,8 +53,8 @@ export class ApplicationLink {
   }
 
   #start(): void {
-    const { sharing, group, metrics } = this.#parts;
-    opened.add(this.#parts.port);
+    const { sharing, group, metrics } = this.#context;
+    opened.add(this.#context.port);
     const { port1, port2: storePort } = new MessageChannel();
     const memory = { lease: group.leaseTable.memory, numbers: this.#memory };
     const store = sharing.open(port1);
@@ -62,11 +62,11 @@ export class ApplicationLink {
   }
 
   #send(message: ToApplication, moved: readonly MessagePort[] = []): void {
-    this.#parts.port.postMessage(message, moved);
+    this.#context.port.postMessage(message, moved);
   }
 
   #count({ calls, sent, hits, misses, reads }: ApplicationReport): void {
-    const { metrics, resp, group } = this.#parts;
+    const { metrics, resp, group } = this.#context;
     for (const [name, count] of calls) {
       // Measuring such a read would take a good part of its time, which is far below the first bound.
       metrics.of('resp', name).observe(0, count);

@@ -13,17 +13,17 @@ import type { HttpApi, HttpApiOptions } from './http/http.js';
 import type { ClientProtocols } from './port.js';
 
 /** What the protocols of a node share. */
-export interface SharedParts extends ApiOptions {
+export interface SharedContext extends ApiOptions {
   readonly metrics: RequestMetrics;
   readonly resources: ClientResources;
   readonly guard: InputGuard;
   readonly clock: Clock;
 }
 
-type Own<Options> = Omit<Options, keyof SharedParts | 'version' | 'rest'>;
+type Own<Options> = Omit<Options, keyof SharedContext | 'version' | 'rest'>;
 
 /** What each protocol needs besides. A protocol without its part is not served. */
-export interface ProtocolParts {
+export interface ProtocolContext {
   /** A server for tests gives its Redis commands a clock of their own. */
   readonly resp?: (Own<RespApiOptions> & { readonly clock?: Clock }) | undefined;
   readonly http?: Own<HttpApiOptions> | undefined;
@@ -39,9 +39,9 @@ export class ClientApis {
   readonly resp: RespApi | undefined;
   readonly http: HttpApi | undefined;
   readonly grpc: GrpcApi | undefined;
-  readonly #shared: SharedParts;
+  readonly #shared: SharedContext;
 
-  private constructor(shared: SharedParts, resp?: RespApi, http?: HttpApi, grpc?: GrpcApi) {
+  private constructor(shared: SharedContext, resp?: RespApi, http?: HttpApi, grpc?: GrpcApi) {
     this.#shared = shared;
     this.resources = shared.resources;
     this.resp = resp;
@@ -49,7 +49,7 @@ export class ClientApis {
     this.grpc = grpc;
   }
 
-  static async open(shared: SharedParts, parts: ProtocolParts): Promise<ClientApis> {
+  static async open(shared: SharedContext, parts: ProtocolContext): Promise<ClientApis> {
     const resp = parts.resp && (await openResp(shared, parts.resp));
     const http = parts.http && (await openHttp(shared, parts.http, resp));
     const grpc = parts.grpc && new (await import('./grpc/grpc.js')).GrpcApi({ ...shared, ...parts.grpc });
@@ -93,7 +93,7 @@ export class ClientApis {
   }
 }
 
-export async function openResp(shared: SharedParts, own: NonNullable<ProtocolParts['resp']>): Promise<RespApi> {
+export async function openResp(shared: SharedContext, own: NonNullable<ProtocolContext['resp']>): Promise<RespApi> {
   const { RespApi, definitions } = await import('@dcache/redis');
   const { authorize, hold, ...rest } = shared;
   shared.metrics.addRedisCommands(definitions);
@@ -101,7 +101,7 @@ export async function openResp(shared: SharedParts, own: NonNullable<ProtocolPar
 }
 
 /** With `resp`, HTTP also takes Redis commands. */
-async function openHttp(shared: SharedParts, own: Own<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
+async function openHttp(shared: SharedContext, own: Own<HttpApiOptions>, resp: RespApi | undefined): Promise<HttpApi> {
   const { HttpApi } = await import('./http/http.js');
   const accept = (socket: Socket): void => resp?.accept(shared.guard.socket(socket), 'mixed');
   const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...shared, accept });

@@ -24,7 +24,7 @@ import { EngineError } from './wire/reply.js';
 const batchKeys = 250;
 const batchBytes = 4 * 1_048_576;
 
-export interface RestoreParts {
+export interface RestoreContext {
   readonly link: EngineLink;
   readonly clock: Clock;
   readonly maxValueBytes: number;
@@ -34,20 +34,20 @@ export interface RestoreParts {
 
 /** Writes all keys and functions of a snapshot into an engine. Each key appears at once, and only if it is missing. */
 export class EngineRestore {
-  readonly #parts: RestoreParts;
+  readonly #context: RestoreContext;
   readonly #saved: Store;
   readonly #slices = new TimeSlices();
   readonly #counts = { restored: 0, expired: 0, skipped: 0 };
 
   /** `saved` is changed. */
-  constructor(parts: RestoreParts, saved: Store) {
-    this.#parts = parts;
+  constructor(context: RestoreContext, saved: Store) {
+    this.#context = context;
     this.#saved = saved;
   }
 
   /** `replace` deletes the keys of all databases first. Rejects with a `DcacheError`; keys written before the error stay. */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
-    const { link, clock, maxValueBytes, write } = this.#parts;
+    const { link, clock, maxValueBytes, write } = this.#context;
     const used = (await usedDatabases(link)).filter(({ database }) => database < databaseCount);
     const replaced = used.reduce((sum, { keys }) => sum + keys, 0);
     if (replaced > 0 && !replace)
@@ -90,7 +90,7 @@ export class EngineRestore {
       entries.close();
     }
     if (last === 0) return;
-    await this.#parts.link.read(undefined, ['PING'], bulkLane(last)).catch((error: Error) => {
+    await this.#context.link.read(undefined, ['PING'], bulkLane(last)).catch((error: Error) => {
       if (!(error.cause instanceof EngineError)) throw error;
       throw new DcacheError(
         'unsupported',
@@ -105,7 +105,7 @@ export class EngineRestore {
     this.#saved.delete(librariesKey);
     if (libraries.all.length === 0) return;
     const payload = dumpLibraries(libraries);
-    for (const { write } of this.#parts.link.primaries())
+    for (const { write } of this.#context.link.primaries())
       await write(['FUNCTION', 'RESTORE', payload, replace ? 'FLUSH' : 'REPLACE']).catch((error: Error) => {
         throw explained('the functions of the snapshot', error);
       });
@@ -145,7 +145,7 @@ export class EngineRestore {
   }
 
   async #restoreKey({ key: stored, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
-    const { link, clock } = this.#parts;
+    const { link, clock } = this.#context;
     const [database, key] = [databaseOf(stored), Uint8Array.from(keyWithoutDatabase(stored))];
     this.#saved.delete(Uint8Array.from(stored));
     const nowMs = clock.wallMs();

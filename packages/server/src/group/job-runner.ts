@@ -5,7 +5,7 @@ import type { GroupCommit } from '../log/group-commit.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import type { JobLink } from '../peers/job-link.js';
 
-export interface JobRunnerParts {
+export interface JobRunnerContext {
   readonly link: JobLink;
   readonly groupCommit: GroupCommit;
   readonly log: Pick<RaftReplicatedLog, 'leaderTerm' | 'readBarrier' | 'announceBusy'>;
@@ -15,20 +15,20 @@ export interface JobRunnerParts {
 /** Gives work that reads before it writes a state that no other write changes meanwhile (ADR 115). */
 export class JobRunner {
   readonly link: JobLink;
-  readonly #parts: JobRunnerParts;
+  readonly #context: JobRunnerContext;
 
-  constructor(parts: JobRunnerParts) {
-    this.#parts = parts;
-    this.link = parts.link;
+  constructor(context: JobRunnerContext) {
+    this.#context = context;
+    this.link = context.link;
   }
 
   announceBusy(): void {
-    this.#parts.log.announceBusy();
+    this.#context.log.announceBusy();
   }
 
   /** See `RespCache.transact`. */
   async transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
-    const { groupCommit, log, stateMachine } = this.#parts;
+    const { groupCommit, log, stateMachine } = this.#context;
     let term = 0;
     let hasRead = false;
     const reply = await groupCommit.appendComputed((stampMs) => {

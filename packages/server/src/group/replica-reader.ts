@@ -36,7 +36,7 @@ const disagreementMs = 1_000;
 
 /** Reads this node's store at a consistency level: at once, under the lease of the node, or after the read barrier. */
 export class ReplicaReader {
-  readonly #parts: ReplicaView;
+  readonly #context: ReplicaView;
   readonly #leaderDeadline: LeaderDeadline;
   readonly #write: (command: Command, options: RequestOptions) => Promise<Reply>;
   readonly #viewLeased: FindView;
@@ -51,20 +51,20 @@ export class ReplicaReader {
 
   /** `write` appends a command to the log, on any node. */
   constructor(
-    parts: ReplicaView,
+    context: ReplicaView,
     leaderDeadline: LeaderDeadline,
     write: (command: Command, options: RequestOptions) => Promise<Reply>,
   ) {
-    this.#parts = parts;
+    this.#context = context;
     this.#leaderDeadline = leaderDeadline;
     this.#write = write;
-    this.#viewLeased = parts.lease.guard(this.#viewBehind, this.#nowMs);
-    this.#findLeased = parts.lease.guard((key) => parts.stateMachine.read(key), this.#nowMs);
+    this.#viewLeased = context.lease.guard(this.#viewBehind, this.#nowMs);
+    this.#findLeased = context.lease.guard((key) => context.stateMachine.read(key), this.#nowMs);
   }
 
   /** Whether a read without a level uses the local data without waiting. */
   get isLocal(): boolean {
-    return this.#parts.readConsistency === ReadLevel.local;
+    return this.#context.readConsistency === ReadLevel.local;
   }
 
   /** Reads what this node has applied. Throws a `DcacheError` if it has no data yet. */
@@ -79,23 +79,23 @@ export class ReplicaReader {
     return this.#viewLocal;
   }
 
-  readonly #nowMs = (): number => this.#parts.time.nowMs();
+  readonly #nowMs = (): number => this.#context.time.nowMs();
 
-  readonly #findLocal: Find = (key) => unlessExpired(this.#parts.stateMachine.read(key), this.#nowMs);
+  readonly #findLocal: Find = (key) => unlessExpired(this.#context.stateMachine.read(key), this.#nowMs);
 
   readonly #findAlmostDue: Find = (key) =>
-    unlessExpired(this.#parts.stateMachine.read(key), this.#nowMs, disagreementMs);
+    unlessExpired(this.#context.stateMachine.read(key), this.#nowMs, disagreementMs);
 
-  readonly #viewLocal: FindView = (key) => viewIn(this.#parts.stateMachine.store, key, this.#nowMs);
+  readonly #viewLocal: FindView = (key) => viewIn(this.#context.stateMachine.store, key, this.#nowMs);
 
   /**
    * Returns a function that reads values at this level, or a promise for it if reads must wait for the barrier. The
    * reads of one turn share the promise, and must handle expired entries themselves. Undefined if the caller must use
    * `look`.
    */
-  views(level: ReadLevel = this.#parts.readConsistency): FindView | Promise<FindView> | undefined {
+  views(level: ReadLevel = this.#context.readConsistency): FindView | Promise<FindView> | undefined {
     if (level === ReadLevel.local) return this.#hasData ? this.#viewLocal : undefined;
-    if (level === ReadLevel.lease && this.#parts.lease.isOpen()) return this.#viewLeased;
+    if (level === ReadLevel.lease && this.#context.lease.isOpen()) return this.#viewLeased;
     const barrier = this.barrier();
     if (barrier !== this.#lastBarrier) {
       this.#lastBarrier = barrier;
@@ -106,12 +106,12 @@ export class ReplicaReader {
 
   /** The barrier for reads of the level linearizable. Does not wait for a leader. */
   barrier(): Promise<void> {
-    return this.#parts.log.readBarrier();
+    return this.#context.log.readBarrier();
   }
 
   /** Resolves when this node has applied a write that the leader has answered. */
   async catchUp(stamp: SessionStamp): Promise<void> {
-    const { stateMachine } = this.#parts;
+    const { stateMachine } = this.#context;
     // The commit index usually comes with the answer, and the log takes it in this turn.
     if (!stateMachine.hasPassed(stamp)) await new Promise(setImmediate);
     if (!stateMachine.hasPassed(stamp)) await this.#barrier({});
@@ -119,19 +119,19 @@ export class ReplicaReader {
 
   /** See `RespCache.beginBarrier`. */
   beginBarrier(): Promise<void> | undefined {
-    return this.#parts.readConsistency === ReadLevel.linearizable ? this.barrier() : undefined;
+    return this.#context.readConsistency === ReadLevel.linearizable ? this.barrier() : undefined;
   }
 
-  readonly #viewBehind: FindView = (key) => viewIn(this.#parts.stateMachine.store, key);
+  readonly #viewBehind: FindView = (key) => viewIn(this.#context.stateMachine.store, key);
 
   /**
    * Calls `look` when the store can be read at the requested level. `look` must not wait, so that it sees one state. It
    * may be called again if the first result is not valid.
    */
   look<Result>(options: LookOptions, look: (find: Find) => Result): Promise<Result> {
-    const { level = this.#parts.readConsistency } = options;
+    const { level = this.#context.readConsistency } = options;
     if (level === ReadLevel.local) return this.#lookLocal(look);
-    if (level === ReadLevel.lease && this.#parts.lease.covers(options.keys)) return this.#lookLeased(options, look);
+    if (level === ReadLevel.lease && this.#context.lease.covers(options.keys)) return this.#lookLeased(options, look);
     return this.#lookLinearizably(options, look);
   }
 
@@ -146,7 +146,7 @@ export class ReplicaReader {
       if (found !== 'ask') return found;
       isValid = false;
       // A read in steps keeps what it has seen. `covers` has admitted it in this turn, so the store is current for it.
-      return this.#parts.stateMachine.read(key);
+      return this.#context.stateMachine.read(key);
     };
     try {
       const result = look(find);
@@ -172,7 +172,7 @@ export class ReplicaReader {
 
   /** Reads after the barrier. */
   #lookBehind<Result>(options: ReadOptions, look: (find: Find) => Result): Result | Promise<Result> {
-    const { stateMachine } = this.#parts;
+    const { stateMachine } = this.#context;
     let isDue = false;
     const find = (key: Uint8Array): Found | undefined => {
       const found = stateMachine.read(key);
@@ -188,7 +188,7 @@ export class ReplicaReader {
     // The log may not accept an entry, for example because disks are full. Expired entries must not be returned for hours.
     if (!(await this.#passTime(options))) return look(this.#findAlmostDue);
     await this.#barrier(options);
-    return look((key) => this.#parts.stateMachine.read(key));
+    return look((key) => this.#context.stateMachine.read(key));
   }
 
   /**
@@ -207,7 +207,7 @@ export class ReplicaReader {
 
   /** A new node has an empty store. Reading it would return that all keys are missing. */
   #checkData(): void {
-    const status = this.#parts.log.status();
+    const status = this.#context.log.status();
     if (!status.isReadable || !isMember(status))
       throw new DcacheError(
         'not-ready',

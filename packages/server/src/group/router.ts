@@ -53,7 +53,7 @@ const windowBytes = 12 * 1_048_576;
  */
 export class Router implements CommandHandler {
   readonly reader: ReplicaReader;
-  readonly #parts: RouterOptions;
+  readonly #context: RouterOptions;
   readonly #values: ValueReader;
   readonly #session = new NodeSession();
   readonly #leaderDeadline: LeaderDeadline;
@@ -63,13 +63,13 @@ export class Router implements CommandHandler {
   #inFlightBytes = 0;
   #inFlightWrites = 0;
 
-  constructor(parts: RouterOptions) {
-    this.#parts = parts;
-    this.#leaderDeadline = new LeaderDeadline(parts.log, parts.clock, parts.requestTimeoutMs);
-    this.reader = new ReplicaReader(parts, this.#leaderDeadline, (command, options) => this.write(command, options));
-    this.#values = new ValueReader((options, look) => this.reader.look(options, look), parts.stateMachine);
-    this.#observers = new WriteObservers(parts.stateMachine);
-    this.#maxInFlightBytes = parts.maxInFlightBytes ?? 256 * 1_048_576;
+  constructor(context: RouterOptions) {
+    this.#context = context;
+    this.#leaderDeadline = new LeaderDeadline(context.log, context.clock, context.requestTimeoutMs);
+    this.reader = new ReplicaReader(context, this.#leaderDeadline, (command, options) => this.write(command, options));
+    this.#values = new ValueReader((options, look) => this.reader.look(options, look), context.stateMachine);
+    this.#observers = new WriteObservers(context.stateMachine);
+    this.#maxInFlightBytes = context.maxInFlightBytes ?? 256 * 1_048_576;
   }
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
@@ -97,7 +97,9 @@ export class Router implements CommandHandler {
     }
     this.#inFlightBytes = inFlightBytes;
     this.#inFlightWrites++;
-    this.#window.add(new PendingWrite(command, bytes, receiver, options, this.#parts.clock.monotonicMs(), this.#tried));
+    this.#window.add(
+      new PendingWrite(command, bytes, receiver, options, this.#context.clock.monotonicMs(), this.#tried),
+    );
   }
 
   /**
@@ -105,7 +107,7 @@ export class Router implements CommandHandler {
    * for its observer and for the next write of its client.
    */
   #attempt(write: PendingWrite): void {
-    const { log } = this.#parts;
+    const { log } = this.#context;
     const { command, receiver } = write;
     const leader = log.leader();
     if (leader === 0) return this.#retry(write);
@@ -125,7 +127,7 @@ export class Router implements CommandHandler {
   }
 
   #send(leader: number, write: WaitingWrite): void {
-    const { log, groupCommit, forwarder, gate } = this.#parts;
+    const { log, groupCommit, forwarder, gate } = this.#context;
     if (leader === log.id) return groupCommit.add(write);
     if (leader === 0) return write.reject(new NotAppendedError('no leader is known'));
     const refusal = gate?.refusalOf(leader, write.command);
@@ -170,7 +172,7 @@ export class Router implements CommandHandler {
       // An error instead of the reply, so that no protocol takes it for a write without effect.
       return this.#settle(write, undefined, new DcacheError('unknown-outcome', 'the response was lost'));
     }
-    if (!write.receiver.observe || this.#parts.stateMachine.hasPassed(session)) return this.#settle(write, reply);
+    if (!write.receiver.observe || this.#context.stateMachine.hasPassed(session)) return this.#settle(write, reply);
     const end = (): void => this.#settle(write, reply);
     Promise.race([this.#observers.applied(session), this.reader.catchUp(session)]).then(end, end);
   };
@@ -190,7 +192,7 @@ export class Router implements CommandHandler {
     if (!mayBeApplied && receiver.order?.after) return this.#settle(write, undefined, notInOrder());
     if (!mayBeApplied) this.#unstamp(write);
     const limit = this.#leaderDeadline.limitOf(write.options, write.sinceMs);
-    const isLate = this.#parts.clock.monotonicMs() >= limit.untilMs;
+    const isLate = this.#context.clock.monotonicMs() >= limit.untilMs;
     this.#leaderDeadline.next(limit).then(
       () => this.#attempt(write),
       (error: Error) =>
@@ -220,12 +222,12 @@ export class Router implements CommandHandler {
    * entry that makes it a member.
    */
   knowsMembers(): boolean {
-    const status = this.#parts.log.status();
+    const status = this.#context.log.status();
     return isMember(status) || status.confState.voters.length === 0;
   }
 
   servers(): readonly ServerInfo[] {
-    const { log, stateMachine } = this.#parts;
+    const { log, stateMachine } = this.#context;
     const { confState } = log.status();
     const leader = log.leader();
     const one = (id: number, voteStatus: ServerInfo['voteStatus']): ServerInfo => {

@@ -6,7 +6,7 @@ import { cacheCalls, originalCacheCalls } from '../api/grpc/cache.js';
 import { grpcServer } from '../api/grpc/grpc-server.js';
 import type { MainLink, RelayTarget } from './main-link.js';
 import type { CallStatus } from './messages.js';
-import type { ThreadParts } from './thread-parts.js';
+import type { ThreadContext } from './thread-context.js';
 
 /** Bytes of requests that the main thread may hold before the client has to wait. */
 const windowBytes = 262_144;
@@ -15,7 +15,7 @@ const windowBytes = 262_144;
  * Serves gRPC in an I/O thread, with the server of a node without threads. It runs reads and writes of keys. All other calls go to the
  * main thread, message by message.
  */
-export function grpcClients(options: ThreadParts): GrpcServer {
+export function grpcClients(options: ThreadContext): GrpcServer {
   const { link, cache, state, limits, metrics, clock, logger } = options;
   const connections = new WeakMap<object, number>();
   let lastConnection = 0;

@@ -3,9 +3,9 @@ import { isInternalPath } from '@dcache/protocol/commands';
 import type { HttpFastPath } from '../api/http/fast-path.js';
 import { plainPath } from '../api/http/plain-path.js';
 import { HttpService } from '../api/http/service.js';
-import type { ThreadParts } from './thread-parts.js';
+import type { ThreadContext } from './thread-context.js';
 
-export interface HttpClientsOptions extends ThreadParts {
+export interface HttpClientsOptions extends ThreadContext {
   readonly idleMs: number;
   readonly checkHost: ((host: string | undefined) => void) | undefined;
   /** Lets the main thread serve the connection from now on. */

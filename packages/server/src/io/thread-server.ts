@@ -31,7 +31,7 @@ import {
 } from './messages.js';
 import { SharedState, sharedMs } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';
-import type { ThreadParts } from './thread-parts.js';
+import type { ThreadContext } from './thread-context.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** Interval of reports, in milliseconds. */
@@ -83,7 +83,7 @@ export class ThreadServer {
     const { tokens, tls } = security;
     const resources = new ClientResources({ maxBytes: threadBytes(settings), clock });
     const authorize = tokens?.check.bind(tokens);
-    const parts: ThreadParts = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
+    const parts: ThreadContext = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
     this.#resp = new RespThread({
       ...parts,
       guard,

@@ -48,7 +48,7 @@ interface Computed {
   reject(error: unknown): void;
 }
 
-export interface GroupCommitParts {
+export interface GroupCommitContext {
   /**
    * Returns a promise for the time when this node has applied all entries whose outcome it does not know, or undefined if it has.
    * Only then does it know the log time and the state for new entries.
@@ -70,7 +70,7 @@ export interface GroupCommitParts {
   readonly clock?: Pick<Clock, 'monotonicMs'>;
 }
 
-const defaultParts: Required<GroupCommitParts> = {
+const defaultParts: Required<GroupCommitContext> = {
   settled: () => undefined,
   isLeader: () => true,
   checkReadable: () => {},
@@ -93,7 +93,7 @@ export class GroupCommit {
   readonly #propose: Propose;
   readonly #time: LogTime;
   readonly #maxWaitingBytes: number;
-  readonly #parts: Required<GroupCommitParts>;
+  readonly #parts: Required<GroupCommitContext>;
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
   readonly #computed: Computed[] = [];
@@ -102,7 +102,7 @@ export class GroupCommit {
   #scheduled = false;
   readonly #gathering: Gathering;
 
-  constructor(propose: Propose, time: LogTime, maxWaitingBytes: number, parts: GroupCommitParts = {}) {
+  constructor(propose: Propose, time: LogTime, maxWaitingBytes: number, parts: GroupCommitContext = {}) {
     this.#parts = { ...defaultParts, ...parts };
     this.#gathering = new Gathering(this.#parts.clock);
     this.#propose = propose;

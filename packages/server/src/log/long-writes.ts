@@ -25,7 +25,7 @@ const minTtlMsPerField = 0.05;
 /** Interval between the announcements during a preparation, in milliseconds. Each lasts for some seconds. */
 const announcementMs = 1_000;
 
-export interface LongWritesParts {
+export interface LongWritesContext {
   /** Do not keep the store: it can be replaced. */
   readonly state: { readonly store: Store; readonly preparations: Preparations };
   /** Appends a command to the log. Resolves when this node has applied it. */
@@ -54,16 +54,16 @@ interface Current {
  * work. Then the leader appends the update itself, which takes the result. Until then, only writes of the same keys wait.
  */
 export class LongWrites {
-  readonly #parts: LongWritesParts;
+  readonly #context: LongWritesContext;
   readonly #prepared = new WeakSet<Command>();
   #current: Current | undefined;
   #isWorking = false;
   /** Called when all steps have ended. */
   #waiting: (() => void)[] = [];
 
-  constructor(parts: LongWritesParts) {
-    this.#parts = parts;
-    parts.state.preparations.onBegin = () => this.#work();
+  constructor(context: LongWritesContext) {
+    this.#context = context;
+    context.state.preparations.onBegin = () => this.#work();
   }
 
   /**
@@ -72,7 +72,7 @@ export class LongWrites {
    */
   delay(command: Command): Promise<Command> | undefined {
     // Small items take long although their entry is not large.
-    if (itemCount(command) >= manyItems) this.#parts.announceBusy();
+    if (itemCount(command) >= manyItems) this.#context.announceBusy();
     if (this.#prepared.delete(command)) {
       this.#current?.end();
       return undefined;
@@ -95,7 +95,7 @@ export class LongWrites {
   #longUpdates(command: Command): readonly PrepareCommand[] {
     // Every write passes here, and most are of other types.
     if (command.type !== CommandType.update && command.type !== CommandType.transaction) return none;
-    const { store } = this.#parts.state;
+    const { store } = this.#context.state;
     const writes = command.type === CommandType.transaction ? command.writes : [command];
     const long: PrepareCommand[] = [];
     /** The first write of each key. */
@@ -117,7 +117,7 @@ export class LongWrites {
   }
 
   async #prepare(command: Command, updates: readonly PrepareCommand[]): Promise<Command> {
-    const { append, clock, logTimeMs } = this.#parts;
+    const { append, clock, logTimeMs } = this.#context;
     const keys = new TextSet(updates.flatMap(usedKeysOf).map(nameOf));
     let resolve = (): void => {};
     const ended = new Promise<void>((done) => {
@@ -154,7 +154,7 @@ export class LongWrites {
 
   /** While the nodes hold very many items, a garbage collection can take as long as an election timeout. Returns the function that stops. */
   #keepAnnouncing(): () => void {
-    const { clock, announceBusy } = this.#parts;
+    const { clock, announceBusy } = this.#context;
     const again = (): void => {
       announceBusy();
       cancel = clock.after(announcementMs, again);
@@ -166,11 +166,11 @@ export class LongWrites {
   #work(): void {
     if (this.#isWorking) return;
     this.#isWorking = true;
-    this.#parts.defer(this.#slice);
+    this.#context.defer(this.#slice);
   }
 
   readonly #slice = (): void => {
-    const { clock, defer, state } = this.#parts;
+    const { clock, defer, state } = this.#context;
     const endMs = clock.monotonicMs() + sliceMs;
     while (state.preparations.step()) if (clock.monotonicMs() >= endMs) return defer(this.#slice);
     this.#isWorking = false;

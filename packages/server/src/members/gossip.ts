@@ -9,7 +9,7 @@ import type { ResolvedOptions } from '../settings/options.js';
 /** The first byte of a TLS connection. */
 const tlsByte = 0x16;
 
-export interface GossipParts {
+export interface GossipContext {
   readonly security: Security;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -22,7 +22,7 @@ export interface GossipParts {
 /** Creates the Serf of this node without starting it. */
 export function makeGossip(
   options: ResolvedOptions,
-  { security, clock, logger, keepsName, takePeer }: GossipParts,
+  { security, clock, logger, keepsName, takePeer }: GossipContext,
 ): Serf {
   const { serfAddress, id, inMemory, dataDir, advertise, keyringFile } = options;
   return new Serf({

@@ -12,7 +12,7 @@ const pieceBytes = 1_048_576;
 /** Pause before each piece, in milliseconds. */
 const pieceMs = 2;
 
-export interface JobLinkParts {
+export interface JobLinkContext {
   readonly sender: FrameSender;
   readonly log: { readonly id: number; leader(): number; readonly leaderTerm: number };
   /** As in `RedisJobLink`. */
@@ -25,7 +25,7 @@ type Answer = (kind: number, payload: Uint8Array) => boolean;
 
 /** The messages about jobs that nodes give to the leader, without their meaning. */
 export class JobLink implements RedisJobLink {
-  readonly #parts: JobLinkParts;
+  readonly #context: JobLinkContext;
   /** The results that are arriving, by their ids. */
   readonly #pieces = new Map<number, Uint8Array[]>();
   /** The number of connections to each node that have ended. */
@@ -39,24 +39,24 @@ export class JobLink implements RedisJobLink {
   onLeave: (id: number) => void = () => {};
   onGap: () => void = () => {};
 
-  constructor(parts: JobLinkParts) {
-    this.#parts = parts;
-    this.waitForLeader = parts.waitForLeader;
+  constructor(context: JobLinkContext) {
+    this.#context = context;
+    this.waitForLeader = context.waitForLeader;
   }
 
   get term(): number {
-    return this.#parts.log.leaderTerm;
+    return this.#context.log.leaderTerm;
   }
 
   get leader(): RedisJobLink['leader'] {
-    const { log } = this.#parts;
+    const { log } = this.#context;
     const leader = log.leader();
     if (leader === 0) return 'none';
     return leader === log.id ? 'self' : 'other';
   }
 
   send(request: Uint8Array): boolean {
-    const { sender, log } = this.#parts;
+    const { sender, log } = this.#context;
     const leader = log.leader();
     if (leader === 0 || leader === log.id) return false;
     return sender.sendFrame(leader, ForwardFrame.jobRequest, request) === 'sent';
@@ -80,7 +80,7 @@ export class JobLink implements RedisJobLink {
 
   /** Handles a piece of results. Throws a `BytesError`. */
   receivePiece(from: number, payload: Uint8Array): void {
-    if (from !== this.#parts.log.leader()) return;
+    if (from !== this.#context.log.leader()) return;
     const reader = new ByteReader(payload);
     const [id, place, isLast] = [reader.varint(), reader.varint(), reader.u8() === 1];
     const pieces = this.#pieces.get(id) ?? [];
@@ -98,7 +98,7 @@ export class JobLink implements RedisJobLink {
   linkDown(id: number): void {
     this.#breaks.set(id, (this.#breaks.get(id) ?? 0) + 1);
     this.onLeave(id);
-    if (id === this.#parts.log.leader()) this.led();
+    if (id === this.#context.log.leader()) this.led();
   }
 
   /** Call it at each change of the leader. */
@@ -109,7 +109,7 @@ export class JobLink implements RedisJobLink {
 
   /** Gives up only after a connection has ended. Until then, the other node waits for the results and does not ask again. */
   async #sendPieces(results: Uint8Array, answer: Answer, isBroken: () => boolean): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#context;
     const id = ++this.#lastId;
     for (let at = 0; at < results.length; at += pieceBytes) {
       const bytes = results.subarray(at, at + pieceBytes);

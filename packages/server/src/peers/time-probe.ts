@@ -14,7 +14,7 @@ const maxBehindMs = 250;
 /** Minimum time between two probes, in milliseconds. */
 const intervalMs = 1_000;
 
-export interface TimeProbeParts {
+export interface TimeProbeContext {
   readonly links: FrameSender & { featureOf(id: number): number | undefined };
   readonly log: { readonly isLeader: boolean; leader(): number };
   readonly time: LogTime;
@@ -26,17 +26,17 @@ export interface TimeProbeParts {
  * wrong. A round trip to the leader tells them apart (ADR 1). Nodes with right clocks and short delays send nothing.
  */
 export class TimeProbe {
-  readonly #parts: TimeProbeParts;
+  readonly #context: TimeProbeContext;
   #number = 0;
   #sentMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: TimeProbeParts) {
-    this.#parts = parts;
+  constructor(context: TimeProbeContext) {
+    this.#context = context;
   }
 
   /** Call it for each applied stamp, after `LogTime.observe`. */
   check(stampMs: number): void {
-    const { links, log, time, clock } = this.#parts;
+    const { links, log, time, clock } = this.#context;
     const leader = log.leader();
     if (leader === 0 || log.isLeader || time.nowMs() - stampMs <= maxBehindMs) return;
     const nowMs = clock.monotonicMs();
@@ -47,12 +47,12 @@ export class TimeProbe {
 
   /** Returns the response to a request. Throws a `BytesError`. */
   answer(request: Uint8Array): Uint8Array {
-    return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#parts.time.tell()).finish();
+    return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#context.time.tell()).finish();
   }
 
   /** Handles a response. Throws a `BytesError`. */
   receive(from: number, response: Uint8Array): void {
-    const { log, time, clock } = this.#parts;
+    const { log, time, clock } = this.#context;
     const reader = new ByteReader(response);
     const [number, logMs] = [reader.varint(), reader.varint()];
     if (number === this.#number && from === log.leader() && logMs > 0)

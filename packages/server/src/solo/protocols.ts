@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { type Clock, silentLogger, systemClock } from '@dcache/base';
 import { DcacheError, defaultLimits, maxLimits } from '@dcache/protocol/commands';
 import type { Authorize } from '../api/access.js';
-import { ClientApis, type ProtocolParts } from '../api/client-apis.js';
+import { ClientApis, type ProtocolContext } from '../api/client-apis.js';
 import { ClientResources } from '../api/client-resources.js';
 import { hostCheck } from '../api/http/origin.js';
 import { KeyPages } from '../api/key-pages.js';
@@ -22,7 +22,7 @@ export interface SoloApisOptions {
   readonly authorize: Authorize | undefined;
   /** The clock that tests move. */
   readonly clock: Clock;
-  readonly resp: Pick<NonNullable<ProtocolParts['resp']>, 'faults' | 'relay' | 'isAlive' | 'firstClientId'>;
+  readonly resp: Pick<NonNullable<ProtocolContext['resp']>, 'faults' | 'relay' | 'isAlive' | 'firstClientId'>;
 }
 
 const singleNode = (): never => {
@@ -51,7 +51,7 @@ export function openSoloApis({ asked, cache, status, authorize, clock, resp }: S
     '/-/servers': cache.servers,
     '/-/status': status,
   };
-  const http: ProtocolParts['http'] = {
+  const http: ProtocolContext['http'] = {
     // Without a password, the pages in a browser on this machine must not reach the data.
     checkHost: authorize ? undefined : hostCheck([]),
     internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),

@@ -26,7 +26,7 @@ const known: Known<RedisOptions> = {
   keepsAlive: true,
 };
 
-interface SoloParts {
+interface SoloContext {
   readonly nodes: readonly SoloNode[];
   readonly apis: readonly ClientApis[];
   readonly cache: SoloCache;
@@ -36,38 +36,38 @@ interface SoloParts {
 }
 
 class SoloRedis implements TestRedis {
-  readonly #parts: SoloParts;
+  readonly #context: SoloContext;
   #stopped: Promise<void> | undefined;
 
-  constructor(parts: SoloParts) {
-    this.#parts = parts;
+  constructor(context: SoloContext) {
+    this.#context = context;
   }
 
   get url(): string {
-    return this.#parts.nodes[0]!.url;
+    return this.#context.nodes[0]!.url;
   }
 
   get host(): string {
-    return this.#parts.nodes[0]!.host;
+    return this.#context.nodes[0]!.host;
   }
 
   get port(): number {
-    return this.#parts.nodes[0]!.port;
+    return this.#context.nodes[0]!.port;
   }
 
   get nodes(): readonly RedisNode[] {
-    return this.#parts.nodes;
+    return this.#context.nodes;
   }
 
   async advance(time: string | number): Promise<void> {
     const ms = parseDuration(String(time), 'time');
     await this.#settle();
-    this.#parts.clock.advance(ms);
+    this.#context.clock.advance(ms);
     await this.#settle();
   }
 
   async reset(): Promise<void> {
-    const { faults, apis, clock, cache } = this.#parts;
+    const { faults, apis, clock, cache } = this.#context;
     await this.#settle();
     // Commands that wait must end before the data is deleted, and so must those behind them.
     faults.clear();
@@ -79,7 +79,7 @@ class SoloRedis implements TestRedis {
   }
 
   #settle(): Promise<void> {
-    const { nodes, cache } = this.#parts;
+    const { nodes, cache } = this.#context;
     return settle(() => nodes.reduce((sum, node) => sum + node.traffic, cache.index));
   }
 
@@ -100,7 +100,7 @@ class SoloRedis implements TestRedis {
     warnOfUnknownOptions('the faults of startRedis', options, { count: true, command: true });
     const { count = 1, command } = options;
     if (!Number.isSafeInteger(count) || count < 1) throw new ArgumentError(`count is ${count}; it takes 1 or more`);
-    this.#parts.faults.add(fault, count, command);
+    this.#context.faults.add(fault, count, command);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -113,10 +113,10 @@ class SoloRedis implements TestRedis {
   }
 
   async #stop(): Promise<void> {
-    for (const api of this.#parts.apis) api.close();
-    await Promise.all(this.#parts.nodes.map((node) => node.stop()));
-    await this.#parts.file?.close();
-    this.#parts.clock.stop();
+    for (const api of this.#context.apis) api.close();
+    await Promise.all(this.#context.nodes.map((node) => node.stop()));
+    await this.#context.file?.close();
+    this.#context.clock.stop();
   }
 }
 

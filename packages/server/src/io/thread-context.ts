@@ -6,7 +6,7 @@ import type { SharedState } from './shared-state.js';
 import type { ThreadCache } from './thread-cache.js';
 
 /** What the protocols share in an I/O thread. */
-export interface ThreadParts extends Pick<NodeBasis, 'limits' | 'metrics' | 'clock' | 'logger'> {
+export interface ThreadContext extends Pick<NodeBasis, 'limits' | 'metrics' | 'clock' | 'logger'> {
   readonly link: MainLink;
   readonly cache: ThreadCache;
   readonly state: SharedState;
