@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
+import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { eventually } from '@dcache/testing';
@@ -27,6 +27,27 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     );
     const kept = await site.start('web', { inMemory: false, dataDir: join(dataDir, 'replaced'), backup: '' });
     assert.equal(await kept.redis.get('n'), '3');
+  });
+
+  test('reports a loss if an old disk has run too long without the storage to be compared', async (t) => {
+    const site = await Site.open(t);
+    const disk = (name: string) => ({ inMemory: false, dataDir: join(site.folder, name) });
+    await (await site.start('node', disk('original'))).stop();
+    cpSync(disk('original').dataDir, disk('copy').dataDir, { recursive: true });
+    site.cutOff('node');
+    const original = await site.start('node', disk('original'));
+    await original.redis.set('lost', 'v');
+    site.cutOff();
+    await original.stop();
+    assert.ok(!readdirSync(disk('original').dataDir).includes('backup-unchecked'));
+    site.cutOff('node');
+    const copy = await site.start('node', disk('copy'));
+    for (let n = 1; n <= 70; n++) await copy.redis.set('large', Buffer.alloc(2 ** 20, n));
+    await copy.stop();
+    site.cutOff();
+    const again = await site.start('node', disk('copy'));
+    await again.saved();
+    assert.deepEqual([await again.redis.keys('*'), original.events, again.events], [['large'], [], ['writes-lost']]);
   });
 
   test('warns of an empty place, or refuses it', async (t) => {

@@ -1,4 +1,4 @@
-import { BackupError } from '@dcache/backup';
+import { BackupError, formatTime, type Head } from '@dcache/backup';
 import { inTime, pause } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import { type BackupView, electionMs, type Fate } from '../members/fate.js';
@@ -8,6 +8,7 @@ import { Call } from './call.js';
 import type { Handover } from './handover.js';
 import { giveUp, giveWay } from './retirement.js';
 import { startFromBackup } from './start.js';
+import { UncheckedDisk } from './unchecked-disk.js';
 import { ForeignBackupError } from './uploader.js';
 
 /** How long a node that can start without the storage waits for it, in milliseconds. */
@@ -47,6 +48,7 @@ export class Succession {
   readonly #options: SuccessionOptions;
   readonly #call: Call;
   #state: BackupView['state'];
+  #unchecked: UncheckedDisk | undefined;
   /** Whether Raft has started. */
   #isRunning = false;
   #isStopping = false;
@@ -67,6 +69,7 @@ export class Succession {
     this.#call = new Call(basis.chain, basis.timing, basis.clock);
     this.#state = options.restart ? 'standby' : 'reading';
     this.#silentAfter = options.restart?.silentAfter;
+    basis.uploader.onCompared = (unproven) => this.#endDoubt(unproven);
   }
 
   get standsBy(): boolean {
@@ -103,7 +106,8 @@ export class Succession {
     const { chain, node, tasks, timing, settings, clock, logger } = this.#basis;
     const { localNode } = this.#options;
     const { archive } = chain;
-    const { hasHistory } = localNode.openLog;
+    const { hasHistory, dataDir } = localNode.openLog;
+    if (dataDir !== '') this.#unchecked = new UncheckedDisk(dataDir);
     const late = (): Error => new BackupError('storage', `${archive.url} does not answer`);
     // The probe has a limit of its own: it writes one key three times, and R2 takes one such write a second.
     const probe = async (): Promise<void> =>
@@ -175,8 +179,10 @@ export class Succession {
     const endMs = clock.monotonicMs() + checkMs;
     const isOpen = (): boolean => uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
     const mayWait = (): boolean => chain.head !== undefined && clock.monotonicMs() < endMs && !tasks.signal.aborted;
-    while (!this.standByIfReplaced() && group.log.status().confState.voters.length <= 1 && isOpen() && mayWait())
-      await pause(clock, stepMs);
+    const isAlone = (): boolean => group.log.status().confState.voters.length <= 1;
+    while (!this.standByIfReplaced() && isAlone() && isOpen() && mayWait()) await pause(clock, stepMs);
+    // If the storage answers, the leader of several voters compares for them all.
+    if (!this.standsBy && !uploader.head && (isAlone() || !chain.head)) await this.#unchecked?.mark();
   }
 
   /** Needs no further answer of the storage, so any task may call it that has read a record. Returns whether the node stands by. */
@@ -208,6 +214,17 @@ export class Succession {
   stop(): Promise<void> {
     this.#isStopping = true;
     return this.#call.end();
+  }
+
+  /** The disk wins, because it has acknowledged later writes, and has usually just outrun a failed storage. */
+  #endDoubt(unproven: Head | undefined): void {
+    const { hooks, logger } = this.#basis;
+    if (!this.#unchecked?.clear() || !unproven) return;
+    logger.warn(
+      {},
+      `this disk has run too long without its backup to be compared with it, and replaces its state; if the disk is a copy or has lost its end, backup-restore --at ${formatTime(unproven.timeMs)} has the missing writes`,
+    );
+    hooks.onWritesLost?.();
   }
 
   async #poll(): Promise<void> {

@@ -56,6 +56,8 @@ export class Uploader {
   checkpoint: Promise<void> | undefined;
   /** Called when that upload has ended. */
   onCheckpoint: (error?: Error) => void = () => {};
+  /** Called before each upload, with the last record if a snapshot will replace it although this node cannot find it in its history. */
+  onCompared: (unproven: Head | undefined) => void = () => {};
   readonly #chain: Chain;
   readonly #machine: BufferingMachine;
   readonly #node: UploadingNode;
@@ -107,11 +109,12 @@ export class Uploader {
         throw this.#foreign(head);
       }
       [this.head, this.#headTerm] = [head, term];
+      if (isAhead || (term === undefined && !entries && !upload.isFailover)) return false;
+      this.onCompared(entries ? undefined : head);
       if (entries && !chain.missing) {
         if (!this.#isNeeded(entries, upload)) return false;
         if (await this.#extend(entries, upload)) return true;
-      } else if (isAhead || (term === undefined && !entries && !upload.isFailover)) return false;
-      else if (await this.#replace(upload)) return true;
+      } else if (await this.#replace(upload)) return true;
     }
   }
 
