@@ -11,6 +11,12 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     const dataDir = join(site.folder, 'web');
     const web = await site.start('web', { inMemory: false, dataDir, redisPort: 0 });
     const ports = [web.server.rpcAddr, { ...web.server.redisPorts }];
+    // A program may monitor its server at any moment.
+    const monitor = setInterval(() => {
+      web.server.overview();
+      assert.deepEqual([web.server.rpcAddr, web.server.redisPorts], ports);
+    }, 5);
+    t.after(() => clearInterval(monitor));
     for (const round of [1, 2]) {
       await web.redis.incr('n');
       const command = await site.start('command');

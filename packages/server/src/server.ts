@@ -31,6 +31,8 @@ export class Server implements CommandHandler {
   readonly #basis: NodeBasis;
   readonly #context: ServerContext;
   #node: ServerNode;
+  /** Gives addresses and diagnostics. It is the replaced node until the new one has started, which has none before. */
+  #shown: ServerNode;
   /** Resolves when the present node has started or failed. Undefined from then on. */
   #starting: Promise<unknown> | undefined;
   #isStopping = false;
@@ -42,6 +44,7 @@ export class Server implements CommandHandler {
     try {
       this.#basis = checkedBasis(options, context);
       this.#node = this.#newNode(this.#basis, undefined);
+      this.#shown = this.#node;
     } catch (error) {
       throw this.#named(error);
     }
@@ -49,12 +52,12 @@ export class Server implements CommandHandler {
 
   /** `host:port` for clients and other nodes; empty before `start`. */
   get rpcAddr(): string {
-    return this.#node.member.localNode.rpcAddr;
+    return this.#shown.member.localNode.rpcAddr;
   }
 
   /** The ports of `redisPort`, `redisClusterPort` and `sentinelPort`, by their roles; empty before `start`. */
   get redisPorts(): RedisPorts {
-    return this.#node.apiServer.redisPorts;
+    return this.#shown.apiServer.redisPorts;
   }
 
   /**
@@ -139,21 +142,21 @@ export class Server implements CommandHandler {
 
   /** Whether the node is a member with a leader, and has applied the entries that it knows to be committed. */
   get isReady(): boolean {
-    return this.#node.diagnostics.isReady;
+    return this.#shown.diagnostics.isReady;
   }
 
   status(): ServerStatus {
-    return this.#node.diagnostics.status();
+    return this.#shown.diagnostics.status();
   }
 
   /** All metrics in the Prometheus text format. */
   metrics(): Promise<{ readonly text: string; readonly type: string }> {
-    return this.#node.diagnostics.metrics();
+    return this.#shown.diagnostics.metrics();
   }
 
   /** The data of the overview page. */
   overview(): Overview {
-    return this.#node.diagnostics.overview();
+    return this.#shown.diagnostics.overview();
   }
 
   #newNode(basis: NodeBasis, restart: Restart | undefined): ServerNode {
@@ -183,6 +186,7 @@ export class Server implements CommandHandler {
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#basis, settings: kept }, restart);
     await this.#node.lifecycle.start();
+    this.#shown = this.#node;
   }
 
   async #reportResumed({ diagnostics, lifecycle, member }: ServerNode): Promise<void> {
