@@ -56,6 +56,24 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     assert.deepEqual([await again.redis.keys('*'), original.events, again.events], [['large'], [], ['writes-lost']]);
   });
 
+  test('keeps its log and says why it waits, if the backup was emptied while it stood by', async (t) => {
+    const site = await Site.open(t);
+    const web = await site.start('web', { inMemory: false, dataDir: site.folder, backupTakeoverMs: 1_000 });
+    await web.redis.set('k', 'v');
+    const next = await site.start('next', { backupTakeoverMs: 3_000 });
+    await eventually('it stands by', () => web.isHandedOver);
+    site.cutOff('next', 'web');
+    await next.stop();
+    const objects = [...site.s3.objects];
+    site.s3.objects.clear();
+    site.cutOff();
+    await eventually('it says so', () => /is now in \S+replaced-.*is empty, so this standby/s.test(web.log));
+    for (const [key, bytes] of objects) site.s3.objects.set(key, bytes);
+    await eventually('it resumes', () => web.events.includes('resumed'));
+    await web.redis.connect();
+    assert.equal(await web.redis.get('k'), 'v');
+  });
+
   test('warns of an empty place, or refuses it', async (t) => {
     const site = await Site.open(t);
     await assert.rejects(site.start('strict', { backupRequired: true }), /is empty; check the place.*backupRequired/);

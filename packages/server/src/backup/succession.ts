@@ -272,6 +272,11 @@ export class Succession {
 
   async #callWriter(): Promise<void> {
     const { chain, uploader, machine } = this.#basis;
+    if (this.standsBy && !this.#hasRest && !chain.head)
+      throw new BackupError(
+        'not-found',
+        `${chain.archive.url} is empty, so this standby cannot resume; bring its objects back, or restart the node to begin without data`,
+      );
     await this.#call.repeat();
     // Another survivor may fail over first, with less of the log.
     const isAhead = machine.revision > (chain.head?.position.revision ?? 0);
@@ -281,7 +286,8 @@ export class Succession {
   async #restart(resumes: boolean): Promise<void> {
     const { chain, uploader, lease, hooks, node, tasks } = this.#basis;
     let silentAfter = resumes ? chain.head?.hash : undefined;
-    const isSaved = await this.#retired!;
+    // If the objects were deleted meanwhile, this log may be the last copy.
+    const isSaved = (await this.#retired!) && !chain.missing;
     const mayUpload = resumes && (chain.head?.cluster ?? node.cluster()) === node.cluster();
     if (this.#hasRest && mayUpload && (await lease.showLife(uploader.upload({ isFailover: true }))))
       silentAfter = uploader.head!.hash;
