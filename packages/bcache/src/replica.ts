@@ -20,6 +20,7 @@ import { Replicator } from './core/replicator.js';
 import type { Space } from './core/space.js';
 import type { ReplicatorOptions } from './core/state.js';
 import { LocalStore, type StoreOptions } from './core/store.js';
+import { Suspensions } from './core/suspensions.js';
 import { compareVersions, rankOf, type Version } from './core/version.js';
 import { CacheError } from './errors.js';
 import { createPolicy, type EvictionName } from './eviction/policies.js';
@@ -71,7 +72,9 @@ export class Replica {
   readonly #copier: Copier;
   readonly #isShared: boolean;
   readonly #onWrite: ((change: Change) => void) | undefined;
+  readonly #suspensions = new Suspensions();
   #monotonicMs = 0;
+  #suspendedMs = 0;
 
   constructor(options: ReplicaOptions) {
     this.#copier = createCopier(options.copy, options.codec);
@@ -102,8 +105,20 @@ export class Replica {
 
   /** Reports the time. Call it before anything else that happens at that time. */
   advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
+    const offsetMs = suspendedMs > this.#suspendedMs ? this.replicator.nowMs - this.#monotonicMs : undefined;
     this.#monotonicMs = monotonicMs;
+    this.#suspendedMs = suspendedMs;
     this.replicator.advance(wallMs, monotonicMs, suspendedMs);
+    if (offsetMs !== undefined) this.#suspensions.add(this.replicator.stamp(), offsetMs);
+  }
+
+  /** A record of the second tier, with a TTL that is shorter by the suspensions since. Undefined if they have also ended its grace. */
+  aged(record: Change): Change | undefined {
+    const { nowMs } = this.replicator;
+    const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, nowMs - this.#monotonicMs);
+    if (missedMs === 0) return record;
+    const expiresAtMs = Math.max(1, record.expiresAtMs - missedMs);
+    return expiresAtMs + record.graceMs > nowMs ? { ...record, expiresAtMs } : undefined;
   }
 
   tick(): void {

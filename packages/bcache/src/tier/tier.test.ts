@@ -187,3 +187,23 @@ test('a store without its methods, and options that need one, are refused', asyn
   await assert.rejects(createCache({ writeThrough: true }), /writeThrough needs a store/);
   await assert.rejects(createCache({ storeTimeout: 5 }), /storeTimeout needs a store/);
 });
+
+test('what has expired during a suspension does not return from the store', async () => {
+  const clock = new HandClock();
+  const cache = await createCache<string | number>({ store: new MapStore(), clock, maxKeys: 10, eviction: 'lru' });
+  cache.set('short', 'old', '15m');
+  cache.set('long', 'old', '2h');
+  cache.increment('count', 5, { ttl: '15m' });
+  await cache.flush();
+  clock.wallAheadMs += 3_600_000;
+  cache.set('later', 'kept', '15m');
+  assert.equal(await cache.getOrSet('short', () => 'new'), 'new');
+  cache.increment('count', 1, { ttl: '15m' });
+  await cache.flush();
+  assert.equal(cache.get('count'), 1);
+  for (let n = 0; n < 10; n++) cache.set(`other ${n}`, n);
+  assert.deepEqual([cache.peek('long'), cache.peek('later')], [undefined, undefined]);
+  assert.deepEqual([await cache.getOrSet('long', fails), cache.ttl('long')], ['old', 3_600_000]);
+  assert.deepEqual([await cache.getOrSet('later', fails), cache.ttl('later')], ['kept', 900_000]);
+  await cache.close();
+});

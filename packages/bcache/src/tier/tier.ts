@@ -79,7 +79,8 @@ export class Tier {
     if (isCounter(this.#writer.waiting(name)?.change.tags ?? noTags)) await this.written(space, key);
     // The cache can evict a value before the store has it.
     const waiting = this.#writer.waiting(name);
-    const record = waiting === undefined ? await this.#readStored(space, key).catch(() => undefined) : waiting.change;
+    const record =
+      waiting === undefined ? await this.#readStored(space, key).catch(() => undefined) : this.#aged(waiting.change);
     if (record?.kind === ChangeKind.set) {
       this.hits++;
       return record;
@@ -95,12 +96,19 @@ export class Tier {
       const asked = this.#store.get(this.#nameOf(space, key));
       const text = this.#areMarksRead ? await asked : (await Promise.all([asked, this.#readMarksOnce()]))[0];
       const change = readRecord(text);
-      return change?.space === space && change.key === key && !this.#marks.covers(change) ? change : undefined;
+      return change?.space === space && change.key === key && !this.#marks.covers(change)
+        ? this.#aged(change)
+        : undefined;
     } catch (error) {
       // The breaker reports the failure. Deletions that were saved meanwhile must be read again.
       this.#areMarksRead = false;
       throw error;
     }
+  }
+
+  #aged(record: Change): Change | undefined {
+    this.#host.advance();
+    return this.#host.replica.aged(record);
   }
 
   /** The cache is about to evict a value. `record` returns it. */
