@@ -139,7 +139,8 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
     values.set(name, written(value, key, path));
     // Such a character becomes a part of the value beside it. Only a free text, such as a name, may have it.
-    if ((kind !== 'text' || choices) && [value].flat().some(hasInvisibleEdge))
+    // In `data-dir`, it would put the log beside the volume that is meant for it.
+    if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
       throw new TypeError(`--conf ${path} has ${key} with an invisible character beside its value`);
     if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
   }

@@ -109,13 +109,16 @@ test('dcache config prints defaults that depend on another setting, and explains
   for (const line of lines) assert.match(line, /# default: (none|off|the bound address)$/);
 });
 
-test('a --data-dir without effect is reported, unless --in-memory was given', async () => {
+test('a --data-dir or --fsync without effect is reported, unless --in-memory was given', async () => {
   const fault = async (args: string[], environment: NodeJS.ProcessEnv = {}) =>
     (await load(args, environment)).warnings[0];
   assert.match(
     (await fault(['--data-dir', '/d']))!,
     /^--data-dir \/d has no effect: .* in memory, .*--in-memory=false/,
   );
+  assert.match((await fault(['--fsync', 'always']))!, /^--fsync always has no effect: .*--in-memory=false/);
+  assert.match((await fault([], { DCACHE_DATA_DIR: '/d', DCACHE_FSYNC: 'everysec' }))!, /^--fsync everysec has no/);
+  assert.equal(await fault(['--fsync', 'everysec', '--in-memory=false']), undefined);
   const conf = await file('data-dir.toml', 'data-dir = "/d"');
   assert.match((await fault(['--conf', conf]))!, /^--data-dir \/d has no effect \(.*data-dir\.toml\): /);
   for (const args of [[], ['--data-dir', '/d', '--in-memory=false'], ['--data-dir', '/d', '--in-memory']])
@@ -351,4 +354,9 @@ test('an invisible character has no effect, or is named with its place', async (
     load(['--conf', await file('web.yaml', '# a\u00a0comment\nhttp:\u00a0true\nid: a\n')]),
     /line 2, column 6 has a no-break space/,
   );
+});
+
+test('an invisible character does not move the data to another folder', async () => {
+  for (const folder of ['/data\u200b', '\u200b/data', '/data\u00a0# the volume'])
+    await assert.rejects(load(['--conf', await file('folder.yaml', `data-dir: ${folder}`)]), /line 1, column \d+ has/);
 });

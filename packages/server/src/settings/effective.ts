@@ -41,15 +41,16 @@ export function resolveSettings(sources: readonly SourceValues[]): Effective[] {
 }
 
 /**
- * A warning if `--data-dir` was given but the log is in memory. There is none if the folder comes from the environment,
+ * A warning if `--data-dir` or `--fsync` was given but the log is in memory. There is none if the folder comes from the environment,
  * because images set it, or if `--in-memory` was given.
  */
 export function dataDirFault(effective: readonly Effective[]): string | undefined {
   const of = (name: string): Effective => effective.find(({ setting }) => setting.name === name)!;
-  const { written, source, place } = of('data-dir');
-  if ((source !== 'flag' && source !== 'file') || of('in-memory').source !== 'default') return undefined;
+  const hasFolder = ['flag', 'file'].includes(of('data-dir').source);
+  const { setting, written, source, place } = of(hasFolder ? 'data-dir' : 'fsync');
+  if (source === 'default' || of('in-memory').source !== 'default') return undefined;
   const where = source === 'file' ? ` (${place})` : '';
-  return `--data-dir ${written} has no effect${where}: the log is kept in memory, and all data is lost when all nodes stop; give --in-memory=false to keep it on disk, or --in-memory to confirm this`;
+  return `--${setting.name} ${written} has no effect${where}: the log is kept in memory, and all data is lost when all nodes stop; give --in-memory=false to keep it on disk, or --in-memory to confirm this`;
 }
 
 export type RunOptions = ServerOptions & { readonly logLevel: string; readonly logFormat: string };

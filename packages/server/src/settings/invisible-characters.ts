@@ -13,7 +13,10 @@ export function invisibleCharacterIn(text: string): string | undefined {
   return undefined;
 }
 
-/** Whether a value begins or ends with such a character. Spaces do not count, because settings are trimmed. */
+/**
+ * Whether a value begins or ends with such a character, or has taken in a comment behind one. Spaces at the ends do not count, because
+ * settings are trimmed.
+ */
 export function hasInvisibleEdge(value: unknown): boolean {
-  return typeof value === 'string' && /^\p{Cf}|\p{Cf}$/u.test(value.trim());
+  return typeof value === 'string' && /^\p{Cf}|\p{Cf}$|(?! )\p{Z}#/u.test(value.trim());
 }
