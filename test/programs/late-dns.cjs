@@ -9,3 +9,12 @@ dns.promises.lookup = async (host, options) => {
   if (!existsSync(file)) throw Object.assign(new Error(`getaddrinfo ENOTFOUND ${host}`), { code: 'ENOTFOUND' });
   return JSON.parse(readFileSync(file, 'utf8')).map((address) => ({ address, family: 4 }));
 };
+
+// The thread of a node gets no preloaded modules, so this one passes itself on.
+const threads = require('node:worker_threads');
+if (threads.isMainThread)
+  threads.Worker = class extends threads.Worker {
+    constructor(code, options) {
+      super(code, { ...options, execArgv: ['--require', __filename] });
+    }
+  };

@@ -58,7 +58,7 @@ interface Undone {
 }
 
 /** Ends an attempt in which a step has failed after a write. */
-const startAgain = new Error('the steps of a batch must batched again');
+const startAgain = new Error('the steps of a batch must run again');
 
 /**
  * Whether a cache without eviction exceeds its limit. It refuses a transaction only at its first write. So each step then needs a

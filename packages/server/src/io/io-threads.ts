@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { availableParallelism } from 'node:os';
 import { Mux, type MuxStats } from '@dcache/mux';
 import type { StoreSharing } from '@dcache/store';
 import type { ClientApis } from '../api/client-apis.js';
@@ -77,7 +78,14 @@ export class IoThreads implements ClientPort {
   }
 
   announce(): void {
-    this.#options.logger.info({ threads: this.#options.settings.ioThreads }, 'I/O threads serve all clients');
+    const { settings, logger } = this.#options;
+    const fields = { threads: settings.ioThreads, cores: availableParallelism() };
+    logger.info(fields, 'I/O threads serve all clients');
+    if (fields.threads >= fields.cores)
+      logger.warn(
+        fields,
+        'more threads than cores make requests slower: give --io-threads at most one less than there are cores',
+      );
   }
 
   close(): void {

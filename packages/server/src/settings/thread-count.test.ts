@@ -9,7 +9,7 @@ for (const [ioThreadsMode, ioThreads, cores, count, warning] of [
   ['auto', 8, 4, 3, /3 of 8/],
   ['auto', 1, 3, 0, /--io-threads-mode always/],
   ['always', 1, 2, 1, /^$/],
-  ['always', 1, 1, 1, /more threads than cores/],
+  ['always', 1, 1, 1, /^$/],
 ] as const)
   test(`with the mode ${ioThreadsMode} and ${cores} cores, ${count} of ${ioThreads} threads start`, () => {
     const warnings: string[] = [];

@@ -4,7 +4,7 @@ import type { ResolvedOptions } from './options.js';
 /** A write in an I/O thread also wakes the main thread. With fewer cores than this, that costs more than the thread saves (ADR 96). */
 const minCores = 4;
 
-/** The number of I/O threads that a node starts on a machine with this number of cores. Warns if it has too few. */
+/** The number of I/O threads that a node starts on a machine with this number of cores. Warns if that is fewer than were asked for. */
 export function threadCount(
   { ioThreads: threads, ioThreadsMode }: Pick<ResolvedOptions, 'ioThreads' | 'ioThreadsMode'>,
   cores: number,
@@ -18,10 +18,5 @@ export function threadCount(
     );
     return useful;
   }
-  if (threads >= cores)
-    logger.warn(
-      { threads, cores },
-      'more threads than cores make requests slower: give --io-threads at most one less than there are cores',
-    );
   return threads;
 }
