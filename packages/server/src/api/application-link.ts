@@ -11,6 +11,9 @@ const reportMs = 50;
 /** The ports whose application has asked for the store. It asks only once. */
 const opened = new WeakSet<MessagePort>();
 
+/** The newest link of each port. The port keeps its one listener, because in Deno it has no `removeAllListeners`. */
+const links = new WeakMap<MessagePort, ApplicationLink>();
+
 export interface ApplicationLinkContext extends Pick<NodeBasis, 'metrics' | 'clock'> {
   readonly port: MessagePort;
   readonly sharing: StoreSharing;
@@ -34,9 +37,11 @@ export class ApplicationLink {
       this.#numbers.store(Shared.needsAll, Number(isOn));
     };
     // A standby that resumes is a new node with a new store. The lease of the old one has ended for good.
-    context.port.removeAllListeners('message').on('message', (message: ToNode) => this.#take(message));
-    context.port.unref();
-    if (opened.has(context.port)) this.#start();
+    const { port } = context;
+    if (!links.has(port)) port.on('message', (message: ToNode) => links.get(port)!.#take(message));
+    links.set(port, this);
+    port.unref();
+    if (opened.has(port)) this.#start();
   }
 
   #take(message: ToNode): void {
