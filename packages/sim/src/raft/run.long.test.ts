@@ -10,7 +10,7 @@ import { type RunOptions, type RunResult, type RunSummary, simulate } from './ru
 
 /** Runs seeds that must have no violation. An error contains the command that repeats the run. */
 function hold(count: number, options: Omit<RunOptions, 'seed'>, from = 1): RunSummary[] {
-  return Array.from({ length: seedCount(count) }, (_, index) => {
+  return Array.from({ length: seedCount(count, Math.min(count, 100)) }, (_, index) => {
     const result = simulate({ ...options, seed: from + index });
     assert.equal(
       result.violation,
