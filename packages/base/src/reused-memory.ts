@@ -1,7 +1,7 @@
 /*
  * The rule for all memory that is used again (ADR 151):
  *
- *   A view that a function is given, or that a reused buffer hands out, is valid until the call or the request ends. Whoever keeps it
+ *   A view that a function is given, or that a reused buffer hands out, is valid until the call or the request ends. Code that keeps it
  *   longer, or passes it to a socket, a thread or another client, copies it. Only the single owner of a buffer gives it back.
  *
  * A view that breaks the rule usually still has the right bytes, until a slow reader meets a busy writer. So tests overwrite memory at
