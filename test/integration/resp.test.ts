@@ -339,7 +339,7 @@ test('a copied or renamed value keeps its media type, also in transactions and s
         "redis.call('RENAME', 'e', 'f') redis.call('EXPIRE', 'f', 100) return redis.call('RENAME', 'f', 'g')";
       assert.equal(await wire.send('EVAL', script, '0'), '+OK\r\n');
       for (const key of ['b', 'd', 'g']) await check(key);
-      assert.match(await wire.send('TTL', 'g'), /^:(100|[5-9]\d)\r/);
+      assert.equal(await wire.send('TTL', 'g'), ':100\r\n');
     }
   } finally {
     wire.close();

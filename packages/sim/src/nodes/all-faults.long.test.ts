@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isFullRun, seedCount } from '@dcache/testing';
+import { seedCount } from '@dcache/testing';
 import { hold, sum } from '#test/runs.js';
 import { applicationEvents } from './applications.js';
 import { countedEvents } from './faults.js';
@@ -15,8 +15,10 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
   assert.ok(summaries.some(({ usesLease }) => usesLease) && summaries.some(({ usesLease }) => !usesLease));
   assert.ok(summaries.some(({ isDurable }) => isDurable) && summaries.some(({ isDurable }) => !isDurable));
   const happened = new Set(summaries.flatMap(({ counts }) => [...counts.keys()]));
-  // These faults need a rare state of the cluster, which the first seeds do not reach.
-  if (!isFullRun) for (const rare of ['rebel', 'usurper', 'comeback']) happened.add(rare);
+  // These faults need a rare state of the cluster, which the first seeds do not reach. So each gets runs of its own.
+  for (const rare of ['rebel', 'usurper', 'comeback'] as const)
+    for (const { counts } of await hold(3, { size: 3, isDurable: true, faults: [rare] }))
+      if (counts.has(rare)) happened.add(rare);
   assert.deepEqual(
     [...countedEvents, ...applicationEvents, 'read under the lease of a follower'].filter(
       (name) => !happened.has(name),

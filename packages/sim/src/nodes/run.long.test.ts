@@ -33,8 +33,7 @@ test('twenty-five nodes in three zones keep all guarantees while half of them ar
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
   const summaries = await hold(25, { isDurable: false, faults: lossFaults });
-  for (const event of ['renewal', 'paused majority', 'split'])
-    assert.ok(counted(summaries, event) >= seedCount(5), event);
+  for (const event of ['renewal', 'paused majority', 'split']) assert.ok(counted(summaries, event) >= 5, event);
   assert.ok(counted(summaries, 'recovery') > counted(summaries, 'renewal'), 'half of the voters keep the data');
 });
 
