@@ -29,6 +29,7 @@ test('the protocol tests pass with an engine, too', { skip: noRedis }, async () 
       [
         '--enable-source-maps',
         '--test',
+        '--test-reporter=tap',
         '--test-concurrency=1',
         // Ends a test that would wait forever.
         '--test-timeout=120000',
