@@ -1,4 +1,4 @@
-import { fdatasyncSync, fstatSync, writeSync } from 'node:fs';
+import { fdatasyncSync, fstatSync, readlinkSync, writeSync } from 'node:fs';
 import { Worker, workerData } from 'node:worker_threads';
 import { type LockMark, lossNow } from './lock-mark.js';
 
@@ -265,8 +265,20 @@ export function checkOwned(fd: number, lock: LockMark | undefined): void {
   if (!lock) return;
   const loss = lossNow(lock);
   if (loss) throw new Error(loss);
-  if (fstatSync(fd).nlink === 0)
+  if (mayBeDeleted(fd) && fstatSync(fd).nlink === 0)
     throw new Error('the file was deleted or replaced. Restore the folder, and start the node again');
+}
+
+/**
+ * Avoids `fstat` on Linux. Since version 6.13, a file whose times were read gets a new time with its next write. The sync then
+ * also writes the inode, and takes a quarter longer.
+ */
+function mayBeDeleted(fd: number): boolean {
+  try {
+    return process.platform !== 'linux' || readlinkSync(`/proc/self/fd/${fd}`).endsWith(' (deleted)');
+  } catch {
+    return true;
+  }
 }
 
 function isWorkerData(data: unknown): data is WorkerData {
