@@ -2,6 +2,7 @@ import { readSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { noBytes } from '@dcache/base';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
@@ -84,6 +85,8 @@ const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
 const trustMs = 10;
 /** The disk counts as responsive for this long after the start of a write that has ended. A caller that writes less often loses little. */
 const responsiveMs = 20;
+/** A deferred sync waits this long for a thread of Node's pool, which leaves most of its second to the disk. */
+const poolWaitMs = 100;
 
 /** The file system of the machine. */
 export const nodeFileSystem: FileSystem = {
@@ -158,6 +161,8 @@ class NodeFile implements DiskFile {
   #trustedUntilMs = 0;
   #responsiveUntilMs = 0;
   #isSyncing = false;
+  /** Whether it has writes that were acknowledged without a sync, so that its syncs must be on time. */
+  #defersSyncs = false;
 
   constructor(handle: FileHandle, lock: LockMark | undefined) {
     this.#handle = handle;
@@ -181,6 +186,7 @@ class NodeFile implements DiskFile {
   }
 
   writeUnsynced(bytes: Uint8Array, position: number): Promise<void> {
+    this.#defersSyncs = true;
     return this.#writeChecked(bytes, position, false);
   }
 
@@ -188,6 +194,7 @@ class NodeFile implements DiskFile {
     // A write to the page cache takes a tenth of the time of a hand-over to the worker. But it can block while the file is being
     // synced, or if the file system hangs. So this thread writes only if no sync is running and the disk has just answered.
     const startMs = performance.now();
+    this.#defersSyncs = true;
     if (this.#isSyncing || startMs >= this.#responsiveUntilMs) return false;
     try {
       if (startMs >= this.#trustedUntilMs) {
@@ -246,8 +253,15 @@ class NodeFile implements DiskFile {
 
   async sync(): Promise<void> {
     this.#isSyncing = true;
-    await this.#handle.datasync();
+    // The pool is preferred, because further writes can then go on in the worker. But the application can occupy it for a long time.
+    if (this.#defersSyncs && sharesDescriptors && !(await this.#isPoolFree()))
+      await writeInWorker(this.#handle.fd, noBytes, 0, { syncs: true });
+    else await this.#handle.datasync();
     this.#isSyncing = false;
+  }
+
+  #isPoolFree(): Promise<boolean> {
+    return Promise.race([this.#handle.stat().then(() => true), pause(poolWaitMs, false, { ref: false })]);
   }
 
   close(): Promise<void> {

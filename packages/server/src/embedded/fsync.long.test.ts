@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -58,7 +59,9 @@ test(`with everysec, ${kills} kills under load lose no acknowledged write`, asyn
 });
 
 test('a node reports how it syncs, and changes to always when a second instance joins', async (t) => {
-  assert.deepEqual(await persistenceOf(new Application(t, { fsync: 'everysec' })), ['no', 'no', '0']);
+  const inMemory = new Application(t, { fsync: 'everysec' });
+  assert.deepEqual(await persistenceOf(inMemory), ['no', 'no', '0']);
+  assert.match(inMemory.output, /fsync has no effect.*set dataDir/);
   const [listen, other] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const first = new Application(t, { dataDir: newFolder(), fsync: 'everysec', listen });
   assert.deepEqual(await persistenceOf(first), ['yes', 'everysec', '1']);
@@ -79,6 +82,27 @@ test('a node reports how it syncs, and changes to always when a second instance 
     assert.deepEqual(await persistenceOf(one), ['yes', 'always', '1']);
     await eventually('it says so once', () => one.output.match(/syncs each write from now on/g)?.length === 1);
   }
+});
+
+test("with everysec, writes are synced while the application occupies all threads of Node's pool", async (t) => {
+  const pipe = join(newFolder(), 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  // Opening a pipe without a writer never ends.
+  const occupy = `const { open } = await import('node:fs'); for (let i = 0; i < 4; i++) open(${JSON.stringify(pipe)}, () => {});`;
+  const application = new Application(t, { dataDir: newFolder(), fsync: 'everysec' }, occupy);
+  await application.call('SET', 'key', 'v');
+  await eventually('it is synced', async () => String(await application.call('WAITAOF', '0', '0', '0')) === '1,0');
+});
+
+test('a node whose folder is deleted names that cause, and does not blame other voters', async (t) => {
+  const dataDir = newFolder();
+  const application = new Application(t, { dataDir });
+  await application.call('SET', 'key', 'v');
+  rmSync(dataDir, { recursive: true });
+  await assert.rejects(application.call('SET', 'key', 'w'));
+  await application.ended;
+  assert.match(application.output, /the folder was deleted/);
+  assert.doesNotMatch(application.output, /voters/);
 });
 
 test('after a power failure, a node gets the writes from its backup that its disk has lost', async (t) => {

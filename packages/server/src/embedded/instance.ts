@@ -59,6 +59,11 @@ export class Instance {
   async run(): Promise<void> {
     try {
       const folder = await SharedFolder.of(this.#plan);
+      if (!folder && this.#plan.fsync)
+        this.#logger.warn(
+          {},
+          'fsync has no effect, because the data is only in memory; set dataDir to keep it on a disk',
+        );
       await (folder ? this.#share(folder) : this.#runNode(undefined));
     } finally {
       this.#door.close();

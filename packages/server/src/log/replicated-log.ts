@@ -118,7 +118,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
   append(data: Uint8Array): Promise<readonly Reply[]> {
     const term = this.#leaderTerm;
     return this.node.propose(data).catch((error: unknown) => {
-      if (error instanceof RaftError && error.code === 'unknown-outcome' && term === this.#leaderTerm) this.#stalled();
+      // An error with a cause has ended this node, and is no fault of the other voters.
+      const isLate = error instanceof RaftError && error.code === 'unknown-outcome' && error.cause === undefined;
+      if (isLate && term === this.#leaderTerm) this.#stalled();
       if (error instanceof RaftError && error.code === 'disk-full')
         throw new DcacheError('disk-full', `${this.#shortOfRoom(error)}; nothing was done`, { cause: error });
       rethrow(error);
