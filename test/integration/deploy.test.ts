@@ -322,7 +322,7 @@ test('all command lines in the documentation have valid flags', () => {
       'docs/http.md',
       'docs/grpc.md',
     ],
-    ...['docs/configuration.md', 'docs/larger-than-one-node.md', 'docs/watch.md'],
+    ...['docs/configuration.md', 'docs/engine.md', 'docs/installing.md', 'docs/watch.md'],
     'packages/client/README.md',
     ...readdirSync(join(root, 'docs/runbooks')).map((name) => `docs/runbooks/${name}`),
   ]) {

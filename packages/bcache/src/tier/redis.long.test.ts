@@ -76,7 +76,7 @@ test('after a Redis server was killed and restarted under load, it has all write
   const clients: KeyvRedis<unknown>[] = [];
   const makeStore = (): KeyvRedis<unknown> => {
     const url = `redis://127.0.0.1:${redis.port}`;
-    // The options that docs/larger-than-memory.md recommends.
+    // The options that docs/bcache/second-tier.md recommends.
     const store = new KeyvRedis({ url, pingInterval: 1_000, socket: { socketTimeout: 5_000 } });
     clients.push(store);
     return store;

@@ -10,7 +10,7 @@ export type InputSource = 'client' | 'peer frame' | 'peer message' | 'gossip eve
  * Prevents that an exception in a handler of external input stops the process. The request fails, and at most its
  * connection closes. Each cause is logged once a minute.
  *
- * The node stops itself only for the reasons in `docs/operations.md`. These do not pass through here.
+ * The node stops itself only for the reasons in `docs/troubleshooting.md`. These do not pass through here.
  */
 export class InputGuard {
   readonly #logger: Logger;
