@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { Client } from '@dcache/client';
 import { eventually } from '@dcache/testing';
 import { Cluster, http } from './harness.js';
+import { RespWire } from './resp-wire.js';
 
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await Cluster.start(3);
+  cluster = await Cluster.start(3, ['--resp']);
 });
 
 after(() => cluster.destroy());
@@ -41,3 +43,26 @@ for (const level of ['linearizable', 'lease']) {
     assert.equal((await old.get('k', level)).text, `after ${level}`);
   });
 }
+
+test('a follower runs scripts after a pause in which its leader was elected again', async (t) => {
+  const leader = await cluster.leader();
+  const [paused, other] = await cluster.followers();
+  const wire = new RespWire(paused!.rpcPort);
+  t.after(() => wire.close());
+  const count = (): Promise<string> => wire.send('EVAL', "return redis.call('incr', 'count')", '0');
+  assert.equal(await count(), ':1\r\n');
+  paused!.signal('SIGSTOP');
+  for (const [from, to] of [
+    [leader, other!],
+    [other!, leader],
+  ] as const) {
+    await using client = new Client({ address: `127.0.0.1:${from.rpcPort}` });
+    await eventually(`${to.name} leads`, async () => {
+      if ((await from.status()).role === 'leader') await client.admin.transferLeadership(to.name);
+      return (await to.status()).role === 'leader';
+    });
+  }
+  paused!.signal('SIGCONT');
+  await cluster.converged();
+  assert.equal(await count(), ':2\r\n');
+});

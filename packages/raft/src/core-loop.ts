@@ -89,6 +89,8 @@ export class CoreLoop {
   #isScheduled = false;
   #isStopped = false;
   #commitIndex: number;
+  /** The term as of the last turn. */
+  #term = 0;
   #lastTickMs: number;
   #receivedAtTick = 0;
   /** Number of writes to the log in progress, and the earliest time at which the oldest can have started. */
@@ -320,7 +322,7 @@ export class CoreLoop {
 
   #handle(ready: Ready): void {
     if (ready.hardState !== undefined) this.#commitIndex = ready.hardState.commit;
-    if (ready.softState !== undefined) this.#handler.onSoftState(ready.softState);
+    this.#reportLeader(ready);
     for (const read of ready.readStates) this.#handler.onReadState(read);
     const heldVotes: Message[] = [];
     let write: Message | undefined;
@@ -333,6 +335,21 @@ export class CoreLoop {
     }
     if (write !== undefined) this.#write(write, heldVotes);
     else for (const message of heldVotes) this.#outbox.post(message);
+  }
+
+  /**
+   * The core reports no change if a follower misses an election that its leader wins again. But the old leadership has ended, and
+   * a node that kept its term would have all its requests to the leader refused.
+   */
+  #reportLeader({ softState }: Ready): void {
+    const { leader, role, term } = this.core;
+    const isNewTerm = term !== this.#term;
+    this.#term = term;
+    if (softState !== undefined) this.#handler.onSoftState(softState);
+    else if (isNewTerm && leader !== noNode) {
+      this.#handler.onSoftState({ leader: noNode, role: Role.follower });
+      this.#handler.onSoftState({ leader, role });
+    }
   }
 
   #onApply(message: Message): void {

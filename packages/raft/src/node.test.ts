@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { codeOf, TestCluster } from '#test/cluster.js';
+import { codeOf, retry, TestCluster } from '#test/cluster.js';
 
 test('a single node creates a cluster at once, and applies proposals in order', async () => {
   await using cluster = new TestCluster();
@@ -199,4 +199,27 @@ test('an exception in the state machine stops the node with an event', async () 
   assert.match((await fatal).message, /apply of entry \d+ threw/);
   assert.equal(await codeOf(proposal), 'unknown-outcome');
   assert.equal(await codeOf(leader.propose(utf8('a=1'))), 'stopped');
+});
+
+test('a follower that has missed an election reports the new term of the same leader', async () => {
+  await using cluster = new TestCluster();
+  const first = await cluster.found(2);
+  // A learner does not campaign, so it keeps its leader however long it hears nothing.
+  const learner = await cluster.start(3);
+  let reported: unknown;
+  learner.on('leader-change', (change) => (reported = change));
+  await first.changeMembership({ type: 'add-learner', id: 3 });
+  await until('it follows', () => reported !== undefined);
+  cluster.network.filter = (_, to) => to !== 3;
+  for (const id of [2, 1])
+    await retry(async () => {
+      const leader = await cluster.leader();
+      if (leader.id !== id) await leader.transferLeadership(id);
+      assert.equal((await cluster.leader()).id, id);
+    });
+  cluster.network.filter = undefined;
+  await cluster.write('a=1');
+  await until('it has the write', () => cluster.map(3).values.has('a'));
+  const { leader, term } = learner.status();
+  assert.deepEqual(reported, { leader, term });
 });
