@@ -127,3 +127,16 @@ test('a script or function with the flag allow-oom writes to a full cache', ofCl
     await client.function('DELETE', 'more');
   }),
 );
+
+test('a full cache accepts CONFIG SET', ofCluster, () =>
+  onSmallNode(async (client) => {
+    while (
+      await client
+        .eval("redis.call('INCR', 'n') return redis.call('RPUSH', 'l', ARGV[1])", 0, 'x'.repeat(100_000))
+        .catch(() => false)
+    );
+    await assert.rejects(client.set('k', 'v'), /OOM /);
+    assert.equal(await client.config('SET', 'notify-keyspace-events', 'Ex'), 'OK');
+    assert.deepEqual(await client.config('GET', 'notify-keyspace-events'), ['notify-keyspace-events', 'xE']);
+  }),
+);

@@ -92,9 +92,15 @@ async function write(settings: Settings, { cache, notifications }: RespServer): 
     const value = new FunctionLibraries(present.all, [...present.settings, ...settings]).encode();
     // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
     const condition = { type: found ? ConditionType.revision : ConditionType.absent, revision: found?.revision ?? 0 };
-    const reply = await cache.write({ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0, condition });
+    const reply = await cache.write({
+      type: CommandType.transaction,
+      checks: [{ key: librariesKey, condition }],
+      writes: [{ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0 }],
+      // Programs send CONFIG SET when they start, so a full cache must accept it, as Redis does.
+      atomic: { mayExceed: true, receipts: [] },
+    });
     if (reply.type === ReplyType.preconditionFailed) continue;
-    checkReply(reply);
+    checkReply(reply.results?.[0] ?? reply);
     // A follower gets the reply before it has applied the write.
     await read();
     return;
