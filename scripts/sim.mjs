@@ -14,7 +14,7 @@
 //   --backups       generate histories of an application with a backup: failed deployments, pauses, copied folders, a slow storage
 //   --stalls        with --driver: disks hang for longer than each timeout, and the leader stays
 //   --html FILE     write a page that plays the run of a single seed
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -129,6 +129,7 @@ for (let seed = from; seed < from + seeds; seed++) {
   const { check, message, atMs } = result.violation;
   const file = join(options.trace, `sim-${seed}.trace`);
   const again = await run({ seed, size, mutation, traceLines: 1_000_000 });
+  mkdirSync(options.trace, { recursive: true });
   writeFileSync(file, `${again.trace.join('\n')}\n`);
   console.error(`seed ${seed} breaks ${check} at ${atMs.toFixed(3)} ms: ${message}`);
   console.error(

@@ -336,10 +336,10 @@ test('a copied or renamed value keeps its media type, also in transactions and s
       for (const command of ['MULTI', 'RENAME c d', 'COPY d e REPLACE']) await wire.send(...command.split(' '));
       assert.equal(await wire.send('EXEC'), '*2\r\n+OK\r\n:1\r\n');
       const script =
-        "redis.call('RENAME', 'e', 'f') redis.call('EXPIRE', 'f', 100) return redis.call('RENAME', 'f', 'g')";
+        "redis.call('RENAME', 'e', 'f') redis.call('EXPIREAT', 'f', 9000000000) return redis.call('RENAME', 'f', 'g')";
       assert.equal(await wire.send('EVAL', script, '0'), '+OK\r\n');
       for (const key of ['b', 'd', 'g']) await check(key);
-      assert.equal(await wire.send('TTL', 'g'), ':100\r\n');
+      assert.equal(await wire.send('EXPIRETIME', 'g'), ':9000000000\r\n');
     }
   } finally {
     wire.close();

@@ -49,10 +49,10 @@ export class ClientApis {
     this.grpc = grpc;
   }
 
-  static async open(shared: SharedContext, parts: ProtocolContext): Promise<ClientApis> {
-    const resp = parts.resp && (await openResp(shared, parts.resp));
-    const http = parts.http && (await openHttp(shared, parts.http, resp));
-    const grpc = parts.grpc && new (await import('./grpc/grpc.js')).GrpcApi({ ...shared, ...parts.grpc });
+  static async open(shared: SharedContext, protocols: ProtocolContext): Promise<ClientApis> {
+    const resp = protocols.resp && (await openResp(shared, protocols.resp));
+    const http = protocols.http && (await openHttp(shared, protocols.http, resp));
+    const grpc = protocols.grpc && new (await import('./grpc/grpc.js')).GrpcApi({ ...shared, ...protocols.grpc });
     return new ClientApis(shared, resp, http, grpc);
   }
 

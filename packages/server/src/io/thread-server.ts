@@ -83,16 +83,16 @@ export class ThreadServer {
     const { tokens, tls } = security;
     const resources = new ClientResources({ maxBytes: threadBytes(settings), clock });
     const authorize = tokens?.check.bind(tokens);
-    const parts: ThreadContext = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
+    const context: ThreadContext = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
     this.#resp = new RespThread({
-      ...parts,
+      ...context,
       guard,
       relay: (socket, events) => new ConnectionRelay(link, socket, 'resp', events),
     });
     const relayAs = (protocol: RelayedProtocol) => (socket: Socket) => relay(link, socket, protocol);
-    this.#grpc = grpcClients(parts);
+    this.#grpc = grpcClients(context);
     this.#http = httpClients({
-      ...parts,
+      ...context,
       idleMs: settings.httpIdleTimeoutMs,
       handOver: relayAs('http'),
       checkHost: checkHostOf(settings, security),

@@ -70,7 +70,7 @@ export interface GroupCommitContext {
   readonly clock?: Pick<Clock, 'monotonicMs'>;
 }
 
-const defaultParts: Required<GroupCommitContext> = {
+const defaultContext: Required<GroupCommitContext> = {
   settled: () => undefined,
   isLeader: () => true,
   checkReadable: () => {},
@@ -93,7 +93,7 @@ export class GroupCommit {
   readonly #propose: Propose;
   readonly #time: LogTime;
   readonly #maxWaitingBytes: number;
-  readonly #parts: Required<GroupCommitContext>;
+  readonly #context: Required<GroupCommitContext>;
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
   readonly #computed: Computed[] = [];
@@ -102,9 +102,9 @@ export class GroupCommit {
   #scheduled = false;
   readonly #gathering: Gathering;
 
-  constructor(propose: Propose, time: LogTime, maxWaitingBytes: number, parts: GroupCommitContext = {}) {
-    this.#parts = { ...defaultParts, ...parts };
-    this.#gathering = new Gathering(this.#parts.clock);
+  constructor(propose: Propose, time: LogTime, maxWaitingBytes: number, context: GroupCommitContext = {}) {
+    this.#context = { ...defaultContext, ...context };
+    this.#gathering = new Gathering(this.#context.clock);
     this.#propose = propose;
     this.#time = time;
     this.#maxWaitingBytes = maxWaitingBytes;
@@ -131,12 +131,12 @@ export class GroupCommit {
     let admission: Admission | undefined;
     try {
       checkCommand(command, maxLimits);
-      const delay = this.#parts.delay(command);
+      const delay = this.#context.delay(command);
       if (delay) {
         void delay.then((next) => this.add(next === command ? waiting : withCommand(waiting, next)));
         return;
       }
-      admission = this.#parts.admit(command);
+      admission = this.#context.admit(command);
     } catch (error) {
       waiting.reject(error);
       return;
@@ -162,7 +162,7 @@ export class GroupCommit {
 
   /** Appends an entry that contains only the time, so that expired entries are removed. */
   async appendTime(): Promise<void> {
-    await this.#parts.settled();
+    await this.#context.settled();
     await this.#append([], this.#time.stamp(), 0);
   }
 
@@ -187,15 +187,15 @@ export class GroupCommit {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    this.#parts.defer(this.#flush);
+    this.#context.defer(this.#flush);
   }
 
   readonly #flush = (): void => {
     const hasComputed = this.#computed.length > 0;
     // The last pending entry schedules the next attempt.
-    const isBlocked = hasComputed && this.#pending > 0 && this.#parts.isLeader();
+    const isBlocked = hasComputed && this.#pending > 0 && this.#context.isLeader();
     const count = this.#computed.reduce((sum, { clients }) => sum + clients(), this.#waiting.length);
-    if (!isBlocked && this.#gathering.expectsMore(count)) return this.#parts.defer(this.#flush);
+    if (!isBlocked && this.#gathering.expectsMore(count)) return this.#context.defer(this.#flush);
     this.#scheduled = false;
     if (isBlocked) return;
     if (hasComputed) this.#commitComputed();
@@ -208,7 +208,7 @@ export class GroupCommit {
   /** Computes the waiting writes until one of them is in the log. Each is tried once. */
   #commitComputed(): void {
     for (let left = this.#computed.length; left > 0; left--) {
-      const isLeader = this.#parts.isLeader();
+      const isLeader = this.#context.isLeader();
       if (isLeader && this.#pending > 0) return;
       const computed = this.#computed.shift()!;
       const { admissions } = computed;
@@ -222,7 +222,7 @@ export class GroupCommit {
       };
       try {
         if (!isLeader) throw new NotAppendedError('this node does not lead');
-        const wait = this.#parts.settled() ?? this.#compute(computed, succeed, fail);
+        const wait = this.#context.settled() ?? this.#compute(computed, succeed, fail);
         wait?.then(() => this.#enqueueComputed(computed), fail);
       } catch (error) {
         fail(error);
@@ -240,12 +240,12 @@ export class GroupCommit {
     const command = compute(stampMs);
     if (!command) return void succeed(undefined);
     checkCommand(command, maxLimits);
-    const conflict = this.#parts.conflict(command);
+    const conflict = this.#context.conflict(command);
     if (conflict) return conflict;
-    const admission = this.#parts.admit(command);
+    const admission = this.#context.admit(command);
     if (admission) admissions.push(admission);
     if (admission?.cleared) return admission.cleared;
-    this.#parts.checkReadable(command);
+    this.#context.checkReadable(command);
     this.#append([command], stampMs, commandBytes(command)).then(([reply]) => succeed(reply), fail);
     return undefined;
   }
@@ -255,13 +255,13 @@ export class GroupCommit {
     let batch = waiting;
     let replies: readonly Reply[];
     try {
-      const settled = this.#parts.settled();
+      const settled = this.#context.settled();
       if (settled) await settled;
       const commands: Command[] = [];
       batch = batch.filter((one) => {
         try {
           const { command, session } = one;
-          this.#parts.checkReadable(command);
+          this.#context.checkReadable(command);
           return commands.push(session ? withSession(command as StampedCommand, session) : command);
         } catch (error) {
           return void one.reject(error);
@@ -279,7 +279,7 @@ export class GroupCommit {
   /** Every entry is proposed here, before this returns. `bytes` is the approximate size of the commands. */
   async #append(commands: readonly Command[], stampMs: number, bytes: number): Promise<readonly Reply[]> {
     const data = encodeLogEntry({ stampMs, commands }, bytes);
-    const maxBytes = data.length > maxBatchBytes ? this.#parts.maxBytes(commands) : maxBatchBytes;
+    const maxBytes = data.length > maxBatchBytes ? this.#context.maxBytes(commands) : maxBatchBytes;
     if (data.length > maxBytes) throw entryTooLarge(data.length, maxBytes);
     this.#pending++;
     try {
