@@ -204,8 +204,8 @@ async function runAll(tests) {
   const among = (names) => tests.filter(({ name }) => names.includes(name));
   const others = tests.filter(({ name }) => !computing.includes(name) && !waiting.includes(name));
   const kinds = [
-    // These tests spend half of their time waiting, so two run per processor.
-    { title: 'general tests', tests: others, atOnce: 2 * processors },
+    // The fast tests spend half of their time waiting, so two run per processor.
+    { title: 'general tests', tests: others, atOnce: wanted.length === 0 ? 2 * processors : processors },
     { title: 'tests that wait', tests: among(waiting), atOnce: processors >> 1 },
     { title: 'tests that compute', tests: among(computing), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);
