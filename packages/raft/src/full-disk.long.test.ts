@@ -13,6 +13,9 @@ import type { RaftStatus } from './status.js';
 // Tests complete nodes, each with its own disk. `room.test.ts` tests the decisions of the leader in detail.
 
 const segmentBytes = 65_536;
+const tickMs = 10;
+/** More than in other tests, because a slow machine must not cause elections: the tests count vote requests. */
+const electionTicks = 60;
 const value = 'x'.repeat(2000);
 
 /** A cluster of durable nodes that is led by node 1. */
@@ -22,8 +25,7 @@ class DurableCluster extends TestCluster {
   readonly seen = { votes: 0, heartbeats: 0 };
 
   constructor() {
-    // Longer than in other tests, because a slow machine must not cause elections: the test counts vote requests.
-    super({ electionTicks: 60 });
+    super({ tickMs, electionTicks });
   }
 
   async foundDurable(size: number): Promise<void> {
@@ -112,9 +114,9 @@ class DurableCluster extends TestCluster {
   /** Waits for several election timeouts. Returns the number of vote requests in that time. */
   async votesInQuiet(): Promise<number> {
     const { votes, heartbeats } = this.seen;
-    // Each of the two followers gets a heartbeat every three ticks, and an election timeout has sixty: this is three
-    // election timeouts.
-    await until('three election timeouts of heartbeats go out', () => this.seen.heartbeats - heartbeats >= 2 * 20 * 3);
+    // Heartbeats become rarer in an idle cluster, so the clock decides. Some are needed, too: a paused process proves nothing.
+    const endMs = performance.now() + 6 * electionTicks * tickMs;
+    await until('six election timeouts pass', () => performance.now() > endMs && this.seen.heartbeats > heartbeats + 12);
     return this.seen.votes - votes;
   }
 }
@@ -161,8 +163,9 @@ test('if all disks are full, one leader remains, refuses writes and serves reads
   );
   assert.equal(await codeOf(leader.propose(utf8('a=1'))), 'disk-full');
   cluster.empty(1, 3);
-  await retry(() => leader.propose(utf8('a=2')));
-  assert.equal(cluster.map(leader.id).values.get('a'), '2');
+  // Each node finds the space at its own next attempt. If the leader is the last, it has transferred its leadership by then.
+  await retry(async () => (await cluster.leader()).propose(utf8('a=2')));
+  await until('all have the write', () => [1, 2, 3].every((id) => cluster.map(id).values.get('a') === '2'));
 });
 
 test('the leader also stays if all disks become full during a write that then waits for space', async () => {
