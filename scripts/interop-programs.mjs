@@ -1,9 +1,10 @@
 // Runs queues, locks, limits and caches that programs for Redis use, on a cluster of three nodes. Installs them into a
 // temporary folder. Exits with 1 if a test fails.
+
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { eventually, forceIoThreads, freePort } from '@dcache/testing';
+import { clientBin, dcacheBin, eventually, forceIoThreads, freePort } from '@dcache/testing';
 import { installPacked, isInstallOnly, run } from './packed.mjs';
 
 forceIoThreads();
@@ -27,13 +28,12 @@ const files = {
 const folder = installPacked('programs', files, packages);
 if (isInstallOnly) process.exit();
 
-const bin = fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url));
 const nodes = [];
 for (const id of ['n1', 'n2', 'n3']) {
   const [rpc, plain, serf] = [await freePort(), await freePort(), `127.0.0.1:${await freePort()}`];
   const place = nodes.length === 0 ? ['--bootstrap'] : ['--join', nodes[0].serf];
   const flags = ['--id', id, '--rpc-port', String(rpc), '--serf-addr', serf, '--http', '--resp', ...place];
-  const child = spawn(process.execPath, [bin, ...flags, '--redis-port', String(plain)], { stdio: 'ignore' });
+  const child = spawn(process.execPath, [dcacheBin, ...flags, '--redis-port', String(plain)], { stdio: 'ignore' });
   process.on('exit', () => child.kill('SIGKILL'));
   nodes.push({ rpc, plain, serf, child });
 }
@@ -48,7 +48,8 @@ const env = {
   PORTS: nodes.map(({ rpc }) => rpc).join(),
   PLAIN_PORT: String(nodes[0].plain),
   WEB_PORT: String(await freePort()),
-  BIN: bin,
+  BIN: dcacheBin,
+  CLIENT_BIN: clientBin,
   ROOT: fileURLToPath(new URL('..', import.meta.url)),
   FREE_PORTS: (await Promise.all(Array.from({ length: 10 }, () => freePort()))).join(),
 };

@@ -30,12 +30,11 @@ const slowestFiles = 20;
 const soonOfSystem = ['cluster.test.ts', 'start.test.ts'];
 
 /**
- * The tests in each of these folders run in one process, because loading their modules takes longer than running them.
- * They use no global state. Files with hooks run alone, because the hooks would also apply to the other files.
+ * The fast tests in a folder of a package run in one process, because loading their modules takes longer than running them. A file runs
+ * alone if it has hooks, which would also apply to the other files, or if it observes or changes the whole process.
  */
-const together =
-  /^(base|lua|(protocol|state)(\/\w+)?|redis\/(?!scripts)\w+|\w+\/core|server\/(watch|near|group|log))\/[^/]+$/;
-const hooks = /^(before|after)(Each)?\(/m;
+const needsOwnProcess =
+  /^(before|after)(Each)?\(|heapGrowth|globalThis|node:(v8|worker_threads|async_hooks|diagnostics_channel)|mock\.timers|\(process,|process\.(?!execPath|platform|pid)\w/m;
 
 /**
  * Long tests that only compute. They have no sockets and no time limits, so they run beside the others with a low priority, and
@@ -182,8 +181,8 @@ process.exit(code);
 /** Returns the files to run. A new file imports all tests that run together. */
 function grouped(tests) {
   const groups = new Map();
-  for (const { name, file, isSoon, source } of tests) {
-    const isAlone = !isSoon || !together.test(name) || hooks.test(readFileSync(source, 'utf8'));
+  for (const { suite, name, file, isSoon, source } of tests) {
+    const isAlone = !isSoon || suite.usesPacked || needsOwnProcess.test(readFileSync(source, 'utf8'));
     const key = isAlone ? name : dirname(name);
     groups.set(key, [...(groups.get(key) ?? []), file]);
   }
@@ -204,8 +203,8 @@ async function runAll(tests) {
   const among = (names) => tests.filter(({ name }) => names.includes(name));
   const others = tests.filter(({ name }) => !computing.includes(name) && !waiting.includes(name));
   const kinds = [
-    // The fast tests spend half of their time waiting, so two run per processor.
-    { title: 'general tests', tests: others, atOnce: wanted.length === 0 ? 2 * processors : processors },
+    // The fast tests spend half of their time waiting, and the others a third.
+    { title: 'general tests', tests: others, atOnce: Math.floor((wanted.length === 0 ? 2 : 1.5) * processors) },
     { title: 'tests that wait', tests: among(waiting), atOnce: processors >> 1 },
     { title: 'tests that compute', tests: among(computing), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);

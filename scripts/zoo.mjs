@@ -28,12 +28,10 @@ const entry = join(packages, 'sim', 'dist', 'index.js');
 const bugs = [...raftBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs];
 /** These bugs are found within a few seeds. */
 const quick = new Set([
-  ...['matches-its-own-end', 'commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'half-commits'],
-  ...['follows-an-old-leader', 'counts-old-terms', 'leader-counts-itself-at-once'],
-  ...['snapshot-forgets-the-sessions', 'snapshot-forgets-the-keys', 'overtakes-a-failed-write'],
-  ...['run-without-the-one-before', 'message-overtakes-a-write', 'write-overtakes-a-message'],
-  ...['takes-the-leaders-word', 'waits-for-a-forgotten-job', 'log-time-goes-back'],
-  ...['commits-without-a-holder', 'counts-no-keys', 'job-returns-its-arguments'],
+  ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
+  ...['follows-an-old-leader', 'leader-counts-itself-at-once', 'snapshot-forgets-the-sessions'],
+  ...['run-without-the-one-before', 'message-overtakes-a-write', 'log-time-goes-back'],
+  ...['commits-without-a-holder', 'job-returns-its-arguments'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;

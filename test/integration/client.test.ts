@@ -3,7 +3,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Client, type ClientError, type ClientOptions } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, paceLoad } from '@dcache/testing';
 import { Cluster, type Node, ofCluster, run } from './harness.js';
 
 let cluster: Cluster;
@@ -220,7 +220,7 @@ class Chains {
 
   async #run(key: string): Promise<void> {
     let revision = await this.#client.set(key, '0', { ifAbsent: true });
-    for (let value = 1; !this.#isStopped; value++) {
+    for (let value = 1; !this.#isStopped; value++, await paceLoad()) {
       if (value % 10 === 0) {
         assert.equal(await this.#client.delete(key, { ifRevision: revision }), true, key);
         revision = await this.#client.set(key, String(value), { ifAbsent: true });

@@ -1,24 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { eventually, forceIoThreads, freePort } from '@dcache/testing';
+import { clientBin, dcacheBin, eventually, forceIoThreads, freePort } from '@dcache/testing';
 
 forceIoThreads();
 // Also if a file runs without `npm test`.
 process.env['OVERWRITE_REUSED_MEMORY'] ??= '1';
 
-/**
- * The built programs. `npm test` has packed the workspace, because the programs in `lib/` start in half the time and are
- * those that users install.
- */
-const packed = process.env['PACKED_WORKSPACE'];
-const program = (inLib: string, built: string): string =>
-  packed === undefined
-    ? fileURLToPath(new URL(`../../../packages/${built}`, import.meta.url))
-    : join(packed, 'lib', inLib);
-export const dcacheBin: string = program('dcache-bin.js', 'server/bin/dcache.js');
-export const clientBin: string = program('dcache-client-bin.js', 'client/bin/dcache-client.js');
+export { clientBin, dcacheBin };
 
 export interface Answer {
   readonly status: number;

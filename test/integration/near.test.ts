@@ -1,10 +1,11 @@
 /** Clients with near caches read keys while others write them. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { Client } from '@dcache/client';
-import { turn, until } from '@dcache/testing';
+import { paceLoad, turn, until } from '@dcache/testing';
 import { Cluster } from './harness.js';
 import { Known, type ReaderData } from './near-reader.js';
 
@@ -54,7 +55,7 @@ describe('a near cache', () => {
     let isWriting = true;
     let round = 0;
     const writing = (async () => {
-      for (; isWriting; round++) await other.set(keys[round % keys.length]!, `${round}`);
+      for (; isWriting; round++, await paceLoad()) await other.set(keys[round % keys.length]!, `${round}`);
     })();
     let hits = 0;
     const reading = (async () => {
@@ -62,6 +63,7 @@ describe('a near cache', () => {
         for (const key of keys) if (await isHit(key)) hits++;
         // Lets the event loop run. With hits alone, no event would be processed.
         await turn();
+        await paceLoad();
       }
     })();
     for (const node of cluster.nodes) {
@@ -99,6 +101,7 @@ describe('a near cache', () => {
         await other.set(key, `${written}`);
         known.learn(key, written);
         await turn(20);
+        await paceLoad(10);
       }
     })();
     const all = Promise.all([writing, ...readers]);

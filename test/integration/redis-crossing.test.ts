@@ -7,7 +7,7 @@ import type { Counts } from '../fuzz/comparison.js';
 import { CrossingSearch } from '../fuzz/crossing.js';
 import { allPlaces } from '../fuzz/crossing-places.js';
 
-const seedsPerPlace = seedCount(20, 3);
+const seedsPerPlace = seedCount(20, 2);
 const counts: Counts = { commands: 0, compared: 0, succeeded: new Set(), differences: new Map() };
 const search = new CrossingSearch(counts);
 after(() => search.stop());

@@ -1,4 +1,5 @@
 /** Watches report every change once and in order, even if their node is killed. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -6,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { type Change, Client } from '@dcache/client';
-import { eventually, until } from '@dcache/testing';
+import { eventually, paceLoad, until } from '@dcache/testing';
 import { Cluster, clientBin, http, Node } from './harness.js';
 
 const textOf = ({ kind, key }: Change): string => `${kind} ${Buffer.from(key)}`;
@@ -61,7 +62,7 @@ describe('a watch', () => {
     let isWriting = true;
     let written = 0;
     const writing = (async () => {
-      while (isWriting) await writer.set(`kill:${written++}`, 'x');
+      for (; isWriting; await paceLoad()) await writer.set(`kill:${written++}`, 'x');
     })();
     for (const node of cluster.nodes) {
       const before = written;

@@ -36,6 +36,8 @@ class Deployment {
   async start(at, isAlone = false) {
     const port = await freePort();
     const env = {
+      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+      OVERWRITE_REUSED_MEMORY: process.env.OVERWRITE_REUSED_MEMORY,
       PORT: port,
       SECRET: 'a-secret/of:all@instances',
       NODE_OPTIONS: '--require ./late-dns.cjs',

@@ -14,7 +14,7 @@ import express from 'express';
 import session from 'express-session';
 import { Redis } from 'ioredis';
 
-const { ROOT, FREE_PORTS, NEW_REDIS_SERVER } = process.env;
+const { ROOT, BIN, CLIENT_BIN, FREE_PORTS, NEW_REDIS_SERVER } = process.env;
 const [oldPort, ...ports] = FREE_PORTS.split(',');
 const nodes = [0, 3, 6].map((at) => ({ redis: ports[at], rpc: ports[at + 1], serf: `127.0.0.1:${ports[at + 2]}` }));
 const manual = readFileSync(join(ROOT, 'docs/migrate-from-redis.md'), 'utf8');
@@ -108,8 +108,7 @@ test('an application moves from Redis to a cluster, and loses no job and no sess
     for (const output of [child.stdout, child.stderr]) output.on('data', (text) => (started.text += text));
     return started;
   };
-  const client = (pattern) =>
-    start(process.execPath, [join(ROOT, 'packages/client/bin/dcache-client.js'), ...documented(pattern)]);
+  const client = (pattern) => start(process.execPath, [CLIENT_BIN, ...documented(pattern)]);
 
   const redis = start(NEW_REDIS_SERVER || 'redis-server', ['--port', oldPort, '--bind', '127.0.0.1', '--save', '']);
   await eventually('Redis runs', () => /Ready to accept/.test(redis.text));
@@ -125,13 +124,7 @@ test('an application moves from Redis to a cluster, and loses no job and no sess
   for (const [at, { redis: port, rpc, serf }] of nodes.entries()) {
     const place = ['--id', `node${at}`, '--rpc-port', rpc, '--serf-addr', serf, '--bootstrap-expect', '3', '--http'];
     const flags = documented(/^--redis-port /).map((flag) => (flag === '6379' ? port : flag));
-    start(process.execPath, [
-      join(ROOT, 'packages/server/bin/dcache.js'),
-      ...flags,
-      ...place,
-      '--join',
-      nodes.map((one) => one.serf).join(),
-    ]);
+    start(process.execPath, [BIN, ...flags, ...place, '--join', nodes.map((one) => one.serf).join()]);
   }
   for (const { rpc } of nodes)
     await eventually('a node is ready', async () => (await fetch(`http://127.0.0.1:${rpc}/-/ready`)).ok);

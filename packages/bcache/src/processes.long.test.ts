@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { freePort, until } from '@dcache/testing';
+import { freePort, seedCount, until } from '@dcache/testing';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -131,11 +131,11 @@ test('a server of the example reports in one line why it does not start, and how
   }
 });
 
-test('after eight processes were killed and restarted one by one under load, all have the same data', {
+test('after processes were killed and restarted one by one under load, all have the same data', {
   timeout: 180_000,
 }, async () => {
   const worker = fileURLToPath(import.meta.resolve('#test/worker.js'));
-  const names = Array.from({ length: 8 }, (_, i) => `w${i}`);
+  const names = Array.from({ length: seedCount(8, 4) }, (_, i) => `w${i}`);
   const workers = new Map<string, Talker>();
   const addresses = new Map<string, string>();
   const start = async (name: string): Promise<void> => {

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
-import { freePort, until } from '@dcache/testing';
+import { dcacheBin, freePort, until } from '@dcache/testing';
 
 /** Runs a node that throws an error as soon as it serves. Returns its exit code and its output. */
 async function hitBy(
@@ -54,8 +53,7 @@ function errorsOf(lines: readonly string[]): unknown[] {
 async function dcache(
   ...args: string[]
 ): Promise<{ readonly code: number; readonly out: string; readonly err: string }> {
-  const bin = fileURLToPath(new URL('../bin/dcache.js', import.meta.url));
-  const child = spawn(process.execPath, [bin, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [dcacheBin, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
   const said = { out: '', err: '' };
   for (const [name, stream] of [
     ['out', child.stdout],
@@ -123,9 +121,8 @@ test('the log is JSON in a pipe, or text with the matching flag, and contains th
 
 test('after SIGTERM, a node accepts connections but is not ready, until its drain time has passed or a second signal arrives', async () => {
   const port = await freePort();
-  const bin = fileURLToPath(new URL('../bin/dcache.js', import.meta.url));
   const args = ['--http', '--bootstrap', '--addr', '127.0.0.1:0', '--rpc-port', String(port), '--drain', '1h'];
-  const child = spawn(process.execPath, [bin, ...args], { stdio: 'ignore' });
+  const child = spawn(process.execPath, [dcacheBin, ...args], { stdio: 'ignore' });
   const ended = once(child, 'exit');
   const status = async (path: string, method = 'GET'): Promise<number> =>
     (await fetch(`http://127.0.0.1:${port}${path}`, { method, headers: { connection: 'close' } })).status;

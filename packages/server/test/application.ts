@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { embeddedModule, eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import type { EmbeddedOptions } from '#src/embedded/options.js';
 
-const entry = JSON.stringify(import.meta.resolve('#src/embedded/index.js'));
+const entry = JSON.stringify(embeddedModule);
 
 /** A process that embeds a node, and has no handler for signals unless `code` adds one. */
 export class Application {
@@ -28,8 +28,13 @@ export class Application {
       process.on('message', () => redis.stop().then(() => process.exit()));
       ${code}
       console.log('ready at', redis.url);`;
+    const { OVERWRITE_REUSED_MEMORY, NODE_COMPILE_CACHE } = process.env;
     // A node in memory may save its data in the temporary folder.
-    const env = { TMPDIR: mkdtempSync(join(tmpdir(), 'dcache-application-')) };
+    const env = {
+      TMPDIR: mkdtempSync(join(tmpdir(), 'dcache-application-')),
+      OVERWRITE_REUSED_MEMORY,
+      NODE_COMPILE_CACHE,
+    };
     const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
       env,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { Model } from '#test/model.js';
 import { applyToModel, applyToStore, type Operation, randomOperation, valueFlags } from '#test/operation.js';
@@ -89,7 +90,7 @@ for (const policy of policies) {
         });
         assertSame(store, model);
       }),
-      { numRuns: 150, seed: 1 },
+      { numRuns: seedCount(150), seed: 1 },
     );
   });
 

@@ -1,3 +1,5 @@
+import { setTimeout } from 'node:timers/promises';
+
 /** Whether tests run at their full size: `npm run test:full`. Otherwise they fit into the time of CI. */
 export const isFullRun: boolean = process.env['FULL_TESTS'] === '1';
 
@@ -8,3 +10,11 @@ export function seedCount(full: number, few: number = Math.ceil(full / 5)): numb
 
 /** The reason to skip a slow test whose kind of check another one has, too. It must be in `.ci/skips.txt`. */
 export const onlyInFullRun: string | false = !isFullRun && 'only in npm run test:full';
+
+/**
+ * Call it between the requests of a load that runs while a test waits for something else. Without a pause, the load takes the
+ * processors from nodes that start, and from other tests. The full run has no pause.
+ */
+export async function paceLoad(pauseMs = 5): Promise<void> {
+  if (!isFullRun) await setTimeout(pauseMs);
+}

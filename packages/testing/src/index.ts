@@ -14,10 +14,11 @@
 export { boundaryIntegers, boundaryTexts } from './boundaries.js';
 export { FakeS3, type S3Call, type S3Fault, type S3Server, s3Env } from './fake-s3.js';
 export { type FreePortOptions, freePort } from './free-port.js';
-export { isFullRun, onlyInFullRun, seedCount } from './full-run.js';
+export { isFullRun, onlyInFullRun, paceLoad, seedCount } from './full-run.js';
 export { HandClock } from './hand-clock.js';
 export { heapGrowth } from './heap-growth.js';
 export { forceIoThreads, noThreads } from './io-threads.js';
+export { clientBin, dcacheBin, embeddedModule } from './programs.js';
 export { type S3Program, startRealS3 } from './real-s3.js';
 export { type Certificate, TestCa } from './test-ca.js';
 export { turn } from './turn.js';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { KeyIndex } from './key-index.js';
 import { Slots } from './slots.js';
@@ -51,7 +52,7 @@ test('an index finds the same as a Map after any additions and removals', () => 
       }
       pair.check(steps.map(({ key }) => key));
     }),
-    { numRuns: 300 },
+    { numRuns: seedCount(300) },
   );
 });
 

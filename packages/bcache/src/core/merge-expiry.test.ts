@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { LruPolicy } from '../eviction/lru.js';
 import { createCopier } from '../value/copy.js';
@@ -68,6 +69,6 @@ test('the final value of a key depends neither on the order of the writes nor on
     fc.property(arrivals, ([list, order, late, otherLate]) => {
       assert.deepEqual(shown(order, late), shown(list, otherLate));
     }),
-    { numRuns: 5_000 },
+    { numRuns: seedCount(5_000) },
   );
 });

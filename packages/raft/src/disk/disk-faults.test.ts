@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, silentLogger } from '@dcache/base';
-import { HandClock, turn } from '@dcache/testing';
+import { HandClock, seedCount, turn } from '@dcache/testing';
 import { codeOf } from '#test/cluster.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { type Entry, EntryType, type HardState } from '../core/message.js';
@@ -228,7 +228,7 @@ test('a log that waits for space can be closed', async () => {
 });
 
 test('a power failure loses no acknowledged data and keeps only complete appends (pitfalls 6 and 7)', async () => {
-  for (let seed = 1; seed <= 60; seed++) await powerCut(seed);
+  for (let seed = 1; seed <= seedCount(60); seed++) await powerCut(seed);
 });
 
 /** Appends at random, simulates a power failure, and compares the result with what was acknowledged. */

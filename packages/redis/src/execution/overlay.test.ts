@@ -4,6 +4,7 @@ import { CollectionType, type Item, item, utf8 } from '@dcache/base';
 import { CommandType, noTtl, ReplyType, type TransactionWrite, UpdateType } from '@dcache/protocol/commands';
 import { CacheContent, Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { changeOf, put, remove } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
@@ -113,7 +114,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
     fc.property(fc.array(words, { maxLength: 40, size: 'max' }), (all) => {
       assert.deepEqual(run(all, false).lists, run(all, true).lists);
     }),
-    { numRuns: 300 },
+    { numRuns: seedCount(300) },
   );
   const queue = [...'12345'].map((id) => ['lpush', 'a', id]).concat([...'123'].map(() => ['rpoplpush', 'a', 'b']));
   assert.equal(run(queue, false).count, 3);

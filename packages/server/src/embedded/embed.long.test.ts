@@ -8,12 +8,13 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { inspect, promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
-import { eventually, freePort } from '@dcache/testing';
+import { embeddedModule, eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from './index.js';
+import { embedRedis } from '#test/embedded.js';
+import type { EmbeddedOptions, EmbeddedRedis } from './index.js';
 
 const secret = 'a-secret/of:all@instances';
-const entry = JSON.stringify(new URL('./index.js', import.meta.url).href);
+const entry = JSON.stringify(embeddedModule);
 const ioredis = JSON.stringify(createRequire(import.meta.url).resolve('ioredis'));
 const run = promisify(execFile);
 const folders = mkdtempSync(join(tmpdir(), 'dcache-embedded-'));

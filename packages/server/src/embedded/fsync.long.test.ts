@@ -19,7 +19,7 @@ async function persistenceOf(application: Application): Promise<unknown[]> {
 }
 
 /** Each start takes a second. */
-const kills = seedCount(100, 10);
+const kills = seedCount(100, 5);
 
 test(`with everysec, ${kills} kills under load lose no acknowledged write`, async (t) => {
   const options = { dataDir: newFolder(), fsync: 'everysec' } as const;

@@ -12,8 +12,9 @@ import { eventually, freePort } from '@dcache/testing';
 import express from 'express';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
+import { embedRedis } from '#test/embedded.js';
 import { ConsoleLogger } from './console-logger.js';
-import { type EmbeddedOptions, embedRedis } from './index.js';
+import type { EmbeddedOptions } from './index.js';
 
 const secret = 'the-secret-of-the-application';
 const headers = { authorization: `Bearer ${secret}` };

@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { freePort } from '@dcache/testing';
+import { embeddedModule, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from './index.js';
+import { embedRedis } from '#test/embedded.js';
+import type { EmbeddedOptions, EmbeddedRedis } from './index.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-reload-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -56,10 +57,7 @@ test('a test gets a new node from each call', async (t) => {
 
 test('an import with another query keeps the node', async (t) => {
   const file = join(folder, 'module.mjs');
-  writeFileSync(
-    file,
-    `import { embedRedis } from '${import.meta.resolve('./index.js')}'; export default await embedRedis();`,
-  );
+  writeFileSync(file, `import { embedRedis } from '${embeddedModule}'; export default await embedRedis();`);
   const load = async (version: number) =>
     (await import(`${pathToFileURL(file)}?v=${version}`)).default as EmbeddedRedis;
   const nodes = [await load(1), await load(2)];

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { freePort } from '@dcache/testing';
+import { clientBin, freePort } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-settings-'));
@@ -46,9 +46,8 @@ test('the settings of CONFIG SET reach a later node, and survive a flush and a s
 
 test('a snapshot brings its functions to a cluster that has stored settings, and these stay', async (t) => {
   const port = await freePort();
-  const bin = fileURLToPath(new URL('../../../client/bin/dcache-client.js', import.meta.url));
   const client = (...words: string[]) =>
-    promisify(execFile)(process.execPath, [bin, '--addr', `127.0.0.1:${port}`, ...words, join(folder, 'file')]);
+    promisify(execFile)(process.execPath, [clientBin, '--addr', `127.0.0.1:${port}`, ...words, join(folder, 'file')]);
   const one = new Application(t, { port });
   await one.call('FUNCTION', 'LOAD', library);
   await one.call('CONFIG', 'SET', 'notify-keyspace-events', 'gK');

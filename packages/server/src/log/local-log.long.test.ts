@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { SeededRandom, silentLogger, systemClock } from '@dcache/base';
 import { SimulatedDisk } from '@dcache/raft';
+import { seedCount } from '@dcache/testing';
 import { LocalLog } from './local-log.js';
 
 async function modeOf(path: string): Promise<number> {
@@ -42,7 +43,7 @@ test('only the user of the node can access a new data directory, and an existing
 });
 
 test('the name of the owner in the data directory survives a power failure, like the log', async () => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= seedCount(30); seed++) {
     const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
     const open = (name: string): Promise<LocalLog> =>
       LocalLog.open({

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { CommandType, DcacheError, type NearNews, type NearWord, type Reply } from '@dcache/protocol';
 import { del, Machine, set } from '@dcache/state/testing';
-import { HandClock } from '@dcache/testing';
+import { HandClock, seedCount } from '@dcache/testing';
 import { GroupCommit } from '../log/group-commit.js';
 import { LogTime } from '../log/log-time.js';
 import type { NearCache } from './near-cache.js';
@@ -126,6 +126,6 @@ async function tell(seed: number): Promise<number> {
 
 test('a cached value that may be used is always current, in any order of messages, writes and time', async () => {
   let usable = 0;
-  for (let seed = 1; seed <= 300; seed++) usable += await tell(seed);
-  assert.ok(usable > 5_000, `${usable}`);
+  for (let seed = 1; seed <= seedCount(300); seed++) usable += await tell(seed);
+  assert.ok(usable > seedCount(5_000), `${usable}`);
 });

@@ -4,10 +4,9 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, type TestContext, test } from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { pathToFileURL } from 'node:url';
+import { dcacheBin, eventually, freePort } from '@dcache/testing';
 
-const bin = fileURLToPath(new URL('../../bin/dcache.js', import.meta.url));
 const cwd = mkdtempSync(join(tmpdir(), 'dcache-run-'));
 after(() => rmSync(cwd, { recursive: true, force: true }));
 
@@ -22,7 +21,7 @@ function node(code: string): string[] {
 /** Starts `dcache run` in a process group of its own. `ended` also waits for all processes that share its output. */
 function run(t: TestContext, args: readonly string[], env = {}) {
   const options = { cwd, env: { PATH: process.env['PATH'], ...env }, detached: true };
-  const child = spawn(process.execPath, [bin, 'run', ...args], options);
+  const child = spawn(process.execPath, [dcacheBin, 'run', ...args], options);
   t.after(() => child.kill('SIGKILL'));
   const ended = new Promise((resolve) => child.once('close', (code, signal) => resolve(signal ?? code)));
   const prints = (text: string): Promise<unknown> => eventually(`it prints ${text}`, () => one.out.includes(text));

@@ -9,6 +9,7 @@ import {
   ReplyType,
   UpdateType,
 } from '@dcache/protocol';
+import { seedCount } from '@dcache/testing';
 import { CacheStateMachine, Overlay } from 'dcache/simulation';
 import { RandomWrites } from './random-writes.js';
 
@@ -34,7 +35,7 @@ function usesOrder(write: Command): boolean {
 }
 
 test('writes have the same replies and effects in an overlay as in the log', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= seedCount(12); seed++) {
     const random = new RandomWrites(seed);
     const [direct, overlaid] = [new CacheStateMachine({}), new CacheStateMachine({})];
     for (let round = 0; round < 60; round++) {

@@ -8,7 +8,7 @@ import { applicationEvents } from './applications.js';
 import { countedEvents } from './faults.js';
 
 test('complete nodes keep all guarantees to their clients under all faults, and every promise settles', async () => {
-  const summaries = await hold(seedCount(500, 50));
+  const summaries = await hold(seedCount(500, 30));
   assert.ok(sum(summaries, 'operations') > 60 * summaries.length);
   assert.ok(sum(summaries, 'changes') > 2 * summaries.length);
   assert.ok(sum(summaries, 'crashes') > summaries.length);

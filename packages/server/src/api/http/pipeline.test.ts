@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import type { FindView } from '@dcache/state';
-import { turn, until } from '@dcache/testing';
+import { seedCount, turn, until } from '@dcache/testing';
 import { FakeCache, viewOf } from '#test/fake-cache.js';
 import { Client, get, post, start } from '#test/http.js';
 import type { HttpApiOptions } from './http.js';
@@ -148,7 +148,7 @@ test(`pipelines are answered as by node:http (seed ${seed})`, async () => {
     });
   };
   const [fast, byNode] = await Promise.all([startCounted(), startCounted()]);
-  for (let round = 0; round < 300; round++) {
+  for (let round = 0; round < seedCount(300, 100); round++) {
     const others = Array.from({ length: random.below(12) }, () => one(random.below(8) === 0 ? rare : usual));
     // The port recognizes HTTP by a valid request line.
     const requests = [one(usual), ...others].join('');

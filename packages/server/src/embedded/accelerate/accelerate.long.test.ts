@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { Redis, type RedisOptions } from 'ioredis';
-import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from '../index.js';
+import { embedRedis } from '#test/embedded.js';
+import type { EmbeddedOptions, EmbeddedRedis } from '../index.js';
 
 async function start(t: TestContext, options: EmbeddedOptions = {}) {
   const warnings: string[] = [];

@@ -1,4 +1,5 @@
 /** The same calls go to a plain and to an accelerated client. The application must see no difference. */
+
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { after, before, type TestContext, test } from 'node:test';
@@ -6,7 +7,8 @@ import { SeededRandom, silentLogger } from '@dcache/base';
 import { eventually, turn } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { createClient, type RedisClientOptions } from 'redis';
-import { type EmbeddedRedis, embedRedis } from '../index.js';
+import { embedRedis } from '#test/embedded.js';
+import type { EmbeddedRedis } from '../index.js';
 
 let redis: EmbeddedRedis;
 const warnings: string[] = [];
