@@ -116,7 +116,10 @@ class DurableCluster extends TestCluster {
     const { votes, heartbeats } = this.seen;
     // Heartbeats become rarer in an idle cluster, so the clock decides. Some are needed, too: a paused process proves nothing.
     const endMs = performance.now() + 6 * electionTicks * tickMs;
-    await until('six election timeouts pass', () => performance.now() > endMs && this.seen.heartbeats > heartbeats + 12);
+    await until(
+      'six election timeouts pass',
+      () => performance.now() > endMs && this.seen.heartbeats > heartbeats + 12,
+    );
     return this.seen.votes - votes;
   }
 }

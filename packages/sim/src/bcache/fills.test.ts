@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { HandClock, seedCount, turn } from '@dcache/testing';
+import { HandClock, turn } from '@dcache/testing';
 import { type Cache, createCache } from 'bcache';
 import { DelayedHub, longestDelayMs } from './delayed-hub.js';
 
@@ -126,7 +126,7 @@ class FillStory {
 for (const nodes of [1, 2, 4])
   test(`fills on ${nodes} nodes that overlap with invalidations return and leave no outdated data`, async () => {
     let fills = 0;
-    for (let seed = 0; seed < seedCount(15, 5); seed++) {
+    for (let seed = 0; seed < 15; seed++) {
       const story = new FillStory(seed);
       await story.run(nodes);
       assert.deepEqual(story.faults, [], `seed ${seed}`);
