@@ -4,26 +4,35 @@
 // The commands that Redis 7.0 lacks get the tests of Redis 8.0. Arguments choose some units, such as `scripting`, or `newer`.
 // Some units also run through a follower of three nodes. With `--follower`, all chosen units of Redis 7.0 do. That takes too long for CI.
 // `--quick` leaves out the three longest units.
-
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { dcacheBin, forceIoThreads, freePort } from '@dcache/testing';
+import { fileURLToPath } from 'node:url';
+import { forceIoThreads, freePort } from '@dcache/testing';
 import { downloadSource, run } from './debian-source.mjs';
 
 forceIoThreads();
 
 /** These units take half of the time, and do not depend on timing. They run on a second node, beside the others. */
 const longUnits = ['type/list-2', 'type/list-3', 'hyperloglog'];
-/** These units mostly send random data. They run on a node of their own, so that both processors have the same work. */
-const randomUnits = ['type/zset', 'geo'];
 const units = [
-  ...['type/string', 'type/incr', 'type/hash', 'type/set', 'type/list', 'type/stream', 'type/stream-cgroups', 'sort'],
+  ...[
+    'type/string',
+    'type/incr',
+    'type/hash',
+    'type/set',
+    'type/zset',
+    'type/list',
+    'type/stream',
+    'type/stream-cgroups',
+    'sort',
+  ],
   ...['keyspace', 'dump', 'expire', 'scan', 'multi', 'latency-monitor'],
   ...[
     'bitops',
     'bitfield',
+    'geo',
     'pubsub',
     'pubsubshard',
     'scripting',
@@ -80,9 +89,10 @@ function edit(sources, unit, change) {
 /** Starts a node, which bootstraps a cluster or joins another node. Returns its ports. */
 async function startNode(other) {
   const [rpc, serf] = [await freePort(), await freePort()];
+  const bin = fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url));
   const args = ['--resp', '--http', '--id', `suite-${rpc}`, '--serf-addr', `127.0.0.1:${serf}`, '--rpc-port', `${rpc}`];
   const joining = other ? ['--join', `127.0.0.1:${other.serf}`] : ['--bootstrap'];
-  const node = spawn(process.execPath, [dcacheBin, ...args, ...joining], { stdio: 'ignore' });
+  const node = spawn(process.execPath, [bin, ...args, ...joining], { stdio: 'ignore' });
   process.on('exit', () => node.kill('SIGKILL'));
   for (let tries = 0; tries < 600; tries++) {
     const isReady = await fetch(`http://127.0.0.1:${rpc}/-/ready`).then(
@@ -188,7 +198,7 @@ const chosen = process.argv.slice(2).filter((name) => !name.startsWith('--'));
 const groups =
   chosen.length > 0
     ? [chosen.filter((name) => name !== 'newer')].filter(({ length }) => length > 0)
-    : [units, randomUnits, ...(process.argv.includes('--quick') ? [] : [longUnits])];
+    : [units, ...(process.argv.includes('--quick') ? [] : [longUnits])];
 const waiting = groups.map((names) => [names, names === units ? 'most units' : names.join(', '), { isFollower }]);
 if (chosen.length === 0 && !isFollower) waiting.push([followerUnits, 'through a follower', { isFollower: true }]);
 if (chosen.length === 0 || chosen.includes('newer')) waiting.push([newerUnits, 'Redis 8.0', { sources: newerSource }]);

@@ -1,4 +1,4 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { endWith } from '@dcache/base';
@@ -15,6 +15,9 @@ import { answerEarly } from './linger.js';
 import { plainPath } from './plain-path.js';
 import { errorHeaders, refusal } from './responses.js';
 import { HttpService, type HttpServiceOptions } from './service.js';
+
+// An import of `node:http` would also load the client for WebSockets, which takes time and memory in each thread.
+const { createServer } = process.getBuiltinModule('node:http');
 
 export interface HttpApiOptions extends HttpServiceOptions, Pick<ApiOptions, 'resources'> {
   /** Finds values for reads that do not need `handler`. Default: all reads use `handler`. */

@@ -1,7 +1,9 @@
-import { STATUS_CODES } from 'node:http';
 import { contentTypeOf, type ErrorCode, formatEtag, noSuchKey, ttlLeft } from '@dcache/protocol/commands';
 import type { StoredValue } from '@dcache/store';
 import type { AnswerHeaders } from './exchange.js';
+
+// Not imported, for the reason in `http.ts`.
+const { STATUS_CODES } = process.getBuiltinModule('node:http');
 
 /** The end of the head if the connection stays open. The connection closes when it has been idle for `idleMs`. */
 export function stayingText(idleMs: number): string {
