@@ -3,19 +3,20 @@
 // tests with their reasons. Exits with 1 if a test fails; in CI, also if the package cannot be downloaded.
 // The commands that Redis 7.0 lacks get the tests of Redis 8.0. Arguments choose some units, such as `scripting`, or `newer`.
 // Some units also run through a follower of three nodes. With `--follower`, all chosen units of Redis 7.0 do. That takes too long for CI.
-// `--quick` leaves out the three longest units.
+// `--quick` leaves out the three longest units, and the tests with long random loops.
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { forceIoThreads, freePort } from '@dcache/testing';
+import { dcacheBin, forceIoThreads, freePort } from '@dcache/testing';
 import { downloadSource, run } from './debian-source.mjs';
 
 forceIoThreads();
 
 /** These units take half of the time, and do not depend on timing. They run on a second node, beside the others. */
 const longUnits = ['type/list-2', 'type/list-3', 'hyperloglog'];
+/** These run on a node of their own, so that both processors have about the same work. */
+const otherUnits = ['sort', 'scan'];
 const units = [
   ...[
     'type/string',
@@ -26,9 +27,8 @@ const units = [
     'type/list',
     'type/stream',
     'type/stream-cgroups',
-    'sort',
   ],
-  ...['keyspace', 'dump', 'expire', 'scan', 'multi', 'latency-monitor'],
+  ...['keyspace', 'dump', 'expire', 'multi', 'latency-monitor'],
   ...[
     'bitops',
     'bitfield',
@@ -63,6 +63,8 @@ const withoutTags = '-needs:debug -needs:repl -needs:reset -needs:config-maxmemo
 /** On two cores, the units of each node take up to five minutes, and several times as long through a follower. */
 const limitMs = process.argv.includes('--follower') ? 7_200_000 : 1_200_000;
 
+// Each node and each suite is ended at the exit.
+process.setMaxListeners(20);
 const folder = mkdtempSync(join(tmpdir(), 'dcache-redis-suite-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 
@@ -89,10 +91,9 @@ function edit(sources, unit, change) {
 /** Starts a node, which bootstraps a cluster or joins another node. Returns its ports. */
 async function startNode(other) {
   const [rpc, serf] = [await freePort(), await freePort()];
-  const bin = fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url));
   const args = ['--resp', '--http', '--id', `suite-${rpc}`, '--serf-addr', `127.0.0.1:${serf}`, '--rpc-port', `${rpc}`];
   const joining = other ? ['--join', `127.0.0.1:${other.serf}`] : ['--bootstrap'];
-  const node = spawn(process.execPath, [bin, ...args, ...joining], { stdio: 'ignore' });
+  const node = spawn(process.execPath, [dcacheBin, ...args, ...joining], { stdio: 'ignore' });
   process.on('exit', () => node.kill('SIGKILL'));
   for (let tries = 0; tries < 600; tries++) {
     const isReady = await fetch(`http://127.0.0.1:${rpc}/-/ready`).then(
@@ -124,6 +125,7 @@ try {
 const excluded = readFileSync(new URL('interop-redis.txt', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => line !== '' && !line.startsWith('#'));
+if (process.argv.includes('--quick')) excluded.push('/[Ff]uzz|[Ss]tress');
 
 // The tests of the debugger are marked as needing DEBUG and their own server, but they use neither.
 edit(source, 'scripting', (text) =>
@@ -198,7 +200,7 @@ const chosen = process.argv.slice(2).filter((name) => !name.startsWith('--'));
 const groups =
   chosen.length > 0
     ? [chosen.filter((name) => name !== 'newer')].filter(({ length }) => length > 0)
-    : [units, ...(process.argv.includes('--quick') ? [] : [longUnits])];
+    : [units, otherUnits, ...(process.argv.includes('--quick') ? [] : [longUnits])];
 const waiting = groups.map((names) => [names, names === units ? 'most units' : names.join(', '), { isFollower }]);
 if (chosen.length === 0 && !isFollower) waiting.push([followerUnits, 'through a follower', { isFollower: true }]);
 if (chosen.length === 0 || chosen.includes('newer')) waiting.push([newerUnits, 'Redis 8.0', { sources: newerSource }]);

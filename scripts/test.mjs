@@ -161,7 +161,8 @@ for (const signal of ['SIGINT', 'SIGTERM'])
 const folder = mkdtempSync(join(tmpdir(), 'dcache-tests-'));
 // Most tests of clusters and all tests of installing use the packed programs: pack them once. For a few files, that takes
 // longer than it saves.
-const packs = wanted.length > 0 && chosen.filter(({ suite }) => suite.usesPacked).length > 3;
+const packs =
+  !process.env.PACKED_WORKSPACE && wanted.length > 0 && chosen.filter(({ suite }) => suite.usesPacked).length > 3;
 const packed = packs ? join(folder, 'packed') : undefined;
 let code = 1;
 try {

@@ -30,7 +30,7 @@ const bugs = [...raftBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...comma
 const quick = new Set([
   ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
   ...['follows-an-old-leader', 'leader-counts-itself-at-once', 'snapshot-forgets-the-sessions'],
-  ...['run-without-the-one-before', 'message-overtakes-a-write', 'log-time-goes-back'],
+  ...['message-overtakes-a-write', 'log-time-goes-back'],
   ...['commits-without-a-holder', 'job-returns-its-arguments'],
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */

@@ -39,7 +39,7 @@ export class WatchedNode {
 
   /** `program` is the file of the command `dcache`. */
   static async start(program: string | undefined, limits: NodeLimits): Promise<WatchedNode> {
-    const flags = ['--resp', '--standalone', '--request-timeout', '10m', '--log-level', 'error'];
+    const flags = ['--grpc', '--resp', '--standalone', '--request-timeout', '10m', '--log-level', 'error'];
     flags.push('--max-value-bytes', String(limits.maxValueBytes));
     const node = await Node.create('fuzzed', [...flags, '--trailing-entries', '100']);
     node.bin = program ?? node.bin;

@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace } from '@dcache/testing';
+import { copyWorkspace, onlyInFullRun } from '@dcache/testing';
 import { run } from '../integration/harness.js';
 import { helm, noHelm } from '../integration/helm.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 test('the release command refuses an inconsistent commit, and prepares a consistent one once', {
-  skip: noHelm,
+  skip: onlyInFullRun || noHelm,
 }, async (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'dcache-release-'));
   t.after(() => rmSync(cwd, { recursive: true }));

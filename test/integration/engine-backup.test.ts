@@ -59,8 +59,8 @@ describe('a snapshot with an engine', { skip: noRedis }, () => {
 
   before(async () => {
     engine = await RedisEngine.start(1, ['--databases', '20']);
-    own = (await Node.create('own', ['--resp', '--standalone'])).start();
-    front = (await Node.create('front', ['--resp', '--engine', engine.url])).start();
+    own = (await Node.create('own', ['--grpc', '--resp', '--standalone'])).start();
+    front = (await Node.create('front', ['--grpc', '--resp', '--engine', engine.url])).start();
     for (const node of [own, front]) {
       await eventually('the node is ready', async () => (await node.get('-/ready')).status === 200);
       wires.set(node, new RespWire(node.rpcPort));

@@ -59,7 +59,7 @@ describe('with a cluster of three primaries and their replicas', { skip: noRedis
 
   before(async () => {
     engine = await RedisEngine.start(3);
-    const flags = ['--engine', engine.url, '--engine-replicas', '1', '--resp'];
+    const flags = ['--engine', engine.url, '--engine-replicas', '1', '--grpc', '--resp'];
     nodes = [await Node.create('n1', flags), await Node.create('n2', flags)];
     for (const node of nodes) node.start();
     await until('both are ready', async () => {

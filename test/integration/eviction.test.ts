@@ -12,7 +12,7 @@ test(
   'after a change of the policy, all nodes evict only keys with a TTL, and no queue is lost',
   ofCluster,
   async (t) => {
-    const cluster = await Cluster.start(3, ['--resp', '--max-bytes', '4mb']);
+    const cluster = await Cluster.start(3, ['--grpc', '--resp', '--max-bytes', '4mb']);
     const clients = cluster.nodes.map((node) => new Redis({ port: node.rpcPort }));
     t.after(async () => {
       for (const client of clients) client.disconnect();
@@ -54,7 +54,7 @@ test(
 
 for (const protocol of ['resp', 'http', 'grpc'])
   test(`a value may have 8 MiB, and the log has the first refusal of ${protocol}`, ofCluster, async (t) => {
-    const cluster = await Cluster.start(1, ['--resp']);
+    const cluster = await Cluster.start(1, ['--grpc', '--resp']);
     const node = cluster.nodes[0]!;
     const redis = new Redis({ port: node.rpcPort });
     const client = new Client({ address: [`127.0.0.1:${node.rpcPort}`] });

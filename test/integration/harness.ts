@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
-import { clientBin, dcacheBin, eventually, forceIoThreads, freePort } from '@dcache/testing';
+import { clientBin, dcacheBin, eventually, forceIoThreads, freePort, isFullRun } from '@dcache/testing';
 
 forceIoThreads();
 // Also if a file runs without `npm test`.
@@ -98,7 +98,10 @@ export class Node {
     this.#flags = flags;
   }
 
-  /** Creates a node on free ports. `flags` are added to the default ones. */
+  /**
+   * Creates a node on free ports. It serves HTTP, and gRPC unless `flags` has `--resp`. A test that needs both names both, because
+   * gRPC takes a third of the time of a start.
+   */
   static async create(name: string, flags: readonly string[] = []): Promise<Node> {
     return new Node(name, await freePort(), await freePort(), flags);
   }
@@ -126,7 +129,7 @@ export class Node {
       [
         ...['-c', `${limit}exec "$@"`, 'dcache', process.execPath, ...this.execArgv],
         ...[this.bin, '--id', this.name, '--addr', this.serfAddress, '--rpc-port', String(this.rpcPort)],
-        ...['--http', '--grpc', ...flags],
+        ...['--http', ...(flags.includes('--resp') ? [] : ['--grpc']), ...flags],
       ],
       {
         stdio: ['ignore', 'ignore', 'pipe'],
@@ -235,6 +238,12 @@ export class Cluster {
       }
       return undefined;
     });
+  }
+
+  /** The nodes that a test restarts one after the other: the leader, and in the full run also the others. */
+  async nodesToRestart(): Promise<Node[]> {
+    const leader = await this.leader();
+    return [leader, ...this.nodes.filter((node) => isFullRun && node !== leader)];
   }
 
   async followers(): Promise<Node[]> {

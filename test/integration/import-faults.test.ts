@@ -54,7 +54,7 @@ describe('an import under faults', { skip: noRedis }, () => {
   }
 
   before(async () => {
-    node = await Node.create('n1', ['--resp', '--max-bytes', '1gb']);
+    node = await Node.create('n1', ['--grpc', '--resp', '--max-bytes', '1gb']);
     const user = ['--user', 'scanner', 'on', 'nopass', '~*', '+@all', '-psync', '-client'];
     primary = await RedisEngine.start(1, user, newRedis());
     replica = await RedisEngine.start(1, [], newRedis());

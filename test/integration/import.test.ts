@@ -22,7 +22,7 @@ describe('an import', { skip: noRedis }, () => {
   let ours: Redis;
 
   before(async () => {
-    cluster = await Cluster.start(1, ['--resp', '--max-value-bytes', '1mb', '--default-ttl', '1d']);
+    cluster = await Cluster.start(1, ['--grpc', '--resp', '--max-value-bytes', '1mb', '--default-ttl', '1d']);
     ours = new Redis(cluster.nodes[0]!.rpcPort);
   });
 
@@ -494,7 +494,7 @@ describe('an import', { skip: noRedis }, () => {
   });
 
   test('continues on another node when its node fails', async (t) => {
-    const three = await Cluster.start(3, ['--resp']);
+    const three = await Cluster.start(3, ['--grpc', '--resp']);
     t.after(() => three.destroy());
     const { engine, theirs } = await source(t);
     await theirs.eval("for at = 1, 200000 do redis.call('RPUSH', 'queue', at) end", 0);

@@ -13,7 +13,7 @@ let cluster: Cluster;
 
 before(async () => {
   // A small cache has a short log, so the memory of its entries is used again soon.
-  if (!ofCluster.skip) cluster = await Cluster.start(3, ['--resp', '--max-bytes', '128mb']);
+  if (!ofCluster.skip) cluster = await Cluster.start(3, ['--grpc', '--resp', '--max-bytes', '128mb']);
 });
 after(() => cluster?.destroy());
 

@@ -114,7 +114,7 @@ describe('a near cache', () => {
       await goesOn('it begins');
       await other.admin.transferLeadership();
       await goesOn('leadership is handed over');
-      for (const node of cluster.nodes) {
+      for (const node of await cluster.nodesToRestart()) {
         await node.kill();
         await goesOn('one is killed');
         node.start('--join', cluster.nodes.find((one) => one.isRunning && one !== node)!.serfAddress);

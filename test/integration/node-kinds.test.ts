@@ -24,7 +24,7 @@ interface Kind {
 }
 
 async function single(...flags: string[]): Promise<Started> {
-  const node = await Node.create('node1', ['--resp', ...flags]);
+  const node = await Node.create('node1', ['--grpc', '--resp', ...flags]);
   node.start('--advertise', node.serfAddress);
   await eventually('it is ready', async () => (await node.status()).isReady);
   return { port: node.rpcPort, stop: () => node.kill() };
@@ -33,7 +33,7 @@ async function single(...flags: string[]): Promise<Started> {
 const kinds: Readonly<Record<string, Kind>> = {
   'a follower of a cluster': {
     start: async () => {
-      const cluster = await Cluster.start(3, ['--resp']);
+      const cluster = await Cluster.start(3, ['--grpc', '--resp']);
       const roles = await Promise.all(cluster.nodes.map((node) => node.status()));
       const follower = cluster.nodes[roles.findIndex(({ role }) => role === 'follower')]!;
       return { port: follower.rpcPort, stop: () => cluster.destroy() };

@@ -8,7 +8,7 @@ import { RespWire } from './resp-wire.js';
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await Cluster.start(3, ['--resp']);
+  cluster = await Cluster.start(3, ['--grpc', '--resp']);
 });
 
 after(() => cluster.destroy());

@@ -13,7 +13,7 @@ describe('with clients of two databases,', ofCluster, () => {
   let client: Client;
 
   before(async () => {
-    node = (await Node.create('n1', ['--resp', '--notify-keyspace-events', 'KEA'])).start('--bootstrap');
+    node = (await Node.create('n1', ['--grpc', '--resp', '--notify-keyspace-events', 'KEA'])).start('--bootstrap');
     await eventually('it is ready', async () => (await node.status()).role === 'leader');
     [zero, one] = [0, 1].map((db) => new Redis({ port: node.rpcPort, db })) as [Redis, Redis];
     client = new Client({ address: `127.0.0.1:${node.rpcPort}` });

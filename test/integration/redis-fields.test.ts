@@ -17,7 +17,7 @@ const farMs = 4_000_000_000_000;
 
 before(async () => {
   cluster = await Cluster.start(3, (name) => [
-    ...['--resp', '--notify-keyspace-events', 'KA'],
+    ...['--grpc', '--resp', '--notify-keyspace-events', 'KA'],
     ...['--in-memory=false', '--data-dir', join(folder, name)],
   ]);
   clients = cluster.nodes.map((node) => new Redis(node.rpcPort)) as typeof clients;

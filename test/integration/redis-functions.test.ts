@@ -24,7 +24,13 @@ describe('with a cluster on disk,', ofCluster, () => {
 
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'dcache-functions-'));
-    const flags = (name: string): string[] => ['--resp', '--in-memory=false', '--data-dir', join(folder, name)];
+    const flags = (name: string): string[] => [
+      '--grpc',
+      '--resp',
+      '--in-memory=false',
+      '--data-dir',
+      join(folder, name),
+    ];
     cluster = await Cluster.start(3, flags);
     cluster.nodes.push(await Node.create('late', flags('late')));
   });

@@ -9,7 +9,7 @@ import { Node, ofCluster } from './harness.js';
 import { noRedis } from './redis-engine.js';
 
 async function start(t: TestContext, ...flags: string[]): Promise<{ port: number; redis: Redis }> {
-  const node = (await Node.create('n1', ['--resp', ...flags])).start('--bootstrap');
+  const node = (await Node.create('n1', ['--grpc', '--resp', ...flags])).start('--bootstrap');
   t.after(() => node.kill());
   await eventually('it is ready', async () => (await node.status()).isReady);
   const redis = new Redis(node.rpcPort).on('error', () => {});

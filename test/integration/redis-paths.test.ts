@@ -21,7 +21,7 @@ import { Cluster } from './harness.js';
 
 const skip = spawnSync('redis-server', ['--version']).status !== 0 && 'there is no redis-server';
 /** For a longer search: `DCACHE_PATH_SEEDS=5000`. */
-const seeds = Number(process.env['DCACHE_PATH_SEEDS'] ?? seedCount(40, 5));
+const seeds = Number(process.env['DCACHE_PATH_SEEDS'] ?? seedCount(40, 3));
 const commandsOfCase = 25;
 const databases = [0, 1, 2, 15];
 

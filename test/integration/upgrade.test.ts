@@ -75,7 +75,7 @@ test('a cluster of the released version can be upgraded node by node under load,
   try {
     const old = await builtRelease();
     for (const name of ['node1', 'node2', 'node3'])
-      nodes.push(await Node.create(name, ['--in-memory=false', '--resp', '--data-dir', join(folder, name)]));
+      nodes.push(await Node.create(name, ['--in-memory=false', '--grpc', '--resp', '--data-dir', join(folder, name)]));
     for (const node of nodes) node.bin = old.server;
     const [first, ...rest] = nodes as [Node, Node, Node];
     first.start('--bootstrap');
@@ -242,6 +242,7 @@ for (const place of ['log', 'snapshot'])
   }, async () => {
     const node = await Node.create('node1', [
       '--in-memory=false',
+      '--grpc',
       '--resp',
       '--data-dir',
       join(folder, `damaged-${place}`),

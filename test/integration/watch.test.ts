@@ -64,7 +64,7 @@ describe('a watch', () => {
     const writing = (async () => {
       for (; isWriting; await paceLoad()) await writer.set(`kill:${written++}`, 'x');
     })();
-    for (const node of cluster.nodes) {
+    for (const node of await cluster.nodesToRestart()) {
       const before = written;
       await until('writes go on', () => written > before + 100);
       await node.kill();

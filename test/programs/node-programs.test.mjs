@@ -184,8 +184,10 @@ test('redis-om keeps objects in hashes, which the other node has', async () => {
   const id = saved[EntityId];
   const { title, year, isLive } = await others.fetch(id);
   assert.deepEqual([title, year, isLive], ['Blue', 1971, false]);
+  const startMs = Date.now();
   await others.expire(id, 60);
-  assert.equal(await clients[0].ttl(`album:${id}`), 60);
+  const ttl = await clients[0].ttl(`album:${id}`);
+  assert.ok(ttl <= 60 && ttl >= 60 - Math.ceil((Date.now() - startMs) / 1_000), `the TTL is ${ttl}`);
   await others.remove(id);
   assert.deepEqual(Object.keys(await albums.fetch(id)), []);
   for (const client of clients) await client.quit();

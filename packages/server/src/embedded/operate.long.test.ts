@@ -14,7 +14,7 @@ import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 import { embedRedis } from '#test/embedded.js';
 import { ConsoleLogger } from './console-logger.js';
-import type { EmbeddedOptions } from './index.js';
+import { type EmbeddedOptions, embedRedis as embedUnpacked } from './index.js';
 
 const secret = 'the-secret-of-the-application';
 const headers = { authorization: `Bearer ${secret}` };
@@ -208,13 +208,14 @@ test('the wait for another instance prints nothing, unless it is long or in vain
   const realTimeout = setTimeout;
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const printed = t.mock.method(console, 'warn', () => {}).mock;
+  // The packed module has its own copy of this class.
   const logged = t.mock.method(ConsoleLogger.prototype, 'warn').mock;
   const isPrinted = (): boolean => printed.calls.some(({ arguments: [text] }) => /nobody answers at/.test(text));
   for (const end of ['met', 'long', 'aborted']) {
     for (const mock of [printed, logged]) mock.resetCalls();
     const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
     const abort = new AbortController();
-    const startAt = (at: number) => embedRedis({ peers, expect: 2, listen: peers[at], signal: abort.signal });
+    const startAt = (at: number) => embedUnpacked({ peers, expect: 2, listen: peers[at], signal: abort.signal });
     const starts = [startAt(0)];
     while (logged.callCount() === 0) await new Promise((resolve) => realTimeout(resolve, 20));
     assert.ok(!isPrinted());
