@@ -162,7 +162,7 @@ export class Archive {
     let bytes = 0;
     let sending: Promise<void> | undefined;
     try {
-      for await (const part of inParts(chunks)) {
+      for await (const part of joinedToParts(chunks)) {
         const sha256 = (await hashOf(part)).digest('hex');
         await sending;
         sending = this.storage.put(partName(id, parts.length), { chunks: part, sha256 });
@@ -243,7 +243,7 @@ export function headOf({ header, hash }: Decoded<RecordHeader>): Head {
   return { ...header, hash };
 }
 
-async function* inParts(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
+async function* joinedToParts(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
   let part: Uint8Array[] = [];
   let slice: Uint8Array[] = [];
   let bytes = 0;

@@ -57,7 +57,7 @@ class Bench {
   }
 
   /** Loses all requests to take over the leadership. */
-  loseHandovers(): void {
+  loseTransfers(): void {
     this.network.lose(MessageType.timeoutNow);
   }
 
@@ -149,7 +149,7 @@ test('the leader waits for a voter that has not reported its free space yet, and
 
 test('if a voter does not take over, another is tried; then writes are refused, with a pause that doubles each time', () => {
   const bench = new Bench([1, 2, 3], []);
-  bench.loseHandovers();
+  bench.loseTransfers();
   bench.storage.isFull = true;
   const codes: (string | undefined)[] = [];
   for (let i = 0; i < 1000; i++) {
@@ -171,7 +171,7 @@ test('if a voter does not take over, another is tried; then writes are refused, 
 
 test('a voter with a full disk is not tried, even if no other voter takes over', () => {
   const bench = new Bench([1, 2, 3, 4, 5], [2]);
-  bench.loseHandovers();
+  bench.loseTransfers();
   bench.storage.isFull = true;
   bench.tick(100);
   assert.deepEqual([...new Set(bench.transfers)].sort(), [3, 4, 5]);
@@ -179,7 +179,7 @@ test('a voter with a full disk is not tried, even if no other voter takes over',
 
 test("the pause has a maximum length, and ends when the leader's disk has space", () => {
   const bench = new Bench([1, 2, 3], []);
-  bench.loseHandovers();
+  bench.loseTransfers();
   bench.storage.isFull = true;
   bench.tick(20_000);
   const before = bench.transfers.length;
@@ -269,7 +269,7 @@ test('the pause does not end if a voter only lacks entries briefly, or catches u
   });
   // In the next round, node 3 is tried last.
   while (behind.transfers.at(-1) !== 3) behind.tick(1);
-  behind.loseHandovers();
+  behind.loseTransfers();
   behind.tick(75);
   assert.deepEqual(behind.transfers.slice(-2), [5, 3]);
 });

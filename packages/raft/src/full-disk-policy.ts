@@ -116,7 +116,7 @@ export class FullDiskPolicy {
     if (!this.#isFull) return 'open';
     // The next heartbeat responses will tell. After an election timeout, silent voters count as full.
     if (room === 'pending') return 'moving';
-    return this.#handOver(core) ? 'moving' : 'closed';
+    return this.#offerLeadership(core) ? 'moving' : 'closed';
   }
 
   /**
@@ -141,7 +141,7 @@ export class FullDiskPolicy {
   }
 
   /** Returns whether a transfer is in progress. */
-  #handOver(core: RawNode): boolean {
+  #offerLeadership(core: RawNode): boolean {
     const status = this.#status(core);
     if (status.leadTransferee !== noNode) return true;
     const { clock, logger, electionTimeoutMs, transfer } = this.#options;

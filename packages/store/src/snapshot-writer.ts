@@ -76,7 +76,7 @@ export class SnapshotWriter implements StoreSnapshot {
         if (value === undefined && writer.length < CHUNK_BYTES) continue;
         yield this.#frame(FrameKind.entries);
         if (value === undefined) continue;
-        yield* inParts(value);
+        yield* partFrames(value);
       }
     }
     if (writer.length > 0) yield this.#frame(FrameKind.entries);
@@ -105,7 +105,7 @@ export class SnapshotWriter implements StoreSnapshot {
           writer.reset();
           writer.varint(large.length);
           yield this.#frame(FrameKind.largeItem);
-          yield* inParts(large);
+          yield* partFrames(large);
           continue;
         }
         writeItem(writer, type, one);
@@ -164,7 +164,7 @@ export class SnapshotWriter implements StoreSnapshot {
   }
 }
 
-function* inParts(value: Uint8Array): Generator<Uint8Array, void, undefined> {
+function* partFrames(value: Uint8Array): Generator<Uint8Array, void, undefined> {
   for (let at = 0; at < value.length; at += CHUNK_BYTES)
     yield encodeFrame(FrameKind.part, value.subarray(at, at + CHUNK_BYTES));
 }

@@ -184,8 +184,8 @@ export async function encodedIfLarge(
   if (items.length <= stepItems) return reply;
   const shape = isPairs ? 'pairs' : reply instanceof RespSet ? 'set' : 'array';
   const next: NextItems = (done, count) => {
-    const part = items.slice(done, done + count);
-    return (isPairs ? part : part.map((one) => [one])) as readonly (readonly RespReply[])[];
+    const slice = items.slice(done, done + count);
+    return (isPairs ? slice : slice.map((one) => [one])) as readonly (readonly RespReply[])[];
   };
   return encode(shape, items.length, next, version, nextTurn);
 }

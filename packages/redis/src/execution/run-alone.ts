@@ -1,6 +1,6 @@
 import type { RespReply } from '@dcache/protocol/commands';
-import { runDivided } from './divided.js';
 import { endWith, readAlone } from './reads.js';
+import { runInSlices } from './sliced.js';
 import type { Step } from './step.js';
 import { waitFor } from './waits.js';
 import { writeAlone } from './write-run.js';
@@ -12,7 +12,7 @@ export function runAlone(step: Step): Promise<void> | undefined {
     const plan = step.run || !('toPlan' in command) ? undefined : command.toPlan?.(args);
     let reply: RespReply | Promise<RespReply>;
     if (step.run) reply = step.run();
-    else if (step.division) reply = runDivided(step, step.division);
+    else if (step.division) reply = runInSlices(step, step.division);
     else if (plan) reply = waitFor(step, plan);
     else reply = command.kind === 'write' && !members ? writeAlone(step) : readAlone(step);
     if (reply instanceof Promise) return endWith(step, reply);

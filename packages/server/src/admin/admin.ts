@@ -23,7 +23,7 @@ function withoutMajority(error: unknown): never {
 const catchUpMs = 60_000;
 const catchUpAgainMs = 20;
 
-/** How long a handover waits for the name of the new leader, in milliseconds. An election takes less. */
+/** How long a transfer waits for the name of the new leader, in milliseconds. An election takes less. */
 const leaderWaitMs = 5_000;
 
 /** The administrative calls of a node. */
@@ -65,7 +65,7 @@ export class Admin implements AdminHandler {
     return (await this.#leaderName(log, router)) ?? to ?? '';
   }
 
-  /** The new leader becomes known shortly after the handover. */
+  /** The new leader becomes known shortly after the transfer. */
   async #leaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
     if (log.leader() === 0)
       await new LeaderWait(log, this.#basis.clock).next(this.#basis.clock.monotonicMs() + leaderWaitMs);

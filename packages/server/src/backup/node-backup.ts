@@ -15,8 +15,8 @@ import { ForeignBackupError, Uploader, type UploadingNode } from './uploader.js'
 import { WriterLease } from './writer-lease.js';
 
 /**
- * Time limit for the last upload, in milliseconds. The process has 15 seconds for its whole stop. That is less than the timeout of a
- * request to S3, so only `hedged` gives a stalled request a second chance.
+ * Time limit for the last upload, in milliseconds. It must fit into the 15 seconds of the whole stop. It is shorter than the timeout
+ * of a request to S3, so only `hedged` gives a stalled request a second chance.
  */
 const finishMs = 10_000;
 /** Time limit for a request whose result the node can do without, in milliseconds. */

@@ -16,7 +16,7 @@ import { plainPath } from './plain-path.js';
 import { errorHeaders, refusal } from './responses.js';
 import { HttpService, type HttpServiceOptions } from './service.js';
 
-// An import of `node:http` would also load the client for WebSockets, which takes time and memory in each thread.
+// An import of `node:http` would also load the client for WebSockets, which takes 3 MiB.
 const { createServer } = process.getBuiltinModule('node:http');
 
 export interface HttpApiOptions extends HttpServiceOptions, Pick<ApiOptions, 'resources'> {

@@ -9,7 +9,7 @@ import { insideOf, maxAtOnce, Step } from './step.js';
 import { writeAlone } from './write-run.js';
 
 /** Runs the slices one after the other. Continues even if the client disconnects, so that the command is applied completely. */
-export async function runDivided(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
+export async function runInSlices(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
   const { args, owner } = step;
   const { slices } = owner.client.server.resources;
   const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxAtOnce));
@@ -52,6 +52,6 @@ async function runSlice({ owner, asked, database, remember }: Step, args: Argume
 }
 
 function partlyApplied(count: number, cause: DcacheError | RespError): DcacheError {
-  const message = `the command was applied for the first ${count} keys or items of its list; the next part has failed: ${cause.message}`;
+  const message = `the command was applied for the first ${count} keys or items of its list; the next slice has failed: ${cause.message}`;
   return new DcacheError('unknown-outcome', message, { cause });
 }
