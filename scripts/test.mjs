@@ -34,7 +34,7 @@ const soonOfSystem = ['cluster.test.ts', 'start.test.ts'];
  * alone if it has hooks, which would also apply to the other files, or if it observes or changes the whole process.
  */
 const needsOwnProcess =
-  /^(before|after)(Each)?\(|heapGrowth|globalThis|node:(v8|worker_threads|async_hooks|diagnostics_channel)|mock\.timers|\(process,|process\.(?!execPath|platform|pid)\w/m;
+  /^(before|after)(Each)?\(|heapGrowth|globalThis|node:(v8|worker_threads|async_hooks|diagnostics_channel)|mock\.(timers|method\((Date|performance))|syncBuiltinESMExports|#test\/node\.js|\(process,|process\.(?!execPath|platform|pid)\w/m;
 
 /**
  * Long tests that only compute. They have no sockets and no time limits, so they run beside the others with a low priority, and

@@ -11,8 +11,8 @@ import { helm, noHelm } from '../integration/helm.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
-test('the release command refuses an inconsistent commit, and prepares a consistent one once', {
-  skip: onlyInFullRun || noHelm,
+test('the release command refuses an inconsistent commit', {
+  skip: noHelm,
 }, async (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'dcache-release-'));
   t.after(() => rmSync(cwd, { recursive: true }));
@@ -48,13 +48,15 @@ test('the release command refuses an inconsistent commit, and prepares a consist
   assert.equal(output('git', 'tag'), '');
   output('git', 'checkout', '--', ...files);
 
-  const done = await release();
-  assert.equal(done.code, 0, done.stdout + done.stderr);
-  assert.ok(output('git', 'tag', '-n9').includes(`chart/dcache-${version}.tgz`));
-  assert.match(output('tar', '-tzf', `release/dcache-${version}.tgz`), /^package\/lib\/dcache-client-bin.js$/m);
-  assert.ok(
-    helm('template', 'a', join(cwd, `release/chart/dcache-${version}.tgz`)).includes(`image: dcache:${version}`),
-  );
-  assert.doesNotMatch(readFileSync(join(cwd, 'release/notes.md'), 'utf8'), /^## /m);
-  assert.match((await release()).stderr, /the tag v\S+ exists/);
+  await t.test('it prepares a consistent commit once', { skip: onlyInFullRun }, async () => {
+    const done = await release();
+    assert.equal(done.code, 0, done.stdout + done.stderr);
+    assert.ok(output('git', 'tag', '-n9').includes(`chart/dcache-${version}.tgz`));
+    assert.match(output('tar', '-tzf', `release/dcache-${version}.tgz`), /^package\/lib\/dcache-client-bin.js$/m);
+    assert.ok(
+      helm('template', 'a', join(cwd, `release/chart/dcache-${version}.tgz`)).includes(`image: dcache:${version}`),
+    );
+    assert.doesNotMatch(readFileSync(join(cwd, 'release/notes.md'), 'utf8'), /^## /m);
+    assert.match((await release()).stderr, /the tag v\S+ exists/);
+  });
 });

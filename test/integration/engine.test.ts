@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Client } from '@dcache/client';
-import { eventually, isFullRun, paceLoad, until } from '@dcache/testing';
+import { eventually, isFullRun, until } from '@dcache/testing';
 import { Cluster, clientBin, Node, run } from './harness.js';
 import { noRedis, RedisEngine } from './redis-engine.js';
 
@@ -109,7 +109,7 @@ describe('with a cluster of three primaries and their replicas', { skip: noRedis
     let isStopped = false;
     let sinceKill = 0;
     const clients = Array.from({ length: 8 }, async (_, client) => {
-      for (let i = 0; !isStopped; i++, await paceLoad(20)) {
+      for (let i = 0; !isStopped; i++) {
         const [key, value] = [`k${client}-${i}`, `${i}`];
         const answer = await nodes[i % 2]!.set(key, value);
         if (answer.status === 200) {

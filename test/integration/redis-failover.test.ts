@@ -2,14 +2,13 @@
  * Redis clients that know Sentinel or Redis Cluster find another node when theirs is killed, without settings of their own
  * for dcache.
  */
-
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { eventually, paceLoad } from '@dcache/testing';
+import { eventually } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
 import { createCluster, createSentinel } from 'redis';
 import { Cluster, type Node } from './harness.js';
@@ -85,7 +84,7 @@ describe('when the node of a client is killed, it goes on with another', () => {
       const counts: number[] = [];
       let isOver = false;
       const work = async (): Promise<void> => {
-        for (; !isOver; await paceLoad())
+        while (!isOver)
           await client.increment().then(
             (count) => counts.push(count),
             () => setTimeout(10),

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
 /**
- * Before it runs many tests with processes, `scripts/test.mjs` packs the workspace. The programs in its `lib/` start in less than
+ * `.ci/run` and `scripts/test.mjs` pack the workspace before many tests with processes. The programs in its `lib/` start in less than
  * half the time, and are those that users install.
  */
 const packed = process.env['PACKED_WORKSPACE'];
