@@ -275,7 +275,7 @@ export const serverBugs = [
     edits: [['candidate.cluster === view.cluster &&', '']],
     also: {
       file: 'server/dist/members/membership.js',
-      edits: [["status === 'alive' && theirs === cluster() && ensureConnected(raftId, name)", "status === 'alive'"]],
+      edits: [[' && theirs === cluster() && ensureConnected(raftId, name) && canRead(raftId)', '']],
     },
   },
 ].map((bug) => ({ simulation: bug.isSlow ? 'long' : 'driver', ...bug }));

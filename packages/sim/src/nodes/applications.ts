@@ -12,7 +12,7 @@ export interface ApplicationWorld extends CallWorld, Omit<NearWorld, 'longestLag
   readonly log: ChangeLog;
   /** Whether the clocks are accurate enough for leases. */
   readonly usesLease: boolean;
-  /** Writes each register, and delays the messages to the leader by `ms` for the same time. */
+  /** Writes each register, and delays the commit by `ms`. */
   writeSlowly(ms: number): void;
   watch(promise: Promise<unknown>): void;
 }

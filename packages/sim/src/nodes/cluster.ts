@@ -220,12 +220,19 @@ export class DriverCluster {
     return best;
   }
 
-  /** Delays all messages to the leader by `ms`, and ends that after the same time. Undefined if there is no leader. */
+  /**
+   * Delays commits for `ms`, and returns the leader if there is one. Hanging disks let the barrier of a read overtake a write.
+   * Without disks, the messages to the leader are late.
+   */
   slowCommits(ms: number): Member | undefined {
     const leader = this.leader()?.member;
     if (leader === undefined) return undefined;
-    this.connections.lag(leader.id, ms);
-    this.scheduler.after(ms, () => this.connections.lag(leader.id, 0));
+    if (this.settings.isDurable) {
+      for (const member of this.members.values()) member.hangDisk(ms);
+    } else {
+      this.connections.lag(leader.id, ms);
+      this.scheduler.after(ms, () => this.connections.lag(leader.id, 0));
+    }
     return leader;
   }
 

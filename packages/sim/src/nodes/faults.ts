@@ -160,7 +160,7 @@ export class DriverFaults {
     for (const member of members.values()) {
       member.process?.resume();
       member.setRoom(undefined);
-      member.hangDisk(0);
+      member.repairDisk();
       this.#cluster.restart(member);
     }
   }

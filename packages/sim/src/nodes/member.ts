@@ -159,9 +159,14 @@ export class Member {
     this.#disk.failNextSync();
   }
 
-  /** Blocks all syncs for this time. (Pitfall 21) */
+  /** Blocks all syncs for at least this time. (Pitfall 21) */
   hangDisk(durationMs: number): void {
-    this.#hangsUntilMs = this.#world.scheduler.nowMs + durationMs;
+    this.#hangsUntilMs = Math.max(this.#hangsUntilMs, this.#world.scheduler.nowMs + durationMs);
+  }
+
+  /** Syncs that begin from now on no longer hang. */
+  repairDisk(): void {
+    this.#hangsUntilMs = 0;
   }
 
   /** Gives the node a later term without a leader, as an election does that it begins and nobody else hears of. */
