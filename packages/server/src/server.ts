@@ -22,6 +22,8 @@ import type { RedisPorts } from './settings/redis-ports.js';
 
 /** Interval of the check whether a former standby is ready, in milliseconds. */
 const readyMs = 20;
+/** Outlasts the grace of hosts, in milliseconds. It has an end, because an application may go on after a signal. */
+const hurryMs = 600_000;
 
 /**
  * One node of a dcache cluster. `ServerNode` has its components. When a standby resumes or joins its successor, this object replaces them
@@ -35,6 +37,7 @@ export class Server implements CommandHandler {
   #shown: ServerNode;
   /** Resolves when the present node has started or failed. Undefined from then on. */
   #starting: Promise<unknown> | undefined;
+  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
   #isStopping = false;
   #stopped: Promise<void> | undefined;
 
@@ -70,7 +73,8 @@ export class Server implements CommandHandler {
 
   /** Call it if the host may soon kill the process. For ten minutes, the backup uploads as during a stop. Nothing else changes. */
   hurryBackup(): void {
-    this.#node.member.backup?.hurry();
+    this.#hurriedUntilMs = this.#basis.clock.monotonicMs() + hurryMs;
+    this.#node.member.backup?.hurry(this.#hurriedUntilMs);
   }
 
   /** Call it if `stop` will follow after a wait of the program. The backup then uploads at once and often, and a standby stays one. */
@@ -185,6 +189,7 @@ export class Server implements CommandHandler {
     }
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#basis, settings: kept }, restart);
+    this.#node.member.backup?.hurry(this.#hurriedUntilMs);
     await this.#node.lifecycle.start();
     this.#shown = this.#node;
   }

@@ -110,9 +110,9 @@ export class NodeBackup implements RespBackup {
     this.hurry(Number.POSITIVE_INFINITY);
   }
 
-  /** Uploads now and often. The default outlasts the grace of hosts. It ends, because an application may go on after a signal. */
-  hurry(forMs = 600_000): void {
-    this.#schedule.hurry(forMs);
+  /** Uploads now and often, until this time of the monotonic clock. */
+  hurry(untilMs: number): void {
+    this.#schedule.hurry(untilMs);
     this.#basis.tasks.wake('upload');
   }
 

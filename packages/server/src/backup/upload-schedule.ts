@@ -76,8 +76,8 @@ export class UploadSchedule {
     return this.#basis.clock.monotonicMs() < this.#hurriedUntilMs;
   }
 
-  hurry(forMs: number): void {
-    this.#hurriedUntilMs = Math.max(this.#hurriedUntilMs, this.#basis.clock.monotonicMs() + forMs);
+  hurry(untilMs: number): void {
+    this.#hurriedUntilMs = Math.max(this.#hurriedUntilMs, untilMs);
   }
 
   report(): void {

@@ -16,7 +16,7 @@ async function withUnsavedWrite(t: TestContext, code = '') {
   await one.call('BGSAVE');
   await eventually('it has saved', async () => String(await one.call('INFO')).includes('rdb_bgsave_in_progress:0'));
   await one.call('SET', 'last', value);
-  return { s3, one, restored: () => new Application(t, options, '', credentials).call('GET', 'last') };
+  return { s3, one, options, restored: () => new Application(t, options, '', credentials).call('GET', 'last') };
 }
 
 describe('the end of a process', { concurrency: 3 }, () => {
@@ -38,6 +38,22 @@ describe('the end of a process', { concurrency: 3 }, () => {
     await eventually('it is uploaded', () => [...s3.objects.values()].some((bytes) => bytes.includes(value)));
     await one.signal('SIGKILL');
     assert.equal(await restored(), value);
+  });
+
+  test('a standby that resumes after such a signal uploads at once, too', async (t) => {
+    const code = "process.on('SIGTERM', () => console.log('has the signal'));";
+    const { s3, one, options } = await withUnsavedWrite(t, code);
+    const next = new Application(t, options, '', credentials);
+    await next.ready();
+    void one.signal('SIGTERM');
+    await eventually('the signal arrives', () => one.output.includes('has the signal'));
+    await next.stop();
+    await eventually('it resumes', () => one.output.includes('serves again'));
+    // The upload after a start may include the first of them.
+    for (const later of ['the first of the new node', 'the second of the new node', 'the third of the new node']) {
+      await one.call('SET', 'last', later);
+      await eventually('it is uploaded', () => [...s3.objects.values()].some((bytes) => bytes.includes(later)));
+    }
   });
 
   for (const [how, code] of [
