@@ -23,6 +23,7 @@ const files = {
   'programs.test.js': textOf('node-programs.test.mjs'),
   'dashboards.test.js': textOf('dashboards.test.mjs'),
   'migration.test.js': textOf('migration.test.mjs'),
+  'free-port.mjs': textOf('free-port.mjs'),
   'queue.test.js': textOf('queue-failover.test.mjs'),
 };
 const folder = installPacked('programs', files, packages);

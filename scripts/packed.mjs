@@ -9,6 +9,9 @@ import { copyWorkspace } from '@dcache/testing';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 
+/** Pins the libraries and their dependencies, so that a new release of one cannot fail an unrelated change. */
+const publishedBefore = '2026-12-27';
+
 const kept = process.env.INTEROP_KEEP;
 /** With --install, the script only creates the folder. After that, it runs without a registry. */
 export const isInstallOnly = process.argv.includes('--install');
@@ -26,7 +29,11 @@ export function installPacked(name, files, packages, base) {
   // The install scripts would build things that these tests do not need.
   const flags = ['--no-audit', '--no-fund', '--ignore-scripts', '--legacy-peer-deps', '--prefer-offline'];
   if (base) cpSync(base, folder, { recursive: true, verbatimSymlinks: true });
-  run('npm', ['install', ...flags, ...packages, ...(base ? [] : [pack(folder)])], folder);
+  run(
+    'npm',
+    ['install', ...flags, `--before=${publishedBefore}`, ...packages, ...(base ? [] : [pack(folder)])],
+    folder,
+  );
   return folder;
 }
 

@@ -18,15 +18,13 @@ import { compileSamples, runSamples } from './samples.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 let folder: string;
-/** A copy of the workspace, from which the tarballs are made. */
-let copy: string;
 let tarball: string;
 /** An application with the tarball, shared by most tests. Each test writes its own files there. */
 let app: string;
 
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'dcache-install-'));
-  copy = process.env['PACKED_WORKSPACE'] ?? (await mkdtemp(join(folder, 'workspace-')));
+  const copy = process.env['PACKED_WORKSPACE'] ?? (await mkdtemp(join(folder, 'workspace-')));
   if (!process.env['PACKED_WORKSPACE']) {
     copyWorkspace(root, copy);
     await npm(copy, ['pack']);
@@ -266,6 +264,9 @@ test('the package can be installed from git, without a build step for the user',
 });
 
 test('each package of the workspace can be installed from its tarball alone', { skip: onlyInFullRun }, async () => {
+  // Packing renames folders, and other tests use the shared copy.
+  const copy = await mkdtemp(join(folder, 'workspace-'));
+  copyWorkspace(root, copy);
   const manifests: { readonly name: string; readonly version: string; readonly private?: boolean }[] = [];
   for (const name of await readdir(join(copy, 'packages')))
     manifests.push(JSON.parse(await readFile(join(copy, 'packages', name, 'package.json'), 'utf8')));

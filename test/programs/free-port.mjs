@@ -6,7 +6,7 @@ const given = new Set();
 /** Below the ports that the system gives to connections, so that it stays free while an instance restarts. */
 export async function freePort() {
   for (;;) {
-    // fetch refuses the port 10080.
+    // `@dcache/testing` reserves ports from 20000 for tests that run at the same time, and fetch refuses the port 10080.
     const port = 10_100 + Math.floor(Math.random() * 9_900);
     if (given.has(port)) continue;
     given.add(port);

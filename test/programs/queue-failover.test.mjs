@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer } from 'node:net';
 import { after, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { GlideClusterClient } from '@valkey/valkey-glide';
 import { Queue, Worker } from 'bullmq';
+import { freePort } from './free-port.mjs';
 
 const nodes = [];
 /** The queue and its workers. */
@@ -15,15 +15,6 @@ after(async () => {
   await Promise.allSettled(clients.map((client) => client.close(true)));
   for (const { child } of nodes) child.kill('SIGKILL');
 });
-
-async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address();
-  server.close();
-  await once(server, 'close');
-  return port;
-}
 
 async function eventually(what, look) {
   for (const untilMs = Date.now() + 60_000; Date.now() < untilMs; await setTimeout(50)) {

@@ -10,7 +10,7 @@ import { SimulatedDisk } from './disk/simulated-disk.js';
 import { RaftError } from './errors.js';
 import type { RaftStatus } from './status.js';
 
-// Tests complete nodes, each with its own disk. `room.test.ts` tests the decisions of the leader in detail.
+// Tests complete nodes, each with its own disk. `full-disk-policy.test.ts` tests the decisions of the leader in detail.
 
 const segmentBytes = 65_536;
 const tickMs = 10;

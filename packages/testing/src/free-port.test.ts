@@ -21,7 +21,7 @@ test('processes that request ports at the same time get different ones', async (
   const module = new URL('./free-port.js', import.meta.url);
   const program = `import { freePort } from ${JSON.stringify(module)};
     let draws = 0;
-    Math.random = () => 0.5 + draws++ / 20_000;
+    Math.random = () => 0.5 + draws++ / 12_000;
     console.log(await freePort());
     process.stdin.resume();`;
   const children = Array.from({ length: 3 }, () =>
@@ -40,7 +40,7 @@ test('consecutive ports are all free, and ports in use by TCP or UDP are skipped
   await Promise.all([once(server, 'listening'), once(socket, 'listening')]);
   // Selects the rows that contain a used port first.
   const rows = [first, first + 2, first + 4];
-  context.mock.method(Math, 'random', () => (rows.shift()! - 10_000 + 0.5) / (20_000 - 2));
+  context.mock.method(Math, 'random', () => (rows.shift()! - 20_000 + 0.5) / (12_000 - 2));
   assert.equal(await freePort({ count: 2 }).catch(() => 'none'), first + 4);
   server.close();
   socket.close();

@@ -4,8 +4,8 @@ import { createServer } from 'node:net';
 import { releasePort, reservePort } from './reserved-ports.js';
 
 /** Lower than the ports that systems assign to outgoing connections, so that none of these can be in use. */
-const firstPort = 10_000;
-const portCount = 20_000;
+const firstPort = 20_000;
+const portCount = 12_000;
 
 /** Maximum number of attempts. Sufficient if there are any free ports. */
 const maxTries = 1_000;
