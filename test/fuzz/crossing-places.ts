@@ -50,8 +50,10 @@ export class Servers {
     else this.#cluster ??= await this.#start(3, []);
     const cluster = place === 'threads' ? this.#withThreads! : this.#cluster!;
     const nodes = [await cluster.leader(), ...(await cluster.followers())];
-    const port = nodes[place === 'follower' ? 1 : 0]!.rpcPort;
-    return { port, otherPort: nodes.at(-1)!.rpcPort, converged: () => cluster.converged() };
+    // One of the two leads. Between two followers, messages of scripts keep their order only if the receiver answers within 250 ms
+    // (ADR 129). The simulation checks the wait for that answer.
+    if (place === 'follower') nodes.reverse();
+    return { port: nodes[0]!.rpcPort, otherPort: nodes.at(-1)!.rpcPort, converged: () => cluster.converged() };
   }
 
   /** Returns the port of a new Redis, or of a solo node without a pool. */

@@ -170,7 +170,11 @@ test('a lock without a socket, as version 0.3.0 writes it, lasts as long as its 
 });
 
 const losses: Record<string, readonly [RegExp, (directory: string) => Promise<unknown>]> = {
-  'its folder is deleted': [/deleted, moved or unmounted/, (directory) => rm(directory, { recursive: true })],
+  // The log may create its spare file during the removal.
+  'its folder is deleted': [
+    /deleted, moved or unmounted/,
+    (directory) => rm(directory, { recursive: true, maxRetries: 3 }),
+  ],
   'its folder is replaced by a copy': [
     /replaced, or another process/,
     async (directory) => {
