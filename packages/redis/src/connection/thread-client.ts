@@ -29,6 +29,8 @@ export interface RespThreadCounts {
 /** The Redis clients of an I/O thread, and what they share. */
 export class RespThread {
   readonly #thread: SharedContext;
+  /** The number of open sockets. One can outlive its connection in the main thread, while it sends the last replies. */
+  connections = 0;
 
   constructor(thread: IoThread) {
     const { metrics } = thread;
@@ -37,6 +39,8 @@ export class RespThread {
   }
 
   accept(socket: Socket): void {
+    this.connections++;
+    socket.once('close', () => this.connections--);
     new ThreadRespClient(socket, this.#thread);
   }
 

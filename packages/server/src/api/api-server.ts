@@ -253,7 +253,10 @@ export class ApiServer {
     this.#port?.leave?.();
     const startMs = clock.monotonicMs();
     const parts = [this.#apis, this.#port];
-    while (parts.some((part) => (part?.connections ?? 0) > 0)) {
+    // The last reports of the I/O threads lack their newest connections. A thread that hangs must not hold up the stop.
+    let isCounted = !this.#port?.collect;
+    void this.collect().then(() => (isCounted = true));
+    while (!isCounted || parts.some((part) => (part?.connections ?? 0) > 0)) {
       const waitedMs = clock.monotonicMs() - startMs;
       if (waitedMs >= callsMs) return;
       if (waitedMs >= idleMs) {

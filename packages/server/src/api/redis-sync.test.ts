@@ -16,16 +16,17 @@ for (const ioThreads of [0, 1])
       stalled.destroy();
       return server.stop();
     });
-    // More than the buffers of the system hold.
-    await wire.send(...Array.from({ length: 16 }, (_, at) => command('SET', `${at}`, Buffer.alloc(1_000_000))));
+    // More than the buffers of the system hold. Linux lets them grow to 36 MiB.
+    for (let at = 0; at < 40; at++)
+      assert.equal(await wire.send(command('SETRANGE', `${at}`, '999999', 'x')), ':1000000\r\n');
     stalled.write('SYNC\r\n');
+    await until('the copy begins', async () => /sync_full:1\r/.test(await wire.send(command('INFO', 'stats'))));
     let fullLooks = 0;
     await until('the copy waits for its client', async () => {
       const isFull = /mem_clients_normal:\d{6}/.test(await wire.send(command('INFO', 'memory')));
       fullLooks = isFull ? fullLooks + 1 : 0;
       return fullLooks === 20;
     });
-    assert.match(await wire.send(command('INFO', 'stats')), /sync_full:1\r/);
     wire.close();
 
     // The node would close the remaining connections after its time limit.

@@ -285,6 +285,28 @@ function testThreads(): void {
   });
 }
 
+test('a node that stops still serves a connection that its thread has not reported yet', {
+  skip: noThreads,
+}, async (t) => {
+  const server = await started({ ioThreads: 1 });
+  const socket = connect(portOf(server), '127.0.0.1').on('error', () => {});
+  t.after(() => socket.destroy());
+  let text = '';
+  socket.on('data', (part) => (text += part));
+  const get = 'GET /k HTTP/1.1\r\nHost: localhost\r\n\r\n';
+  socket.write(get);
+  await until('the first request is answered', () => text !== '');
+  const stopped = server.stop();
+  await until('the node asks the client to leave', async () => {
+    text = '';
+    socket.write(get);
+    await until('it is answered', () => text !== '' || socket.destroyed);
+    assert.match(text, /^HTTP\/1.1 404/);
+    return /connection: close/i.test(text);
+  });
+  await stopped;
+});
+
 test('an older Node.js refuses I/O threads with a message that says what to do', {
   skip: !noThreads && 'this one has them',
 }, () => {

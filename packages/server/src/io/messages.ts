@@ -78,7 +78,7 @@ export interface ThreadReport {
 
   /** Since the start of the thread. */
   readonly port: MuxStats;
-  /** HTTP and gRPC connections that the thread serves itself. */
+  /** Redis connections, and the HTTP and gRPC connections that the thread serves itself. */
   readonly connections: number;
 }
 

@@ -165,7 +165,7 @@ export class ThreadServer {
       resp: this.#resp.takeCounts(),
       reads: this.#reader.takeReads(),
       port: this.#mux.stats(),
-      connections: this.#http.size + this.#grpc.connections,
+      connections: this.#http.size + this.#grpc.connections + this.#resp.connections,
     };
     this.#link.send(['report', report, isAnswer]);
   }
