@@ -19,6 +19,8 @@ export interface Target {
   readonly port: number;
   /** Another node of the cluster, or the same one. */
   readonly otherPort: number;
+  /** By default `otherPort`. */
+  readonly subscriberPort?: number;
   readonly accelerate?: EmbeddedRedis['accelerate'];
   /** Rejects if the nodes have different data. */
   readonly converged?: () => Promise<unknown>;
@@ -50,10 +52,10 @@ export class Servers {
     else this.#cluster ??= await this.#start(3, []);
     const cluster = place === 'threads' ? this.#withThreads! : this.#cluster!;
     const nodes = [await cluster.leader(), ...(await cluster.followers())];
-    // One of the two leads. Between two followers, messages of scripts keep their order only if the receiver answers within 250 ms
-    // (ADR 129). The simulation checks the wait for that answer.
-    if (place === 'follower') nodes.reverse();
-    return { port: nodes[0]!.rpcPort, otherPort: nodes.at(-1)!.rpcPort, converged: () => cluster.converged() };
+    const [leader, follower, otherPort] = [nodes[0]!.rpcPort, nodes[1]?.rpcPort, nodes.at(-1)!.rpcPort];
+    // Between two followers, messages of scripts keep their order only if the receiver answers within 250 ms (ADR 129).
+    const ports = place === 'follower' ? { port: follower!, subscriberPort: leader } : { port: leader };
+    return { ...ports, otherPort, converged: () => cluster.converged() };
   }
 
   /** Returns the port of a new Redis, or of a solo node without a pool. */

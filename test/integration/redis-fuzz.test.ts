@@ -88,7 +88,7 @@ test('the probe sees a script that blocks the node while observers are connected
   const script = 'local sum = 0 for i = 1, 3e7 do sum = sum + i end';
   const requests = [{ door: 'JSON', draft: ['EVAL', script, '0'], isBulkWrite: true }] as const;
   const few = Object.keys(observers).filter((name) => !/patterns|longest/.test(name));
-  // Monitors begin last, or they would quote 16 MB of channels. That takes 50 ms, but a second if a busy machine delays V8's compiler.
+  // Monitors begin last, or they would quote 16 MB of channels. That takes 50 ms, or up to a second on a busy machine.
   few.sort((one, other) => Number(one.startsWith('monitor')) - Number(other.startsWith('monitor')));
   assert.ifError(await search.run({ observers: few, requests }, 'a script'));
   assert.ok(search.longestBulkMs >= 20, `${search.longestBulkMs} ms`);

@@ -22,7 +22,7 @@ import type { RedisPorts } from './settings/redis-ports.js';
 
 /** Interval of the check whether a former standby is ready, in milliseconds. */
 const readyMs = 20;
-/** Outlasts the grace of hosts, in milliseconds. It has an end, because an application may go on after a signal. */
+/** Longer than hosts wait between SIGTERM and SIGKILL, in milliseconds. It ends, because an application may go on after a signal. */
 const hurryMs = 600_000;
 
 /**

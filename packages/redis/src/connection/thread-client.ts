@@ -29,8 +29,7 @@ export interface RespThreadCounts {
 /** The Redis clients of an I/O thread, and what they share. */
 export class RespThread {
   readonly #thread: SharedContext;
-  /** The number of open sockets. One can outlive its connection in the main thread, while it sends the last replies. */
-  connections = 0;
+  readonly #sending = new Set<Socket>();
 
   constructor(thread: IoThread) {
     const { metrics } = thread;
@@ -38,9 +37,15 @@ export class RespThread {
     this.#thread = { ...thread, gets, accounting, waiting: new Set(), active: new Map(), commands: 0 };
   }
 
+  /** The number of sockets that may still send replies. The main thread has finished with a connection before that. */
+  get connections(): number {
+    return this.#sending.size;
+  }
+
   accept(socket: Socket): void {
-    this.connections++;
-    socket.once('close', () => this.connections--);
+    this.#sending.add(socket);
+    // An idle client may never close its side.
+    for (const event of ['finish', 'close']) socket.once(event, () => this.#sending.delete(socket));
     new ThreadRespClient(socket, this.#thread);
   }
 

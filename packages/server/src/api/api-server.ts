@@ -253,7 +253,7 @@ export class ApiServer {
     this.#port?.leave?.();
     const startMs = clock.monotonicMs();
     const parts = [this.#apis, this.#port];
-    // The last reports of the I/O threads lack their newest connections. A thread that hangs must not hold up the stop.
+    // The last reports of the I/O threads lack their newest connections. The time limit also covers the wait for new reports.
     let isCounted = !this.#port?.collect;
     void this.collect().then(() => (isCounted = true));
     while (!isCounted || parts.some((part) => (part?.connections ?? 0) > 0)) {

@@ -11,6 +11,7 @@ import { until } from '@dcache/testing';
 import { command, noThreads, portOf, started, Wire } from '#test/thread-node.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { Server } from '../server.js';
+import { IoThreads } from './io-threads.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** Headers that depend on the time, on the order of writes, and on the parser that a connection has reached. */
@@ -305,6 +306,19 @@ test('a node that stops still serves a connection that its thread has not report
     return /connection: close/i.test(text);
   });
   await stopped;
+});
+
+test('a node that stops does not wait for an idle Redis client that leaves its side open', {
+  skip: noThreads,
+}, async (t) => {
+  const server = await started({ ioThreads: 1 });
+  const socket = connect({ port: portOf(server), host: '127.0.0.1', allowHalfOpen: true }).on('error', () => {});
+  t.after(() => socket.destroy());
+  socket.write(command('PING'));
+  await once(socket, 'data');
+  const counts = t.mock.getter(IoThreads.prototype, 'connections');
+  await server.stop();
+  assert.equal(counts.mock.calls.at(-1)?.result, 0, 'the wait has ended at its time limit');
 });
 
 test('an older Node.js refuses I/O threads with a message that says what to do', {
