@@ -1,5 +1,5 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|backups FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|backups FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
@@ -10,9 +10,13 @@ const { pipelineRuns, simulate, simulateDriver, simulateSuccession, stallRuns } 
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 /** Three nodes with right clocks, which elect leaders in unusual ways. */
 const elections = { ...short, size: 3, hasRightClocks: true, faults: ['usurper', 'usurper', 'pause', 'transfer'] };
+/** Only the first of these faults, with members that stay. */
+const usurpers = { ...elections, isDurable: false, faults: ['usurper'], isRestless: false };
+/** One of three nodes asks for votes, while another restarts again and again. */
+const rebels = { ...elections, isDurable: true, faults: ['rebel'], isRestless: false };
 /** Only disks hang. A broken connection or a new leader would end a wait that has no end by itself. */
 const calm = { ...stallRuns, size: 3, faults: ['stalled disks'], isRestless: false };
-const runs = { driver: short, long: {}, pipelines: pipelineRuns, stalls: stallRuns, calm, elections };
+const runs = { driver: short, long: {}, pipelines: pipelineRuns, stalls: stallRuns, calm, elections, usurpers, rebels };
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));

@@ -42,7 +42,7 @@ export const serverBugs = [
     name: 'forgets-the-leases-of-followers',
     story: 'a leader that steps down votes while a follower has a read lease',
     file: 'raft/dist/lease-grants.js',
-    simulation: 'elections',
+    simulation: 'usurpers',
     edits: [['promise.lend(leaseMargin * askedMs);', '']],
   },
   {
@@ -74,6 +74,7 @@ export const serverBugs = [
     name: 'restart-frees-from-the-promise',
     story: 'a restarted voter elects another leader while the lease of its leader is valid',
     file: 'raft/dist/core-loop.js',
+    simulation: 'rebels',
     edits: [['if (log.initialState().hardState.term > 1)', 'if (false)']],
   },
   {
