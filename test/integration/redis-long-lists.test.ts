@@ -54,6 +54,7 @@ describe('long lists of arguments', ofCluster, () => {
       entries.push((await follower.status()).appliedIndex - appliedIndex);
       const whole = (await wire.pipeline([['MULTI'], on('k2'), ['EXEC']]))[2]!;
       assert(!alone!.startsWith('-'), `${words[0]}: ${alone}`);
+      assert(!/^(\*1\r\n)?-/.test(whole), `${words[0]} in a transaction: ${whole}`);
       assert(`*1\r\n${alone}` === whole.replaceAll('k2', 'k1'), `${words[0]}: ${alone!.slice(0, 200)}`);
     }
     return entries;
