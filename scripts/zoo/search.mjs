@@ -1,5 +1,5 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|backups FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
@@ -14,9 +14,21 @@ const elections = { ...short, size: 3, hasRightClocks: true, faults: ['usurper',
 const usurpers = { ...elections, isDurable: false, faults: ['usurper'], isRestless: false };
 /** One of three nodes asks for votes, while another restarts again and again. */
 const rebels = { ...elections, isDurable: true, faults: ['rebel'], isRestless: false };
+/** The power fails again and again, so that logs end with incomplete writes. */
+const flickers = { ...short, isDurable: true, faults: ['flicker', 'flicker', 'kill'], faultEveryMs: 6_000 };
 /** Only disks hang. A broken connection or a new leader would end a wait that has no end by itself. */
 const calm = { ...stallRuns, size: 3, faults: ['stalled disks'], isRestless: false };
-const runs = { driver: short, long: {}, pipelines: pipelineRuns, stalls: stallRuns, calm, elections, usurpers, rebels };
+const runs = {
+  driver: short,
+  long: {},
+  pipelines: pipelineRuns,
+  stalls: stallRuns,
+  calm,
+  elections,
+  usurpers,
+  rebels,
+  flickers,
+};
 
 /** Resolves when the parent process has received the message. */
 const tell = (message) => new Promise((resolve) => process.send(message, resolve));

@@ -146,6 +146,7 @@ export const serverBugs = [
   },
   {
     name: 'cuts-one-frame-more',
+    simulation: 'flickers',
     story: 'recovery does not erase a torn frame, so that a part of it remains after the next one',
     file: 'raft/dist/disk/segment-store.js',
     edits: [['bytes.fill(0, end.position, end.position + end.tornBytes);', '']],
