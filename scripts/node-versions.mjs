@@ -29,7 +29,7 @@ const environmentOf = (bin) => ({ ...process.env, PATH: `${bin}${delimiter}${pro
 
 /** Installs one release and runs the tests with it. Returns whether they pass. */
 async function passes(version) {
-  const bin = await installNode(version, folder);
+  const bin = installNode(version, folder);
   const packages = testsOf(version);
   const test = [join(root, 'scripts/test.mjs'), ...packages, '--test-reporter=dot'];
   const { code, output } = await run(join(bin, 'node'), test, { env: environmentOf(bin) });

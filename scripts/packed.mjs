@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { copyWorkspace } from '@dcache/testing';
+import { npmInstall } from './npm-install.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 
@@ -27,13 +28,9 @@ export function installPacked(name, files, packages, base) {
   writeFiles(folder, files);
   if (existsSync(join(folder, 'node_modules')) && !isInstallOnly) return folder;
   // The install scripts would build things that these tests do not need.
-  const flags = ['--no-audit', '--no-fund', '--ignore-scripts', '--legacy-peer-deps', '--prefer-offline'];
+  const flags = ['--ignore-scripts', '--legacy-peer-deps', '--prefer-offline'];
   if (base) cpSync(base, folder, { recursive: true, verbatimSymlinks: true });
-  run(
-    'npm',
-    ['install', ...flags, `--before=${publishedBefore}`, ...packages, ...(base ? [] : [pack(folder)])],
-    folder,
-  );
+  npmInstall([...flags, `--before=${publishedBefore}`, ...packages, ...(base ? [] : [pack(folder)])], folder);
   return folder;
 }
 

@@ -39,7 +39,7 @@ export async function versions(bench, { rounds, seconds, releases: folder = benc
 }
 
 async function startNode(bench, release, folder) {
-  const program = join(await installNode(release, folder), 'node');
+  const program = join(installNode(release, folder), 'node');
   const port = await freePort();
   const args = ['--id', `node${release}`, '--bootstrap', '--addr', `127.0.0.1:${await freePort()}`];
   args.push('--rpc-port', String(port), '--http', '--grpc', '--resp', '--read-consistency', 'local');

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 
-const limitMs = 180_000;
+export const limitMs = 180_000;
 const withoutTelemetry = {
   ...{ DO_NOT_TRACK: '1', NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' },
   ...{ NO_UPDATE_NOTIFIER: '1', DENO_NO_UPDATE_CHECK: '1', npm_config_update_notifier: 'false' },
