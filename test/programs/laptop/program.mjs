@@ -24,7 +24,11 @@ export class Program {
     this.#child.stdin.on('error', () => {});
     this.#child.on('error', (error) => (this.output += error.message));
     this.#child.on('close', (code, signal) => (this.end = signal ?? code));
-    t.after(() => this.signal('SIGKILL'));
+    t.after(() => {
+      this.signal('SIGKILL');
+      // A process that has left the group could hold the pipes open, and the test file would not end.
+      for (const stream of this.#child.stdio) stream.destroy();
+    });
   }
 
   type(text) {
