@@ -9,6 +9,23 @@ import { installPacked, isInstallOnly, run } from './packed.mjs';
 const port = `const { port } = new URL(process.env.REDIS_URL);
 require('ioredis/lib/redis').defaultOptions.port = Number(port);
 `;
+/**
+ * This ioredis announces a monitor before the reply to MONITOR. Its tests then send a command on another connection, which a server may
+ * read first. So the events wait for the reply here, as `monitoring` does in ioredis 5.
+ */
+const monitor = `const { prototype } = require('ioredis/lib/redis');
+const { call, emit } = prototype;
+prototype.call = function (...args) {
+  const reply = call.apply(this, args);
+  if (args[0] === 'monitor') this.monitorReply = reply;
+  return reply;
+};
+prototype.emit = function (...args) {
+  if (!this.monitorReply || !['ready', 'monitoring'].includes(args[0])) return emit.apply(this, args);
+  this.monitorReply.then(() => emit.apply(this, args));
+  return true;
+};
+`;
 const suite = `import KeyvRedis from '@keyv/redis';
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { Keyv } from 'keyv';
@@ -21,7 +38,7 @@ keyvIteratorTests(test, Keyv, store);
 
 const folder = installPacked(
   'clients',
-  { 'package.json': '{ "private": true }', 'port.cjs': port, 'keyv.test.mjs': suite },
+  { 'package.json': '{ "private": true }', 'setup.cjs': port + monitor, 'keyv.test.mjs': suite },
   [
     // The last version with its tests, and what they import.
     ...['ioredis@1.15.1', 'mocha@2', 'chai@2', 'sinon@1', 'server-destroy@1', 'redis@2'],
@@ -43,7 +60,9 @@ const suites = {
     run(
       'npx',
       [
-        ...['mocha', '--reporter', 'dot', '--timeout', '10000', './port.cjs', join(tests, 'helpers/global.js')],
+        // After a failure, the tests overlap, and their errors would hide the first one.
+        ...['mocha', '--bail', '--reporter', 'dot', '--timeout', '10000'],
+        ...['./setup.cjs', join(tests, 'helpers/global.js')],
         ...files.map((name) => join(tests, 'functional', name)),
       ],
       folder,
