@@ -4,10 +4,11 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 
 const attempts = 2;
+const limitMs = 600_000;
 
 /** Runs `npm install` in a folder. After a failure or after `limitMs`, it starts once more without the installed files. */
-export function npmInstall(args, cwd, { env = process.env, limitMs = 600_000 } = {}) {
-  const options = { cwd, env, encoding: 'utf8', timeout: limitMs, killSignal: 'SIGKILL' };
+export function npmInstall(args, cwd) {
+  const options = { cwd, encoding: 'utf8', timeout: limitMs, killSignal: 'SIGKILL' };
   for (let attempt = 1; ; attempt++) {
     const { status, signal, error, output } = spawnSync(
       'npm',
