@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { afterEach, test } from 'node:test';
 import { cacheServiceV1, v1GetRequest } from '@dcache/protocol';
+import { eventually, freePort } from '@dcache/testing';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from './client.js';
 import { Link } from './link.js';
@@ -50,4 +53,32 @@ test('a server that has left the cluster still returns the requested snapshot', 
     { code: 'unsupported' },
   );
   assert.ok(gone.connections > 0);
+});
+
+test('an aborted attempt was not sent while connections fail, but may have been sent after that', async () => {
+  const fake = await start('n0');
+  const port = await freePort();
+  const link = new Link(`127.0.0.1:${port}`, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const get = (signal?: AbortSignal) =>
+    link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), {
+      deadlineMs: performance.now() + 10_000,
+      signal,
+    });
+  const kindAfterAbort = () => {
+    const aborting = new AbortController();
+    // At this time, gRPC has the call, and has not reported its result.
+    setImmediate(() => aborting.abort());
+    return get(aborting.signal).catch(({ failure }) => `${failure.error.code}, ${failure.kind}`);
+  };
+  await assert.rejects(get(), /ECONNREFUSED/);
+  assert.equal(await kindAfterAbort(), 'aborted, undone');
+
+  const proxy = createServer((socket) =>
+    pipeline(socket, connect(Number(fake.address.split(':')[1]), '127.0.0.1'), socket, () => {}),
+  );
+  started.push({ stop: async () => void proxy.close() });
+  proxy.listen(port, '127.0.0.1');
+  await eventually('it connects', () => get().then(() => true));
+  assert.equal(await kindAfterAbort(), 'aborted, unknown');
 });

@@ -54,6 +54,7 @@ export class Link {
   #isClosed = false;
   #downMs = 0;
   #downUntilMs = 0;
+  #outage: symbol | undefined;
 
   constructor(address: string, options: LinkOptions) {
     this.address = address;
@@ -272,13 +273,18 @@ export class Link {
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const { signal } = options;
-      if (this.#isClosed || signal?.aborted) {
+      const rejectUnsent = (): void =>
         reject(new AttemptError({ kind: 'undone', isLinkDown: false, error: stopped(signal) }));
+      if (this.#isClosed || signal?.aborted) {
+        rejectUnsent();
         return;
       }
+      const outage = this.#currentOutage();
       const call = start((error, response) => {
         signal?.removeEventListener('abort', abort);
-        if (error) this.#failed(error, options, contentType()).then(reject, reject);
+        // An abort can overtake gRPC's report that there is no connection. Within one outage, nothing can have been sent.
+        if (error && signal?.aborted && outage && outage === this.#currentOutage()) rejectUnsent();
+        else if (error) this.#failed(error, options, contentType()).then(reject, reject);
         else {
           this.#probing = undefined;
           this.#downMs = 0;
@@ -292,6 +298,18 @@ export class Link {
       const abort = (): void => call.cancel();
       signal?.addEventListener('abort', abort, { once: true });
     });
+  }
+
+  /** Identifies the period in which connections fail. Any change of the channel's state ends it. Undefined outside of one. */
+  #currentOutage(): symbol | undefined {
+    const channel = this.#grpc.getChannel();
+    const failing = connectivityState.TRANSIENT_FAILURE;
+    if (channel.getConnectivityState(false) !== failing) return undefined;
+    if (!this.#outage) {
+      this.#outage = Symbol('outage');
+      channel.watchConnectivityState(failing, Number.POSITIVE_INFINITY, () => (this.#outage = undefined));
+    }
+    return this.#outage;
   }
 
   async #failed(error: ServiceError, options: AttemptOptions, contentType: string | undefined): Promise<AttemptError> {
