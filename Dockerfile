@@ -1,8 +1,8 @@
 # syntax=docker/dockerfile:1
 # The server and its command line, from the sources here:
 #
-#   docker build -t dcache:0.5.0 .
-#   docker run --rm -p 127.0.0.1:9200:9200 dcache:0.5.0 --http --grpc --serf-addr 0.0.0.0:9000 --standalone --insecure
+#   docker build -t dcache:0.6.0 .
+#   docker run --rm -p 127.0.0.1:9200:9200 dcache:0.6.0 --http --grpc --serf-addr 0.0.0.0:9000 --standalone --insecure
 #
 # Bound to an address that others reach, it starts only with TLS, with tokens, or with --insecure: docs/security.md.
 ARG NODE_IMAGE=node:26-slim
@@ -12,7 +12,7 @@ WORKDIR /src
 COPY package.json package-lock.json tsconfig.base.json ./
 COPY packages packages
 COPY test/package.json test/
-RUN npm ci --ignore-scripts --no-audit --no-fund && npx tsc -b packages/server packages/client \
+RUN npm ci --ignore-scripts --no-audit --no-fund && npx tsc -b packages/server packages/embedded packages/client \
   && node packages/lua/dist/build/main.js
 # The same folder again, with nothing but what runs: with --workspace, npm leaves what is there.
 RUN rm -rf node_modules && npm ci --ignore-scripts --omit=dev --no-audit --no-fund --workspace packages/server --workspace packages/client \

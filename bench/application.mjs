@@ -6,12 +6,12 @@
 //   --warm-up N   requests of each kind before the first round; default 4000, after which V8 has compiled most code
 //   --write       replaces the tables in both files
 //   --other LIB   also runs the embedded stores with the folder lib/ of another version
-//   --install     see scripts/packed.mjs
+//   --install     see scripts/interop/packed.mjs
 //
 // NEW_REDIS_SERVER names the program of Redis; default redis-server. PostgreSQL's programs are found by `pg_config`.
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { installPacked, isInstallOnly } from '../scripts/packed.mjs';
+import { installPacked, isInstallOnly } from '../scripts/interop/packed.mjs';
 import { stores } from './application/stores.mjs';
 import { report } from './application/tables.mjs';
 import { Bench } from './cluster.mjs';

@@ -17,8 +17,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { packWorkspace } from './packed.mjs';
-import { testsFor } from './test-choice.mjs';
+import { packWorkspace } from './interop/packed.mjs';
+import { testsFor } from './test/test-choice.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const wanted = process.argv.slice(2).filter((arg) => !arg.startsWith('-'));
@@ -27,7 +27,7 @@ const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-'));
 const slowestFiles = 20;
 
 /** The fast tests: these whole-cluster tests, and all tests of the packages except `*.long.test.ts`. */
-const soonOfSystem = ['cluster.test.ts', 'start.test.ts'];
+const soonOfSystem = ['cluster/cluster.test.ts', 'deploy/start.test.ts'];
 
 /**
  * The fast tests in a folder of a package run in one process, because loading their modules takes longer than running them. A file runs
@@ -56,20 +56,20 @@ const computing = [
 /** Long tests that mostly wait for timeouts: `time` shows at most a third of a processor. One of them runs beside the others. */
 const waiting = [
   'bcache/reporter.long.test.ts',
-  'integration/address-reuse.test.ts',
-  'integration/downtime.test.ts',
-  'integration/fuzz.test.ts',
-  'integration/many-nodes.test.ts',
-  'integration/voters.test.ts',
+  'integration/cluster/address-reuse.test.ts',
+  'integration/cluster/downtime.test.ts',
+  'integration/security/fuzz.test.ts',
+  'integration/cluster/many-nodes.test.ts',
+  'integration/cluster/voters.test.ts',
   'raft/disk/recovery.long.test.ts',
   'raft/durable.long.test.ts',
   'raft/full-disk.long.test.ts',
   'serf/conflict.long.test.ts',
   'serf/seeker.long.test.ts',
   'serf/test/interop/interop.long.test.ts',
-  'server/bootstrap-expect.long.test.ts',
-  'server/failed-entry.long.test.ts',
-  'server/server.long.test.ts',
+  'server/node/bootstrap-expect.long.test.ts',
+  'server/node/failed-entry.long.test.ts',
+  'server/node/server.long.test.ts',
 ];
 
 /** Returns all `*.test.ts` files below `dir`, relative to it. */
@@ -241,7 +241,7 @@ async function printSlowest() {
 function reporters(title) {
   const count = (flag) => passedOn.filter((arg) => arg.startsWith(`${flag}=`)).length;
   return [
-    `--test-reporter=${new URL('test-times.mjs', import.meta.url)}`,
+    `--test-reporter=${new URL('test/test-times.mjs', import.meta.url)}`,
     `--test-reporter-destination=${join(folder, `${title}.times`)}`,
     ...(count('--test-reporter') === 0 ? ['--test-reporter=spec'] : []),
     ...(count('--test-reporter-destination') === 0 ? ['--test-reporter-destination=stdout'] : []),

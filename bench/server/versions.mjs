@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { eventually, freePort } from '@dcache/testing';
-import { installNode, needPackagedNode } from '../../scripts/node-releases.mjs';
+import { installNode, needPackagedNode } from '../../scripts/test/node-releases.mjs';
 import { median, processorMs } from '../cluster.mjs';
 import { command } from '../fill.mjs';
 import { h2loadCase, keyValue, need, wrkCase } from './load.mjs';

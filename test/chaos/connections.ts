@@ -1,7 +1,7 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Client, ClientError } from '@dcache/client';
 import type { CacheStep } from '@dcache/sim';
-import { RespWire } from '../integration/resp-wire.js';
+import { RespWire } from '../integration/support/resp-wire.js';
 import type { Machine } from './machine.js';
 
 /** Longer than a node takes to respond. */

@@ -1,6 +1,6 @@
 import type { Random } from '@dcache/base';
 import { announcements } from '@dcache/sim';
-import { RespWire } from '../integration/resp-wire.js';
+import { RespWire } from '../integration/support/resp-wire.js';
 
 /** A message waits a second for earlier writes. In milliseconds. */
 const maxWaitMs = 1_000;

@@ -1,5 +1,5 @@
 import { commands as table } from 'dcache/simulation';
-import { noRedis, RedisEngine } from '../integration/redis-engine.js';
+import { noRedis, RedisEngine } from '../integration/support/redis-engine.js';
 import { type Case, databases, type Step } from './cases.js';
 import { Comparison, type Counts } from './comparison.js';
 import { Connection, ConnectionError, type Reply } from './connection.js';

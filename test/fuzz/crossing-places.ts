@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { silentLogger } from '@dcache/base';
 import { noThreads } from '@dcache/testing';
 import { type EmbeddedRedis, embedRedis } from 'dcache/embedded';
-import { Cluster, Node } from '../integration/harness.js';
-import { noRedis, RedisEngine } from '../integration/redis-engine.js';
+import { Cluster, Node } from '../integration/support/harness.js';
+import { noRedis, RedisEngine } from '../integration/support/redis-engine.js';
 
 export const allPlaces = ['leader', 'follower', 'threads', 'embedded', 'accelerate'] as const;
 export type Place = (typeof allPlaces)[number];

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Client } from '@dcache/client';
 import { Store } from '@dcache/store';
 import { eventually } from '@dcache/testing';
-import { Node } from '../integration/harness.js';
+import { Node } from '../integration/support/harness.js';
 import { Finding } from './finding.js';
 
 export interface NodeLimits {

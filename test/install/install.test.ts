@@ -12,8 +12,8 @@ import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { copyWorkspace, eventually, freePort, onlyInFullRun } from '@dcache/testing';
-import { http, run } from '../integration/harness.js';
-import { RespWire } from '../integration/resp-wire.js';
+import { http, run } from '../integration/support/harness.js';
+import { RespWire } from '../integration/support/resp-wire.js';
 import { compileSamples, runSamples } from './samples.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -308,7 +308,7 @@ test('a file that was deleted since the last packing is not packed again', { ski
   copyWorkspace(root, own);
   const page = join(own, 'packages/server/page/old.txt');
   const bundled = async (): Promise<boolean> => {
-    const { code, stderr } = await run(process.execPath, ['scripts/bundle.mjs'], { cwd: own });
+    const { code, stderr } = await run(process.execPath, ['scripts/build/bundle.mjs'], { cwd: own });
     assert.equal(code, 0, stderr.slice(-2_000));
     return existsSync(join(own, 'lib/page/old.txt'));
   };

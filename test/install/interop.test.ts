@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { isFullRun } from '@dcache/testing';
-import { run } from '../integration/harness.js';
+import { run } from '../integration/support/harness.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 async function passes(script: string): Promise<void> {
   const { code, stdout, stderr } = await run(
     process.execPath,
-    [`scripts/${script}`, ...(isFullRun ? [] : ['--quick'])],
+    [`scripts/interop/${script}`, ...(isFullRun ? [] : ['--quick'])],
     { cwd: root },
   );
   assert.equal(code, 0, (stdout + stderr).slice(-4_000));

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 
-const { licensesOf } = (await import(new URL('../../../scripts/bundle-licenses.mjs', import.meta.url).href)) as {
+const { licensesOf } = (await import(new URL('../../../scripts/build/bundle-licenses.mjs', import.meta.url).href)) as {
   licensesOf(files: readonly string[]): string[];
 };
 const root = mkdtempSync(join(tmpdir(), 'dcache-licenses-'));

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { copyWorkspace, onlyInFullRun } from '@dcache/testing';
-import { run } from '../integration/harness.js';
-import { helm, noHelm } from '../integration/helm.js';
+import { helm, noHelm } from '../integration/deploy/helm.js';
+import { run } from '../integration/support/harness.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -31,7 +31,7 @@ test('the release command refuses an inconsistent commit', {
   output('git', 'add', '--all');
   output('git', 'commit', '--quiet', '--message', 'All');
   const { version } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8'));
-  const release = () => run(process.execPath, ['scripts/release.mjs', '--skip-tests'], { cwd });
+  const release = () => run(process.execPath, ['scripts/build/release.mjs', '--skip-tests'], { cwd });
 
   const files = ['CHANGELOG.md', 'deploy/helm/dcache/Chart.yaml', 'packages/raft/package.json'];
   for (const file of files)

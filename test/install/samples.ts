@@ -6,7 +6,7 @@ import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
-import { http, run } from '../integration/harness.js';
+import { http, run } from '../integration/support/harness.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 

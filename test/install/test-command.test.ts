@@ -56,8 +56,8 @@ test('a skipped test fails the check of CI, unless it is listed or has run in an
   const check = (skip: boolean, listed: string): number | null => {
     writeFileSync(file, `const { test } = require('node:test'); test('one'); test('two', { skip: ${skip} });`);
     writeFileSync(list, listed);
-    spawnSync(process.execPath, ['--test', '--test-reporter=./scripts/test-times.mjs', file], { cwd: root, env });
-    return spawnSync(process.execPath, ['scripts/check-skips.mjs', record, list], { cwd: root }).status;
+    spawnSync(process.execPath, ['--test', '--test-reporter=./scripts/test/test-times.mjs', file], { cwd: root, env });
+    return spawnSync(process.execPath, ['scripts/check/check-skips.mjs', record, list], { cwd: root }).status;
   };
   assert.deepEqual([check(true, '# a reason\n\n'), check(true, 'a.test: two'), check(false, '')], [1, 0, 0]);
 });

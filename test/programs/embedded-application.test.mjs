@@ -1,4 +1,4 @@
-// Takes examples/embedded through the life of an application. Run by scripts/interop-embedded.mjs.
+// Takes examples/embedded through the life of an application. Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

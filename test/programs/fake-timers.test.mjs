@@ -1,4 +1,4 @@
-// The server for tests under the fake timers that Jest and Vitest use. Run by scripts/interop-embedded.mjs.
+// The server for tests under the fake timers that Jest and Vitest use. Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';

@@ -1,4 +1,4 @@
-// Runs the first example of the README and the steps of docs/tutorial.md, with the code of these pages. Run by scripts/interop-embedded.mjs.
+// Runs the first example of the README and the steps of docs/tutorial.md, with the code of these pages. Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

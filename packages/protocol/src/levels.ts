@@ -21,7 +21,7 @@ export const timeProbeLevel = 9;
 /** Feature level for `SealCommand`. */
 const sealLevel = 9;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 9;
+export const latestLevel: number = 10;
 
 /** The feature level for a key that a command writes. `first` is that of a key of database 0. */
 function levelOfKey(key: Uint8Array, first: number): number {

@@ -18,9 +18,9 @@
 /** The replicated state without a server, for simulations and tools. */
 export { CacheStateMachine } from '@dcache/state';
 export type { BackupHooks, BackupStatus } from './backup/hooks.js';
-export { main } from './main.js';
+export { main } from './cli/main.js';
+export { Server } from './node/server.js';
+export type { ServerContext, ServerParts } from './node/server-context.js';
 export type { ServerStatus } from './observe/status.js';
-export { Server } from './server.js';
-export type { ServerContext, ServerParts } from './server-context.js';
 export type { ServerOptions } from './settings/options.js';
 export type { WrittenOptions } from './settings/program-options.js';

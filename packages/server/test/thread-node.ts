@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import type { Logger } from '@dcache/base';
 import { until } from '@dcache/testing';
-import { Server } from '#src/server.js';
+import { Server } from '#src/node/server.js';
 import type { ServerOptions } from '#src/settings/options.js';
 
 export { noThreads } from '@dcache/testing';

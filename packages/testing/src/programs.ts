@@ -12,4 +12,4 @@ const program = (inLib: string, built: string): string =>
 export const dcacheBin: string = program('dcache-bin.js', 'server/bin/dcache.js');
 export const clientBin: string = program('dcache-client-bin.js', 'client/bin/dcache-client.js');
 /** The URL of the module `dcache/embedded`. */
-export const embeddedModule: string = pathToFileURL(program('embedded.js', 'server/dist/embedded/index.js')).href;
+export const embeddedModule: string = pathToFileURL(program('embedded.js', 'embedded/dist/index.js')).href;

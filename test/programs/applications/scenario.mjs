@@ -1,4 +1,4 @@
-// What the checks of scripts/interop-applications.mjs share. A request to the web process adds a job, which calls `gate` in the worker.
+// What the checks of scripts/interop/interop-applications.mjs share. A request to the web process adds a job, which calls `gate` in the worker.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

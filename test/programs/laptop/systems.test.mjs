@@ -1,4 +1,4 @@
-// The installed package on Deno, Bun and the Windows build of Node.js. scripts/interop-laptop.mjs runs this file.
+// The installed package on Deno, Bun and the Windows build of Node.js. scripts/interop/interop-laptop.mjs runs this file.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// The first example of docs/embedded.md as a web application under development tools. scripts/interop-laptop.mjs runs this file.
+// The first example of docs/embedded.md as a web application under development tools. scripts/interop/interop-laptop.mjs runs this file.
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';

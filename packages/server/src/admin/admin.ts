@@ -8,7 +8,7 @@ import type { Group } from '../group/group.js';
 import type { Router } from '../group/router.js';
 import { LeaderWait } from '../log/leader-wait.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 

@@ -4,7 +4,7 @@ import type { StoreSharing } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
 import { SharedNumbers } from '../lease/shared-numbers.js';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 
 /** Time from a read of the application to the request for its report, in milliseconds. */
 const reportMs = 50;

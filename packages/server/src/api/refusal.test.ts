@@ -3,6 +3,7 @@ import { connect } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { parseAddress } from '@dcache/base';
 import { freePort, until } from '@dcache/testing';
+import { Server } from '../node/server.js';
 import {
   decodeHelloAnswer,
   encodeHello,
@@ -11,7 +12,6 @@ import {
   type RefuserGossip,
   takeHandshake,
 } from '../peers/handshake.js';
-import { Server } from '../server.js';
 
 const servers: Server[] = [];
 

@@ -1,5 +1,5 @@
 import type { Group } from '../group/group.js';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
 import type { BackupHooks } from './hooks.js';

@@ -3,12 +3,12 @@ import { type CommandHandler, DcacheError, type ServerInfo } from '@dcache/proto
 import type { RespData } from '@dcache/redis';
 import { listenAddresses } from '@dcache/serf';
 import { ApiServer } from '../api/api-server.js';
-import { NodeDiagnostics, type NodeReport } from '../diagnostics.js';
 import { RequestGate } from '../group/request-gate.js';
-import { basisOf, Lifecycle } from '../lifecycle.js';
-import type { NodeBasis } from '../node-basis.js';
+import { NodeDiagnostics, type NodeReport } from '../node/diagnostics.js';
+import { basisOf, Lifecycle } from '../node/lifecycle.js';
+import type { NodeBasis } from '../node/node-basis.js';
+import type { ServerContext } from '../node/server-context.js';
 import type { ServerStatus } from '../observe/status.js';
-import type { ServerContext } from '../server-context.js';
 import { parseEngine } from '../settings/engine-address.js';
 import type { ServerOptions } from '../settings/options.js';
 import type { RedisPorts } from '../settings/redis-ports.js';

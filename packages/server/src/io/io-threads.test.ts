@@ -9,8 +9,8 @@ import type { Worker } from 'node:worker_threads';
 import { SeededRandom, systemClock } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { command, noThreads, portOf, started, Wire } from '#test/thread-node.js';
+import { Server } from '../node/server.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
-import { Server } from '../server.js';
 import { IoThreads } from './io-threads.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 

@@ -5,7 +5,7 @@ import type { StoreSharing } from '@dcache/store';
 import type { ClientApis } from '../api/client-apis.js';
 import { type ClientPort, makePort, noClients, type PortOptions } from '../api/port.js';
 import type { Group } from '../group/group.js';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 import { type PortStats, sumOfPorts } from '../observe/port-stats.js';
 import type { Order, RelayedClient, ThreadReport } from './messages.js';
 import { ReadGate } from './read-gate.js';

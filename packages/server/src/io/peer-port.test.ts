@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { freePort, TestCa, until } from '@dcache/testing';
 import { noThreads } from '#test/thread-node.js';
-import { Server } from '../server.js';
+import { Server } from '../node/server.js';
 import type { ServerOptions } from '../settings/options.js';
 
 const skip = !noThreads && process.platform === 'linux' ? false : 'needs Linux and Node.js 22.12, 23.1 or later';

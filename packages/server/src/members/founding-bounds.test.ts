@@ -4,7 +4,7 @@ import { silentLogger } from '@dcache/base';
 import { CommandType, encodeLogEntry } from '@dcache/protocol';
 import { type Bounds, CacheStateMachine } from '@dcache/state';
 import { freePort, until } from '@dcache/testing';
-import { Server } from '../server.js';
+import { Server } from '../node/server.js';
 import type { ServerOptions } from '../settings/options.js';
 import { FoundingBounds } from './founding-bounds.js';
 

@@ -4,7 +4,7 @@ import type { ConflictReport, Serf } from '@dcache/serf';
 import { writeIdentity } from '@dcache/state';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 import { type RedisPorts, tagsOfPorts } from '../settings/redis-ports.js';
 import { defaultDataDir } from '../settings/table.js';
 import { ClusterWatch } from './cluster-watch.js';

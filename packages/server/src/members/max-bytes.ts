@@ -1,7 +1,7 @@
 import { pause } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 import type { PoolMember } from './founder-vote.js';
 import type { LocalNode } from './local-node.js';
 import { memberTags } from './member-tags.js';

@@ -1,5 +1,5 @@
 import { pause } from '@dcache/base';
-import type { NodeBasis } from '../node-basis.js';
+import type { NodeBasis } from '../node/node-basis.js';
 import type { LocalNode } from './local-node.js';
 import type { Membership } from './membership.js';
 import { isVoteNeeded } from './standing.js';

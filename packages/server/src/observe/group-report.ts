@@ -1,8 +1,8 @@
 import type { Clock } from '@dcache/base';
-import type { NodeReport } from '../diagnostics.js';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import { hasDeadVoter } from '../members/standing.js';
+import type { NodeReport } from '../node/diagnostics.js';
 import { isReady } from './status.js';
 
 /**

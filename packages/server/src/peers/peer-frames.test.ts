@@ -8,7 +8,7 @@ import { CommandType, UpdateType } from '@dcache/protocol';
 import { encodeRelayMessages, RelayTopic } from '@dcache/protocol/commands';
 import { encodeMessages, type Message, MessageType, makeMessage } from '@dcache/raft';
 import { until } from '@dcache/testing';
-import { Server } from '../server.js';
+import { Server } from '../node/server.js';
 import { encodeForwardRequest, encodeForwardResponse } from './forward-codec.js';
 import { ForwardFrame } from './forwarder.js';
 import { dialPeer } from './peer-socket.js';

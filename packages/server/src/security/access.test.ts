@@ -9,8 +9,8 @@ import { after, before, test } from 'node:test';
 import { CommandType, cacheServiceV1, v1WatchRequest } from '@dcache/protocol';
 import { until } from '@dcache/testing';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
+import { Server } from '../node/server.js';
 import { dialPeer, type PeerSecurity } from '../peers/peer-socket.js';
-import { Server } from '../server.js';
 import { Tokens } from './tokens.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-access-'));

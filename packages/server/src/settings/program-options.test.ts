@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { Server } from '../server.js';
+import { Server } from '../node/server.js';
 import { fromProgram, inOptionNames } from './program-options.js';
 
 test('a program can write numbers and lists as in the configuration', () => {

@@ -138,7 +138,7 @@ test('the command prints one result per file, explains errors on standard error,
     const bad = file('stale.log', staleRead);
     const good = file('fine.txt', '{:process 0, :type :invoke, :f :get, :key "0", :value nil}');
     const run = (...args: string[]): ReturnType<typeof spawnSync> =>
-      spawnSync(process.execPath, [join(root, 'scripts/check-history.mjs'), ...args], { encoding: 'utf8' });
+      spawnSync(process.execPath, [join(root, 'scripts/test/check-history.mjs'), ...args], { encoding: 'utf8' });
     const judged = run(bad, good);
     assert.equal(judged.stdout, 'stale.log not-linearizable\nfine.txt linearizable\n');
     assert.match(String(judged.stderr), /stale\.log: no order of these operations explains line 7/);

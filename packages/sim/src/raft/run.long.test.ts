@@ -105,7 +105,7 @@ test('a seed always gives exactly the same run, and another seed a different one
 test('the command prints how to repeat a failed seed, and writes its trace', () => {
   const folder = mkdtempSync(join(tmpdir(), 'sim-'));
   try {
-    const script = fileURLToPath(new URL('../../../../scripts/sim.mjs', import.meta.url));
+    const script = fileURLToPath(new URL('../../../../scripts/test/sim.mjs', import.meta.url));
     const run = (...args: string[]): { status: number | null; stdout: string; stderr: string } =>
       spawnSync(process.execPath, [script, '--trace', folder, ...args], { encoding: 'utf8' });
     const failing = run('--from', '2', '--seeds', '1', '--mutation', 'sync-does-nothing');

@@ -1,0 +1,63 @@
+import type { MessagePort } from 'node:worker_threads';
+import type { Clock } from '@dcache/base';
+import { type ApplicationRead, applicationReads } from '@dcache/redis/thread';
+import type { ToApplication, ToNode } from 'dcache/embedding/application';
+import type { Acceleration } from './accelerated-client.js';
+import { ApplicationCache } from './application-cache.js';
+import { accelerateIoredis, isIoredis } from './ioredis.js';
+import { accelerateNodeRedis, isNodeRedis } from './node-redis.js';
+import { realClock } from './real-clock.js';
+
+/** Lets Redis clients answer the reads of a cache in the thread of the application, from the store of its node (ADR 148). */
+export class Accelerator implements Acceleration {
+  readonly reads: ReadonlyMap<string, ApplicationRead> = applicationReads();
+  readonly address: string;
+  cache: ApplicationCache | undefined;
+  readonly #node: MessagePort;
+  readonly #warn: (message: string) => void;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock();
+  readonly #clients = new WeakSet<object>();
+  readonly #said = new Set<string>();
+
+  /** `node` leads to the `ApplicationLink`. If another process runs the node, there is none until this process takes the node over. */
+  constructor(node: MessagePort, address: string, warn: (message: string) => void) {
+    this.#node = node;
+    this.address = address;
+    this.#warn = warn;
+    node.on('message', (message: ToApplication) => this.#take(message));
+    node.on('close', () => {
+      this.cache = undefined;
+    });
+    node.unref();
+    this.#tell('open');
+  }
+
+  accelerate(client: object): void {
+    const base = isNodeRedis(client) ? client._self : client;
+    if (this.#clients.has(base)) return;
+    this.#clients.add(base);
+    if (isNodeRedis(base)) accelerateNodeRedis(base, this);
+    else if (isIoredis(base)) accelerateIoredis(base, this);
+    else this.refuse('is neither a Redis of ioredis 5 or 6 nor a client of node-redis 5 or 6');
+  }
+
+  refuse(why: string): void {
+    if (!this.#said.has(why))
+      this.#warn(`a client that was given to accelerate() ${why}; it works, but its reads are not faster`);
+    this.#said.add(why);
+  }
+
+  #take(message: ToApplication): void {
+    if (message.kind === 'start') this.cache = new ApplicationCache(message, this.clock, (kind) => this.#tell(kind));
+    else if (this.cache)
+      this.#send({ kind: 'report', atMs: this.clock.monotonicMs(), report: this.cache.takeReport() });
+  }
+
+  #tell(kind: 'open' | 'renew' | 'active'): void {
+    this.#send({ kind, atMs: this.clock.monotonicMs() });
+  }
+
+  #send(message: ToNode): void {
+    this.#node.postMessage(message);
+  }
+}

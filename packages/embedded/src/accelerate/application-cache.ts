@@ -1,0 +1,140 @@
+import { receiveMessageOnPort } from 'node:worker_threads';
+import type { Clock } from '@dcache/base';
+import type { RespReply } from '@dcache/protocol/commands';
+import type { ApplicationRead } from '@dcache/redis/thread';
+import { type Find, foundOf } from '@dcache/state';
+import { SharedReader, type SharingMessage } from '@dcache/store';
+import {
+  type ApplicationReport,
+  type ApplicationStart,
+  KeyFrequencies,
+  LeaseView,
+  logTimeMarginMs,
+  MemoryReturn,
+  Shared,
+  SharedNumbers,
+} from 'dcache/embedding/application';
+
+/** Values that one command reads here, in bytes. The node limits the memory for larger replies. */
+const maxBytes = 1_048_576;
+/** A garbage collection stops the application, so it waits until the store has dropped this many times the usual memory. */
+const rarerCollections = 4;
+
+/** The node has to answer. */
+export const unknown: unique symbol = Symbol('the node has to answer');
+
+/** The cache as the thread of the application has it: the shared store, under the lease of the node. */
+export class ApplicationCache {
+  readonly #reader: SharedReader;
+  readonly #findLeased: SharedReader['entry'];
+  readonly #numbers: SharedNumbers;
+  readonly #frequencies: KeyFrequencies;
+  readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
+  readonly #tell: (kind: 'renew' | 'active') => void;
+  /** A message of the store that the port has delivered as an event. */
+  #arrived: SharingMessage | undefined;
+  /** The keys that the present command has read. It is complete unless the node has to read one of them. */
+  #look = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
+  /** Undefined if nothing was read since the last report. */
+  #counts: { calls: Map<string, number>; sent: number; hits: number; misses: number } | undefined;
+
+  constructor(
+    start: ApplicationStart,
+    clock: Pick<Clock, 'monotonicMs' | 'wallMs'>,
+    tell: (kind: 'renew' | 'active') => void,
+  ) {
+    const { storePort } = start;
+    const numbers = new SharedNumbers(start.numbers);
+    this.#numbers = numbers;
+    this.#clock = { monotonicMs: () => clock.monotonicMs() + numbers.load(Shared.clockAhead), wallMs: clock.wallMs };
+    this.#tell = tell;
+    const lease = new LeaseView(start.lease, this.#clock, () => tell('renew'));
+    this.#findLeased = lease.guard((key) => this.#reader.entry(key), this.#soonMs);
+    this.#frequencies = new KeyFrequencies(start.frequencies);
+    this.#reader = new SharedReader(start.store, () => {
+      const message = this.#arrived ?? receiveMessageOnPort(storePort)?.message;
+      this.#arrived = undefined;
+      return message;
+    });
+    const memory = new MemoryReturn();
+    // Also without reads, because the memory that the store has dropped stays until this thread drops it, too.
+    storePort.on('message', (message: SharingMessage) => {
+      this.#arrived = message;
+      this.#reader.update();
+      memory.dropped(this.#reader.droppedBytes / rarerCollections);
+    });
+    storePort.unref();
+  }
+
+  /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */
+  read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof unknown {
+    if (this.#numbers.load(Shared.needsAll) === 1) return unknown;
+    const look = { keys: [], hits: 0, bytes: 0, isComplete: true };
+    this.#look = look;
+    try {
+      const args = read.argumentsOf(given, from, database);
+      if (!args) return unknown;
+      const run = (): RespReply => read.run(args, database, this.#find);
+      const looked = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
+      return looked && look.isComplete ? looked.result : unknown;
+    } catch {
+      // The node finds the same fault and reports it.
+      return unknown;
+    }
+  }
+
+  /** The application has got the reply of the last call of `read`. */
+  countAnswered({ name }: ApplicationRead): void {
+    const counts = this.#counts ?? this.#beginCounts();
+    const { keys, hits } = this.#look;
+    counts.calls.set(name, (counts.calls.get(name) ?? 0) + 1);
+    counts.hits += hits;
+    counts.misses += keys.length - hits;
+    // As in Redis, commands that only ask about a key do not use it.
+    if (this.#frequencies.isOn && name !== 'exists' && name !== 'type')
+      for (const key of keys) this.#frequencies.add(key);
+  }
+
+  /** A read goes to the node. */
+  countSent(): void {
+    (this.#counts ?? this.#beginCounts()).sent++;
+  }
+
+  takeReport(): ApplicationReport {
+    const counts = this.#counts ?? noCounts();
+    this.#counts = undefined;
+    return { ...counts, reads: this.#reader.takeReads() };
+  }
+
+  #beginCounts(): ReturnType<typeof noCounts> {
+    this.#counts = noCounts();
+    this.#tell('active');
+    return this.#counts;
+  }
+
+  readonly #find: Find = (key) => {
+    const look = this.#look;
+    const entry = look.isComplete ? this.#findLeased(key) : 'ask';
+    if (entry === 'ask' || (entry && look.bytes + entry.valueBytes > maxBytes)) {
+      look.isComplete = false;
+      return undefined;
+    }
+    look.keys.push(key);
+    if (!entry) return undefined;
+    look.hits++;
+    look.bytes += entry.valueBytes;
+    return foundOf(entry);
+  };
+
+  /** Log time includes the time in which the machine was suspended, and the monotonic clock may not. */
+  readonly #soonMs = (): number => {
+    const numbers = this.#numbers;
+    const byMonotonic = this.#clock.monotonicMs() + numbers.load(Shared.logAhead);
+    const logMs = Math.max(byMonotonic, this.#clock.wallMs() + numbers.load(Shared.logAheadOfWall));
+    return logMs + logTimeMarginMs;
+  };
+}
+
+function noCounts() {
+  return { calls: new Map<string, number>(), sent: 0, hits: 0, misses: 0 };
+}

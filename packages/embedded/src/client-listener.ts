@@ -1,0 +1,121 @@
+import { lookup } from 'node:dns/promises';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { formatAddress, pause, systemClock } from '@dcache/base';
+
+/** Limit for connections that wait for a node. */
+const maxWaiting = 1_024;
+/** With this many connections, those of other machines are refused: a worker that leaks them must not use up the files of this process. */
+const maxConnections = 10_000;
+const lookMs = 10;
+/** How long a fixed port may be in use, in milliseconds. A process that restarts can overlap with the one before. */
+const takenMs = 2_000;
+/** After this silence, the system checks whether the machine of a client still exists. In milliseconds. */
+const keepAliveMs = 30_000;
+const loopback = '127.0.0.1';
+/** These addresses include the loopback. */
+const wildcards = ['0.0.0.0', '::'];
+
+/**
+ * The ports for clients. The free port of a process stays the same when another process takes the node over. Fixed ports are open only
+ * in the process that runs the node, also those of the other processes with its folder.
+ */
+export class ClientListener {
+  /** By the address that was asked for, whose port can be 0. */
+  readonly #servers = new Map<string, Server>();
+  readonly #sockets = new Set<Socket>();
+  readonly #waiting = new Set<Socket>();
+  #serve: ((socket: Socket) => void) | undefined;
+  #ownPort: number | undefined;
+  /** Aborted by `close`, so that a port that is still being opened does not stay open. */
+  #closing = new AbortController();
+
+  /**
+   * Listens on the loopback, and on `host`. Returns the port, also if it is open already. With 0, the system chooses it. The first
+   * call must be for the port of this process.
+   */
+  async open(port: number, host: string = loopback): Promise<number> {
+    const { signal } = this.#closing;
+    const { address } = await lookup(host).catch((error: Error) => {
+      throw new Error(`host ${host} cannot be used: ${error.message}`);
+    });
+    if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
+    // Also after a failure, because the clients of other processes may have used the address that was just closed.
+    const opened = await this.#listen(address, port, signal).finally(() => this.#listen(loopback, port, signal, 0));
+    this.#ownPort ??= opened;
+    return opened;
+  }
+
+  async #listen(host: string, port: number, signal: AbortSignal, waitMs = takenMs): Promise<number> {
+    const address = formatAddress(host, port);
+    const untilMs = systemClock.monotonicMs() + waitMs;
+    const options = { noDelay: true, allowHalfOpen: true, pauseOnConnect: true };
+    for (;;) {
+      const open = [host, ...wildcards].map((one) => this.#servers.get(formatAddress(one, port))).find(Boolean);
+      if (open) return (open.address() as AddressInfo).port;
+      signal.throwIfAborted();
+      const server = createServer(options, (socket) => this.#accept(socket));
+      try {
+        await once(server.listen({ host, port, exclusive: true }), 'listening');
+        this.#servers.set(address, server);
+      } catch (error) {
+        const { code, message } = error as NodeJS.ErrnoException;
+        if (code === 'EADDRNOTAVAIL')
+          throw new Error(`host ${host} is no address of this machine; 0.0.0.0 means all of them`);
+        if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
+        const taken = `${address} (port) is in use; stop the program that has it, or choose another port`;
+        if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
+        await pause(systemClock, 5 * lookMs);
+      }
+    }
+  }
+
+  #accept(socket: Socket): void {
+    socket.on('error', () => socket.destroy());
+    if (this.#sockets.size >= maxConnections && !isLocal(socket)) {
+      socket.end('-ERR max number of clients reached\r\n').destroySoon();
+      return;
+    }
+    this.#sockets.add(socket.setKeepAlive(true, keepAliveMs));
+    socket.once('close', () => {
+      this.#sockets.delete(socket);
+      this.#waiting.delete(socket);
+    });
+    if (this.#serve) this.#serve(socket);
+    else if (this.#waiting.size < maxWaiting) this.#waiting.add(socket);
+    else socket.destroy();
+  }
+
+  /** Its connections stay open. */
+  #closePort(address: string): void {
+    this.#servers.get(address)?.close();
+    this.#servers.delete(address);
+  }
+
+  /** Gives the waiting and all new connections to `serve`. Without it, new connections wait. */
+  leadTo(serve: ((socket: Socket) => void) | undefined): void {
+    this.#serve = serve;
+    if (!serve) return;
+    for (const socket of this.#waiting) serve(socket);
+    this.#waiting.clear();
+  }
+
+  /** Resolves when no client of this process is connected, or after this time. Other clients have no reason to disconnect. */
+  async drain(withinMs: number): Promise<void> {
+    const untilMs = systemClock.monotonicMs() + withinMs;
+    const isOwn = (one: Socket): boolean => one.localPort === this.#ownPort && isLocal(one);
+    while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < untilMs) await pause(systemClock, lookMs);
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#closing = new AbortController();
+    for (const address of this.#servers.keys()) this.#closePort(address);
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}
+
+/** A port for IPv6 shows the loopback as `::ffff:127.0.0.1`. */
+function isLocal({ localAddress = '' }: Socket): boolean {
+  return localAddress.endsWith(loopback);
+}

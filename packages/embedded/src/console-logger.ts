@@ -1,0 +1,49 @@
+import type { Logger } from '@dcache/base';
+import { fieldsAsText, printable } from 'dcache/embedding/application';
+
+/** The warnings of a node that waits for other instances. That is normal at first, because they never start at the same moment. */
+const ofWaiting = /^(nobody answers at|waits for a cluster)/;
+const patienceMs = 10_000;
+
+/** Prints each warning and error as one line, with its fields and the time. */
+export class ConsoleLogger implements Logger {
+  /** Undefined after the start, or when it takes long. */
+  #held: string[] | undefined = [];
+  readonly #timer = setTimeout(() => this.release(), patienceMs).unref();
+  readonly #reword: (message: string) => string;
+
+  constructor(reword = (message: string): string => message) {
+    this.#reword = reword;
+  }
+
+  debug(): void {}
+  info(): void {}
+
+  warn(fields: object, message: string): void {
+    const line = lineOf(fields, this.#reword(message));
+    if (this.#held && ofWaiting.test(message)) this.#held.push(line);
+    else console.warn(line);
+  }
+
+  error(fields: object, message: string): void {
+    console.error(lineOf(fields, this.#reword(message)));
+  }
+
+  /** Prints why the node has waited. */
+  release(): void {
+    for (const line of this.#held ?? []) console.warn(line);
+    this.forget();
+  }
+
+  /** The node serves, so its wait needs no warning. */
+  forget(): void {
+    clearTimeout(this.#timer);
+    this.#held = undefined;
+  }
+}
+
+function lineOf(fields: object, message: string): string {
+  const { err, ...facts } = fields as { readonly err?: { readonly message?: unknown } };
+  const cause = err === undefined ? '' : `: ${printable(err?.message ?? err)}`;
+  return `dcache: ${printable(message)}${cause} (${fieldsAsText({ ...facts, at: new Date().toISOString() })})`;
+}

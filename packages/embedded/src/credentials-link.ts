@@ -1,0 +1,38 @@
+import type { Credentials, CredentialsProvider } from '@dcache/backup';
+import type { FromWorker, ToWorker } from './resolved-options.js';
+
+/* The function for the credentials of the backup runs in the application, and the node that needs them in the worker thread. */
+
+type Answer = Extract<ToWorker, { readonly kind: 'credentials' }>;
+
+/** The side of the application. It copies only the known fields, because others may not pass to a thread. */
+export async function answerCredentials(provide: CredentialsProvider | undefined): Promise<Answer> {
+  try {
+    const { accessKeyId, secretAccessKey, sessionToken, expiration } = (await provide?.()) ?? {};
+    const credentials = structuredClone({ accessKeyId, secretAccessKey, sessionToken, expiration }) as Credentials;
+    return { kind: 'credentials', credentials };
+  } catch (error) {
+    return { kind: 'credentials', failure: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+/** The side of the thread. Any answer serves the latest question. */
+export class CredentialsLink {
+  readonly #report: (report: FromWorker) => void;
+  #take: ((answer: Answer) => void) | undefined;
+
+  constructor(report: (report: FromWorker) => void) {
+    this.#report = report;
+  }
+
+  readonly ask: CredentialsProvider = () =>
+    new Promise((resolve, reject) => {
+      this.#take = ({ credentials, failure }) =>
+        credentials ? resolve(credentials) : reject(new Error(`backupCredentials has failed: ${failure}`));
+      this.#report({ kind: 'needs-credentials' });
+    });
+
+  receive(answer: Answer): void {
+    this.#take?.(answer);
+  }
+}

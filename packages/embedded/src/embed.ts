@@ -1,0 +1,240 @@
+import cluster from 'node:cluster';
+import { EventEmitter } from 'node:events';
+import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
+import { type Logger, silentLogger } from '@dcache/base';
+import { Accelerator } from './accelerate/accelerator.js';
+import { type CallSite, callSiteOf } from './call-site.js';
+import { ConsoleLogger } from './console-logger.js';
+import { answerCredentials } from './credentials-link.js';
+import { addExitHook } from './exit-hooks.js';
+import { leaving } from './leaving.js';
+import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
+import { keepOrStart, type Reloadable } from './reload.js';
+import {
+  type FromWorker,
+  type Question,
+  type ResolvedOptions,
+  resolveOptions,
+  type ToWorker,
+} from './resolved-options.js';
+import { Routes } from './routes.js';
+import { startThread } from './start-thread.js';
+import { threadEnvironment } from './thread-environment.js';
+
+/** Without a limit, the young objects of a busy thread take 48 MiB or more. */
+const resourceLimits = { maxYoungGenerationSizeMb: 12 };
+
+/** Time limit for the status and the metrics, in milliseconds. */
+const answerMs = 2_000;
+
+/** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
+class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
+  readonly host = '127.0.0.1';
+  declare readonly password: string | undefined;
+  port = 0;
+  readonly #plan: ResolvedOptions;
+  readonly #thread: Worker;
+  readonly #started: Promise<void>;
+  /** Resolves when the thread has ended, with its error if there is one. */
+  readonly #ended: Promise<Error | undefined>;
+  /** The functions that wait for answers of the thread, by the ids of their questions. */
+  readonly #asked = new Map<number, (text: string | undefined) => void>();
+  /** Leads to the node, for the `Accelerator`. */
+  readonly #toNode: MessagePort;
+  #accelerator: Accelerator | undefined;
+  #lastId = 0;
+  #logger: Logger = silentLogger;
+  #credentials: EmbeddedOptions['backupCredentials'];
+  #isStopping = false;
+
+  constructor(plan: ResolvedOptions) {
+    super();
+    this.#plan = plan;
+    // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
+    const { secret } = plan;
+    Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
+    const { port1, port2: application } = new MessageChannel();
+    this.#toNode = port1;
+    // Unlike the port of the thread itself, this one can be read while the event loop stands still.
+    const { port1: fromNode, port2: reports } = new MessageChannel();
+    const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
+    const given = { workerData: { plan, application, reports }, transferList: [application, reports] };
+    // The thread does not need the flags of the process, and some would break it.
+    const thread = startThread({ name: 'dcache', ...given, execArgv: [], env: threadEnvironment(), resourceLimits });
+    this.#thread = thread;
+    // A node without `listen` has no other members, and one without a backup nothing to upload.
+    if (plan.listen !== undefined || plan.backup !== undefined) {
+      const expectEnd = (): void => thread.postMessage({ kind: 'expect-end' } satisfies ToWorker);
+      const hook = leaving(plan, { expectEnd, abandon: () => this.abandon(), nextReport, logger: () => this.#logger });
+      thread.once('exit', addExitHook(hook));
+    }
+    let failure: Error | undefined;
+    thread.on('error', (error: Error) => {
+      failure ??= error;
+    });
+    this.#ended = new Promise((resolve) => thread.once('exit', () => resolve(failure)));
+    this.#started = new Promise((resolve, reject) => {
+      const take = (report: FromWorker): void => {
+        if (report.kind === 'log') this.#logger[report.level](report.fields, report.message);
+        else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
+          this.emit(report.kind);
+        else if (report.kind === 'backup') this.emit('backup', report.status);
+        else if (report.kind === 'needs-credentials')
+          void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
+        else if (report.kind === 'answer') this.#asked.get(report.id)?.(report.text);
+        else if (report.kind === 'ended')
+          failure ??= report.error && Object.assign(report.error, report.code ? { code: report.code } : {});
+        else if (report.kind === 'ready') {
+          this.port = report.port;
+          resolve();
+        }
+      };
+      fromNode.on('message', take);
+      // The end of the thread can overtake its last reports, which tell why it has ended.
+      thread.prependOnceListener('exit', () => {
+        for (let report = nextReport(); report; report = nextReport()) take(report);
+      });
+      thread.once('exit', () => {
+        const error = failure ?? new Error('the thread of the embedded Redis has ended');
+        const isExpected = this.#isStopping;
+        this.#isStopping = true;
+        if (this.port === 0) reject(error);
+        else if (!isExpected) this.emit('error', error);
+      });
+    });
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping;
+  }
+
+  get ended(): Promise<unknown> {
+    return this.#ended;
+  }
+
+  /** Gives the node to a caller of `embedRedis`, in place of the one before a reload. Rejects if the thread ends before it serves. */
+  adopt(logger: Logger, credentials: EmbeddedOptions['backupCredentials']): Promise<void> {
+    this.removeAllListeners();
+    this.#logger = logger;
+    this.#credentials = credentials;
+    return this.#started;
+  }
+
+  /** Omits the password. */
+  toJSON(): object {
+    return { host: this.host, port: this.port };
+  }
+
+  get url(): string {
+    const login = this.password === undefined ? '' : `:${encodeURIComponent(this.password)}@`;
+    return `redis://${login}${this.host}:${this.port}`;
+  }
+
+  accelerate<Client extends object>(client: Client): Client {
+    if (typeof client !== 'object' || client === null)
+      throw new TypeError(`accelerate takes a client of ioredis or node-redis, got ${typeof client}`);
+    if (typeof (client as Partial<Promise<unknown>>).then === 'function')
+      throw new TypeError('accelerate takes a client, got a promise; await it first');
+    const warn = (message: string): void => this.#logger.warn({}, message);
+    this.#accelerator ??= new Accelerator(this.#toNode, `${this.host}:${this.port}`, warn);
+    this.#accelerator.accelerate(client);
+    return client;
+  }
+
+  async status(): Promise<EmbeddedStatus> {
+    const text = await this.#ask('status');
+    const status = text === undefined ? { isReady: false } : (JSON.parse(text) as EmbeddedStatus);
+    return { ...status, isReady: status.isReady && !this.#isStopping };
+  }
+
+  async metrics(): Promise<string> {
+    const text = await this.#ask('metrics');
+    if (text === undefined) throw new Error('the embedded Redis has no metrics: it has stopped, or does not answer');
+    return text;
+  }
+
+  nodeHandler(path: string): NodeHandler {
+    return new Routes(path, this.#plan, this.port).forNode;
+  }
+
+  fetchHandler(path: string): FetchHandler {
+    return new Routes(path, this.#plan, this.port).forFetch;
+  }
+
+  /** Undefined if no node answers in time. */
+  async #ask(question: Question): Promise<string | undefined> {
+    if (this.#thread.threadId === -1) return undefined;
+    const id = ++this.#lastId;
+    let timer: NodeJS.Timeout | undefined;
+    const text = await new Promise<string | undefined>((resolve) => {
+      this.#asked.set(id, resolve);
+      // If the application has blocked, the answer waits behind the timer.
+      timer = setTimeout(() => setImmediate(resolve, undefined), answerMs);
+      this.#thread.postMessage({ kind: 'ask', id, question } satisfies ToWorker);
+    });
+    clearTimeout(timer);
+    this.#asked.delete(id);
+    return text;
+  }
+
+  abandon(): void {
+    this.#isStopping = true;
+    this.#thread.postMessage({ kind: 'leave-now' } satisfies ToWorker);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    const hasEnded = this.#thread.threadId === -1;
+    this.#thread.postMessage({ kind: 'stop' } satisfies ToWorker);
+    const error = await this.#ended;
+    // An earlier error was reported by its event.
+    if (error && !hasEnded) throw error;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+}
+
+/** PM2 sets `pm_id` in both of its modes. */
+function isWorkerProcess(): boolean {
+  return process.env['pm_id'] !== undefined || cluster.isWorker;
+}
+
+/**
+ * Starts a node in a worker thread of this process. Resolves when it serves, which with `expect` is after the instances have met.
+ * It keeps the process alive until `stop`. Rejects with an error that names the option if one cannot be used.
+ * When a development server runs the calling module again, the result is the node of its earlier run.
+ */
+export function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
+  return embedWith(options, callSiteOf(embedRedis));
+}
+
+/** `embedRedis` for a caller that is never reloaded, or that has other names for the options in the messages on the console. */
+export async function embedWith(
+  options: EmbeddedOptions,
+  site?: CallSite,
+  reword?: (message: string) => string,
+): Promise<EmbeddedRedis> {
+  const { signal } = options;
+  signal?.throwIfAborted();
+  const plan = resolveOptions(options, isWorkerProcess());
+  const redis = await keepOrStart(site, plan, () => new Embedded(plan));
+  const onConsole = new ConsoleLogger(reword);
+  const stop = (): Promise<void> => redis.stop().catch(() => {});
+  signal?.addEventListener('abort', stop);
+  try {
+    const started = redis.adopt(options.logger ?? onConsole, options.backupCredentials);
+    if (signal?.aborted) void stop();
+    await started;
+    signal?.throwIfAborted();
+    onConsole.forget();
+    return redis;
+  } catch (error) {
+    await stop();
+    onConsole.release();
+    throw signal?.aborted ? signal.reason : error;
+  } finally {
+    signal?.removeEventListener('abort', stop);
+  }
+}

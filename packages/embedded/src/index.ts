@@ -1,0 +1,26 @@
+/**
+ * A Redis inside the application. Each instance of the application is a node, so there is no other server to run.
+ *
+ * ```ts
+ * import { embedRedis } from 'dcache/embedded';
+ *
+ * const redis = await embedRedis({ dataDir: './data' });
+ * const client = new Redis(redis.url);
+ * await client.set('hello', 'world');
+ * await client.quit();
+ * await redis.stop();
+ * ```
+ *
+ * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`,
+ * `last-wish.ts`, `reload.ts`, `routes.ts`.
+ */
+export type { BackupStatus } from 'dcache/embedding/application';
+export { embedRedis } from './embed.js';
+export type {
+  EmbeddedEvents,
+  EmbeddedOptions,
+  EmbeddedRedis,
+  EmbeddedStatus,
+  FetchHandler,
+  NodeHandler,
+} from './options.js';

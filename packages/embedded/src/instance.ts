@@ -1,0 +1,237 @@
+import { createHmac } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { hostname } from 'node:os';
+import type { MessagePort } from 'node:worker_threads';
+import type { CredentialsProvider } from '@dcache/backup';
+import { type Logger, pause, systemClock } from '@dcache/base';
+import { maxLimits } from '@dcache/protocol/commands';
+import { idAt, Server, SupersededError, type WrittenOptions } from 'dcache/embedding/worker';
+import { ClientListener } from './client-listener.js';
+import { agreeWith, backupIdOf, linkTo } from './owner-link.js';
+import { type Answerer, answerSiblings, answersOf, askOwner } from './questions.js';
+import type { FromWorker, Question, ResolvedOptions } from './resolved-options.js';
+import { SharedFolder } from './shared-folder.js';
+import { checkNotSuperseded, markSuperseded } from './superseded-folder.js';
+
+/** Intervals at which a process looks whether its node is ready, and whether the node of another one is. In milliseconds. */
+const readyMs = 10;
+const ownerMs = 100;
+/** After this time, a process logs that it waits for another one, in milliseconds. */
+const sayAfterMs = 10_000;
+
+/** What one process contributes: it runs the node, or leads its clients to the process that does, and takes over from that one. */
+export class Instance {
+  readonly #plan: ResolvedOptions;
+  readonly #logger: Logger;
+  readonly #report: (report: FromWorker) => void;
+  readonly #credentials: CredentialsProvider | undefined;
+  readonly #application: MessagePort;
+  readonly #clientListener = new ClientListener();
+  readonly #ending = new AbortController();
+  readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
+  #failure: Error | undefined;
+  #hasServed = false;
+  /** The application can only listen to that event after the start. */
+  #hasLostWrites = false;
+  #isStopping = false;
+  #expectsEnd = false;
+  #server: Server | undefined;
+  /** Undefined while no node serves this process. */
+  #answer: Answerer | undefined;
+
+  constructor(
+    plan: ResolvedOptions,
+    logger: Logger,
+    report: (report: FromWorker) => void,
+    application: MessagePort,
+    credentials?: CredentialsProvider,
+  ) {
+    this.#credentials = credentials;
+    this.#plan = plan;
+    this.#application = application;
+    this.#logger = logger;
+    this.#report = report;
+  }
+
+  /** Serves until `stop`. Rejects if the node cannot start or continue. */
+  async run(): Promise<void> {
+    try {
+      const folder = await SharedFolder.of(this.#plan);
+      if (!folder && this.#plan.fsync)
+        this.#logger.warn(
+          {},
+          'fsync has no effect, because the data is only in memory; set dataDir to keep it on a disk',
+        );
+      await (folder ? this.#share(folder) : this.#runNode(undefined));
+    } finally {
+      this.#clientListener.close();
+    }
+    if (this.#failure) throw this.#failure;
+  }
+
+  /** The clients are served until they have disconnected, also by a node that this process takes over meanwhile. */
+  stop(drainMs: number): void {
+    this.#isStopping = true;
+    this.#server?.prepareStop();
+    void this.#clientListener.drain(drainMs).then(() => this.#ending.abort());
+  }
+
+  /** The application handles a signal, and may never call `stop`. */
+  expectEnd(): void {
+    this.#expectsEnd = true;
+    this.#server?.hurryBackup();
+  }
+
+  /** Undefined if no node answers. */
+  async answer(question: Question): Promise<string | undefined> {
+    return this.#answer?.(question).catch(() => undefined);
+  }
+
+  async #share(folder: SharedFolder): Promise<void> {
+    const { signal } = this.#ending;
+    for (let waitedMs = 0; !signal.aborted; waitedMs += ownerMs) {
+      const release = await folder.lock();
+      if (release) return this.#runNode(folder).finally(release);
+      if (await this.#followOwner(folder)) waitedMs = 0;
+      else await pause(systemClock, ownerMs, signal);
+      if (waitedMs === sayAfterMs)
+        this.#logger.warn(
+          {},
+          `waits for the process that has the lock of ${folder.path}; processes with the same dataDir are one instance`,
+        );
+    }
+  }
+
+  /** Returns false if no other process serves. */
+  async #followOwner(folder: SharedFolder): Promise<boolean> {
+    const { secret, port } = this.#plan;
+    const owner = await folder.owner();
+    const link = owner && (await linkTo(owner, secret));
+    if (!link) return false;
+    if (!(await agreeWith(owner, this.#plan, folder.path, this.#logger))) {
+      link.close();
+      return false;
+    }
+    folder.noteSibling();
+    await this.#serve(port || (await this.#clientListener.open(0)), link.relay, askOwner(owner.questions), link.closed);
+    link.close();
+    return true;
+  }
+
+  async #runNode(folder: SharedFolder | undefined): Promise<void> {
+    const { listen, secret, otherSecrets } = this.#plan;
+    const { signal } = this.#ending;
+    if (folder) await checkNotSuperseded(folder.path);
+    // Before the node joins a cluster, because the port may be in use.
+    const port = await this.#clientListener.open(this.#plan.port, this.#plan.host);
+    const fail = (error: Error): void => {
+      this.#failure ??= error;
+      this.#ending.abort();
+    };
+    const server = new Server(await serverOptions(this.#plan, folder), {
+      logger: this.#logger,
+      application: this.#application,
+      namesFlags: true,
+      defaultEviction: 'none',
+      isForOneBoot: folder?.isForOneBoot ?? false,
+      yieldsToOlderCluster: true,
+      ...(secret === undefined
+        ? {}
+        : { token: secret, otherTokens: otherSecrets, otherKeys: otherSecrets.map(gossipKey) }),
+      onDataLost: () => this.#hasServed && this.#report({ kind: 'data-lost' }),
+      backup: {
+        credentials: this.#credentials,
+        onStatus: (status) => this.#report({ kind: 'backup', status }),
+        onHandedOver: () => this.#hasServed && this.#report({ kind: 'handed-over' }),
+        onResumed: () => this.#hasServed && this.#report({ kind: 'resumed' }),
+        onWritesLost: () => {
+          if (this.#hasServed) this.#report({ kind: 'data-lost' });
+          else this.#hasLostWrites = true;
+        },
+      },
+      onFatal: fail,
+      onLeft: () => fail(new Error('the node has left its cluster at the request of a client')),
+    });
+    this.#server = server;
+    if (this.#isStopping) server.prepareStop();
+    else if (this.#expectsEnd) server.hurryBackup();
+    let leaving: Promise<void> | undefined;
+    const end = (): Promise<void> => {
+      // It asks to leave even with a folder, because it may never return. A failed node cannot ask.
+      leaving ??= this.#failure ? server.stop() : server.leave();
+      return leaving;
+    };
+    // Also ends a start that waits for other nodes.
+    void this.#ended.then(end).catch(() => {});
+    try {
+      await server.start();
+      while (!server.isReady && !signal.aborted) await pause(systemClock, readyMs);
+      if (signal.aborted) return;
+      const answer = answersOf(server);
+      if (folder) {
+        const { at: questions, close } = await answerSiblings(answer, this.#clientListener);
+        void this.#ended.then(close);
+        const options = { listen, port: this.#plan.port, backupId: backupIdOf(this.#plan) };
+        await folder.announce({ pid: process.pid, address: server.rpcAddr, ...options, questions });
+      }
+      await this.#serve(port, (socket) => server.acceptRedisClient(socket), answer, this.#ended);
+      await folder?.withdraw();
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    } finally {
+      if (folder && this.#failure instanceof SupersededError) await markSuperseded(folder.path, this.#failure);
+      // The next owner of the folder needs a fixed port.
+      await end().finally(() => this.#clientListener.close());
+    }
+  }
+
+  async #serve(port: number, accept: (socket: Socket) => void, answer: Answerer, until: Promise<void>): Promise<void> {
+    this.#clientListener.leadTo(accept);
+    this.#answer = answer;
+    if (!this.#hasServed) this.#report({ kind: 'ready', port });
+    if (!this.#hasServed && this.#hasLostWrites) this.#report({ kind: 'data-lost' });
+    this.#hasServed = true;
+    await Promise.race([until, this.#ended]);
+    this.#clientListener.leadTo(undefined);
+    this.#answer = undefined;
+  }
+}
+
+async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undefined): Promise<WrittenOptions> {
+  const { listen: addr = '127.0.0.1:0', advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = plan;
+  return {
+    resp: true,
+    http: plan.http ?? false,
+    // For `dcache-client`. Loading it takes time and memory, so only a node that is meant to be reached has it.
+    grpc: plan.port !== 0,
+    id: folder ? await folder.id(hostname().slice(0, 64)) : idAt(addr),
+    addr,
+    rpcPort: streamPort,
+    join: peers,
+    bootstrapExpect: expect,
+    ...(plan.eviction && { eviction: plan.eviction }),
+    notifyKeyspaceEvents: plan.notifyKeyspaceEvents ?? '',
+    maxValueBytes: maxLimits.maxValueBytes,
+    // Only clients of HTTP and gRPC can watch.
+    watchBytes: '256kb',
+    ...(folder && {
+      inMemory: false,
+      dataDir: folder.path,
+      fsync: plan.fsync ?? (folder.isTemporary ? 'everysec' : 'always'),
+    }),
+    ...backupOptions(plan),
+    ...(advertise === undefined ? {} : { advertise }),
+    ...(maxBytes === undefined ? {} : { maxBytes }),
+    ...(secret === undefined ? {} : { encrypt: gossipKey(secret) }),
+  };
+}
+
+function backupOptions(plan: ResolvedOptions): WrittenOptions {
+  return Object.fromEntries(
+    Object.entries(plan).filter(([name, value]) => name.startsWith('backup') && value !== undefined),
+  );
+}
+
+function gossipKey(secret: string): string {
+  return createHmac('sha256', secret).update('gossip key').digest('base64');
+}

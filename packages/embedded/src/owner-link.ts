@@ -1,0 +1,75 @@
+import { createHash } from 'node:crypto';
+import { connect, type Socket } from 'node:net';
+import { type Logger, parseAddress } from '@dcache/base';
+import { askOwner } from './questions.js';
+import type { ResolvedOptions } from './resolved-options.js';
+import type { Owner } from './shared-folder.js';
+
+/** The way to the node that another process of this host runs. */
+export interface OwnerLink {
+  /** Resolves when that node stops or its process dies. */
+  readonly closed: Promise<void>;
+  /** Connects a client to the node. */
+  relay(client: Socket): void;
+  close(): void;
+}
+
+/** Time limit for the first answer, in milliseconds. */
+const answerMs = 5_000;
+
+/** Undefined if the node does not answer. Rejects if it has another secret. */
+export async function linkTo(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
+  const dial = (allowHalfOpen: boolean): Socket =>
+    connect({ ...parseAddress(owner.address)!, noDelay: true, allowHalfOpen });
+  const watch = dial(false).on('error', () => {});
+  const closed = new Promise<void>((resolve) => watch.once('close', () => resolve()));
+  const words = secret === undefined ? ['PING'] : ['AUTH', secret];
+  watch.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
+  watch.setTimeout(answerMs, () => watch.destroy());
+  const answer = await Promise.race([closed, new Promise<Buffer>((resolve) => watch.on('data', resolve))]);
+  watch.setTimeout(0);
+  // A node without a leader is still the node of this host.
+  if (/^(\+|-CLUSTERDOWN)/.test(String(answer)))
+    return { closed, relay: (client) => relay(client, dial(true)), close: () => void watch.destroy() };
+  watch.destroy();
+  if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
+    throw new Error(`process ${owner.pid} uses the same dataDir with another secret; stop it first`);
+  return undefined;
+}
+
+export function backupIdOf({ backup = '' }: ResolvedOptions): string {
+  return createHash('sha256').update(backup).digest('hex');
+}
+
+/**
+ * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if the owner has
+ * gone meanwhile. Throws if their options exclude each other.
+ */
+export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
+  const { listen, port, host } = plan;
+  const uses = `process ${owner.pid} uses dataDir ${path}`;
+  if (owner.listen !== listen)
+    throw new Error(
+      `${uses} with listen ${owner.listen ?? 'unset'}; stop it first, or give each instance its own dataDir`,
+    );
+  if (owner.backupId === undefined) {
+    if (port === 0 || (owner.port === port && host === undefined)) return true;
+    throw new Error(`${uses} with an earlier version, which cannot open port ${port} for this process; stop it first`);
+  }
+  if (owner.backupId !== backupIdOf(plan))
+    logger.warn(
+      {},
+      `${uses} with another value of backup; only that of the process that runs the node counts, so give all the same`,
+    );
+  if (port === 0) return true;
+  const fault = await askOwner(owner.questions)(`open ${port} ${host ?? ''}`).catch(() => undefined);
+  if (fault) throw new Error(fault);
+  return fault !== undefined;
+}
+
+function relay(client: Socket, node: Socket): void {
+  client.pipe(node).pipe(client);
+  node.on('error', () => client.destroy());
+  node.once('close', () => client.destroySoon());
+  client.once('close', () => node.destroy());
+}

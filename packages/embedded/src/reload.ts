@@ -1,0 +1,65 @@
+import { resolve } from 'node:path';
+import type { CallSite } from './call-site.js';
+import type { ResolvedOptions } from './resolved-options.js';
+
+/** What a reload needs of a node. Another copy of this module may have started it. */
+export interface Reloadable {
+  readonly isStopping: boolean;
+  /** Resolves when its thread has ended. */
+  readonly ended: Promise<unknown>;
+  /** Stops without waiting for clients. */
+  abandon(): void;
+}
+
+interface Started<Node> {
+  readonly node: Node;
+  readonly options: string;
+  /** The folder and the addresses, which two different nodes cannot share. */
+  readonly needs: readonly string[];
+  site: CallSite;
+}
+
+/** Global, because a development server may load this module again, too. */
+const registry = Symbol.for('dcache.embedded.nodes');
+
+/**
+ * Returns the node that an earlier run of the calling module has started with the same options, or else starts one. The nodes of
+ * earlier runs that are in its way are stopped first. (ADR 153)
+ */
+export async function keepOrStart<Node extends Reloadable>(
+  site: CallSite | undefined,
+  plan: ResolvedOptions,
+  start: () => Node,
+): Promise<Node> {
+  if (!site) return start();
+  const holder = globalThis as { [registry]?: Set<Started<Node>> };
+  holder[registry] ??= new Set();
+  const all = holder[registry];
+  const [options, needs] = [JSON.stringify({ ...plan, hasEnded: undefined }), needsOf(plan)];
+  for (;;) {
+    const earlier = [...all].filter((one) => isEarlierRun(one.site, site));
+    const kept = earlier.find((one) => one.options === options && !one.node.isStopping);
+    if (kept) {
+      kept.site = site;
+      return kept.node;
+    }
+    const rival = earlier.find((one) => one.needs.some((need) => needs.includes(need)));
+    if (!rival) break;
+    rival.node.abandon();
+    await rival.node.ended;
+  }
+  const started = { node: start(), options, needs, site };
+  all.add(started);
+  void started.node.ended.then(() => all.delete(started));
+  return started.node;
+}
+
+function isEarlierRun(before: CallSite, now: CallSite): boolean {
+  if (before.file !== now.file) return false;
+  return before.version !== now.version || (now.isHot && before.position === now.position);
+}
+
+function needsOf({ dataDir, listen, port, streamPort, backup }: ResolvedOptions): string[] {
+  const needs = [dataDir && resolve(dataDir), listen?.endsWith(':0') ? undefined : listen, port, streamPort, backup];
+  return needs.filter(Boolean).map(String);
+}

@@ -1,0 +1,170 @@
+import { isIP } from 'node:net';
+import type { Credentials } from '@dcache/backup';
+import { ArgumentError, isLoopback, type Known, parseAddress, show, warnOfUnknownOptions } from '@dcache/base';
+import type { BackupStatus } from 'dcache/embedding/application';
+import type { EmbeddedOptions } from './options.js';
+
+/** The checked options, as the worker thread gets them. The server checks the others. */
+export interface ResolvedOptions
+  extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers' | 'secret' | 'backupCredentials'> {
+  /** Whether the application has a function for the credentials of the backup. */
+  readonly hasCredentials: boolean;
+  readonly secret: string | undefined;
+  /** Secrets that are accepted, but not used. */
+  readonly otherSecrets: readonly string[];
+  readonly port: number;
+  readonly peers: readonly string[];
+  readonly drainMs: number;
+  /** Whether this process is one of several workers of `node:cluster` or PM2. */
+  readonly hasSiblings: boolean;
+  readonly logsDetails: boolean;
+  /** Shared memory, which the thread sets to 1 when it ends. The application may be unable to receive messages then. */
+  readonly hasEnded: Int32Array;
+}
+
+/** What the application tells the worker thread. With `leave-now`, it does not wait for clients. */
+export type ToWorker =
+  | { readonly kind: 'stop' | 'leave-now' | 'expect-end' }
+  | { readonly kind: 'credentials'; readonly credentials?: Credentials; readonly failure?: string }
+  | { readonly kind: 'ask'; readonly id: number; readonly question: Question };
+
+export type Question = 'status' | 'metrics';
+
+/** What the worker thread tells the application. */
+export type FromWorker =
+  | { readonly kind: 'ready'; readonly port: number }
+  | { readonly kind: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
+  | { readonly kind: 'data-lost' | 'handed-over' | 'resumed' | 'needs-credentials' }
+  | { readonly kind: 'backup'; readonly status: BackupStatus }
+  | { readonly kind: 'answer'; readonly id: number; readonly text: string | undefined }
+  | { readonly kind: 'ended'; readonly error?: Error | undefined; readonly code?: unknown };
+
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+
+export const known: Known<EmbeddedOptions> = {
+  dataDir: true,
+  fsync: true,
+  backup: true,
+  backupIntervalMs: true,
+  backupRetentionMs: true,
+  backupTakeoverMs: true,
+  backupMaxAgeMs: true,
+  backupRequired: true,
+  backupCredentials: true,
+  port: true,
+  host: true,
+  listen: true,
+  advertise: true,
+  peers: true,
+  expect: true,
+  secret: true,
+  streamPort: true,
+  maxBytes: true,
+  eviction: true,
+  notifyKeyspaceEvents: true,
+  http: true,
+  drainMs: true,
+  logger: true,
+  signal: true,
+};
+
+/** Throws an `ArgumentError` that names the option. An empty string counts as not given, as from an unset variable. */
+export function resolveOptions(options: EmbeddedOptions, hasSiblings: boolean): ResolvedOptions {
+  warnOfUnknownOptions('embedRedis', options, known);
+  const { expect, streamPort, maxBytes, eviction, port = 0, http = false } = options;
+  // Some hosts kill a process 5 s after their signal, and the last upload must come before.
+  const { drainMs = options.backup ? 3_000 : 5_000 } = options;
+  const texts = ['dataDir', 'host', 'listen', 'advertise', 'backup', 'notifyKeyspaceEvents'] as const;
+  const [dataDir, host, listen, advertise, backup, notifyKeyspaceEvents] = texts.map((name) => {
+    const value = options[name] ?? '';
+    if (typeof value !== 'string') throw new ArgumentError(`${name} takes a string, got a ${typeof value}`);
+    return value || undefined;
+  });
+  const [secret, ...otherSecrets] = secretsOf(options.secret);
+  if (host !== undefined) checkHost(host, portOf(port), secret);
+  const address = listen === undefined ? undefined : parseAddress(listen);
+  if (listen !== undefined && !address)
+    throw new ArgumentError(`listen is ${show(listen)}; it takes host:port, such as '0.0.0.0:7946'`);
+  const peers = peersOf(options.peers ?? [], address?.port);
+  if (!address && (peers.length > 0 || advertise))
+    throw new ArgumentError(`${advertise ? 'advertise' : 'peers'} needs listen, such as '0.0.0.0:7946'`);
+  if (peers.length > 0 && expect === undefined)
+    throw new ArgumentError(
+      'peers needs expect: the number of instances that must meet before they found a cluster, such as 3, or 0 to only join one',
+    );
+  if (peers.length === 0 && expect !== undefined && Number(expect) !== 1)
+    throw new ArgumentError(`expect is ${show(expect)}, which needs peers: the addresses of the other instances`);
+  if (address && !isLoopback(address.host) && secret === undefined)
+    throw new ArgumentError(`listen is ${show(listen)}, which others can reach: give all instances the same secret`);
+  if (!Number.isSafeInteger(drainMs) || drainMs < 0)
+    throw new ArgumentError(`drainMs is ${show(drainMs)}; it takes milliseconds, 0 or more`);
+  const fsync = (options.fsync as unknown) === '' ? undefined : options.fsync;
+  if (fsync !== undefined && fsync !== 'always' && fsync !== 'everysec')
+    throw new ArgumentError(`fsync is ${show(fsync)}; it takes 'always' or 'everysec'`);
+  if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
+  const { backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired, backupCredentials } =
+    options;
+  if (backupCredentials !== undefined && typeof backupCredentials !== 'function')
+    throw new ArgumentError('backupCredentials takes a function that returns accessKeyId and secretAccessKey');
+  const logsDetails = options.logger !== undefined;
+  const own = {
+    dataDir,
+    fsync,
+    host,
+    notifyKeyspaceEvents,
+    listen,
+    advertise,
+    secret,
+    otherSecrets,
+    port: portOf(port),
+    peers,
+    drainMs,
+    hasSiblings,
+    logsDetails,
+    ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired },
+    hasCredentials: !!backupCredentials,
+  };
+  return { ...own, expect, streamPort, maxBytes, eviction, http, hasEnded: new Int32Array(new SharedArrayBuffer(4)) };
+}
+
+function checkHost(host: string, port: number, secret: string | undefined): void {
+  if (!isIP(host) && !/^[\w.-]+$/.test(host))
+    throw new ArgumentError(
+      `host is ${show(host)}; it takes an address of this machine without a port, such as '0.0.0.0'`,
+    );
+  if (!isLoopback(host) && secret === undefined)
+    throw new ArgumentError(
+      `host is ${show(host)}, which others can reach: it needs a secret as the password of clients`,
+    );
+  if (port === 0 && host !== '127.0.0.1')
+    throw new ArgumentError('host needs port: the fixed port to which the clients connect, such as 6379');
+}
+
+/** Without the missing ones. The errors do not show a secret. */
+function secretsOf(given: EmbeddedOptions['secret']): string[] {
+  const list: readonly unknown[] = [given].flat().filter((one) => (one ?? '') !== '');
+  if (!list.every((one) => typeof one === 'string'))
+    throw new ArgumentError('secret takes a string, or an array of strings');
+  if (!list.every((one) => /^[!-~]{16,}$/.test(one)))
+    throw new ArgumentError('secret takes 16 or more visible ASCII characters without spaces');
+  return [...new Set(list)];
+}
+
+/** Also takes the text of an environment variable. */
+function portOf(given: unknown): number {
+  const port = typeof given === 'string' && /^\d*$/.test(given) ? Number(given) : given;
+  if (typeof port !== 'number' || !Number.isInteger(port) || port < 0 || port > 65_535)
+    throw new ArgumentError(`port is ${show(given)}; it takes 1 to 65535, or 0 for a free port`);
+  return port;
+}
+
+function peersOf(peers: string | readonly string[], port: number | undefined): string[] {
+  const list: readonly unknown[] = [peers].flat();
+  if (!list.every((peer) => typeof peer === 'string'))
+    throw new ArgumentError(`peers is ${show(peers)}; it takes host:port, or an array of them`);
+  return list
+    .flatMap((peer) => peer.split(','))
+    .map((peer) => peer.trim())
+    .filter((peer) => peer !== '')
+    .map((peer) => (port && !/:\d+$/.test(peer) ? `${peer}:${port}` : peer));
+}

@@ -1,0 +1,144 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { pipeline, Readable } from 'node:stream';
+import { ArgumentError, show } from '@dcache/base';
+import type { FetchHandler, NodeHandler } from './options.js';
+import type { ResolvedOptions } from './resolved-options.js';
+
+/*
+ * The paths `/-/…` of the node, below a path of the application. The node checks the secret of each request. Cookies and the origin
+ * are not passed on: a foreign web page cannot send the secret, and the node does not know the names of the application.
+ */
+
+/** A request that the application has received. */
+interface Asked {
+  readonly method: string;
+  readonly url: string;
+  header(name: string): string | null | undefined;
+  body(): Readable;
+}
+
+interface Answer {
+  readonly status: number;
+  readonly headers: Record<string, string>;
+  readonly body: Readable;
+}
+
+const passedHeaders = ['authorization', 'accept', 'content-type', 'last-event-id', 'upstash-encoding'];
+const connectionHeaders = new Set(['connection', 'keep-alive', 'transfer-encoding']);
+
+export class Routes {
+  readonly #base: string;
+  readonly #port: number;
+
+  /** Throws an `ArgumentError` if the node cannot serve under `path`. */
+  constructor(path: string, plan: ResolvedOptions, port: number) {
+    if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
+      throw new ArgumentError(
+        `the path is ${show(path)}; it takes the whole path of the route, such as '/admin/redis'`,
+      );
+    if (!plan.http) throw new ArgumentError('the web UI needs the option http: true');
+    if (plan.secret === undefined)
+      throw new ArgumentError('the web UI needs the option secret, or every visitor could read and change the data');
+    this.#base = parse(path)!.pathname.replace(/\/+$/, '');
+    this.#port = port;
+  }
+
+  readonly forNode: NodeHandler = (request, response, next) => {
+    const answering = this.#answer(askedOf(request));
+    if (!answering && next) return next();
+    void Promise.resolve(answering ?? notFound()).then((answer) => send(answer, response));
+  };
+
+  readonly forFetch: FetchHandler = async (request) => {
+    const { method, url } = request;
+    const body = (): Readable => Readable.from(request.body ?? []);
+    const answer = await (this.#answer({ method, url, header: (name) => request.headers.get(name), body }) ??
+      notFound());
+    const { status, headers } = answer;
+    if (status !== 204 && status !== 304)
+      return new Response(Readable.toWeb(answer.body) as ReadableStream, { status, headers });
+    answer.body.resume();
+    return new Response(null, { status, headers });
+  };
+
+  /** Undefined for a path of the application. Never rejects. */
+  #answer(asked: Asked): Promise<Answer> | undefined {
+    const url = parse(asked.url);
+    if (!url || !`${url.pathname}/`.startsWith(`${this.#base}/`)) return undefined;
+    const path = url.pathname.slice(this.#base.length);
+    // The web UI has relative links. Some frameworks remove a final slash, so its address has a name.
+    if (path === '' || path === '/') {
+      const location = path === '' ? `./${this.#base.split('/').at(-1)}/ui` : 'ui';
+      return Promise.resolve({ status: 302, headers: { location }, body: Readable.from([]) });
+    }
+    return this.#forward(asked, `/-${path === '/ui' ? '/' : path}${url.search}`).catch((error: Error) =>
+      plain(503, `the embedded Redis does not answer: ${error.message}`),
+    );
+  }
+
+  /** Each request has its own connection, because `stop` would wait for an idle one. */
+  #forward(asked: Asked, path: string): Promise<Answer> {
+    const { method } = asked;
+    const given = passedHeaders.flatMap((name) => (asked.header(name) ? [[name, asked.header(name)!] as const] : []));
+    const target = {
+      host: '127.0.0.1',
+      port: this.#port,
+      agent: false,
+      method,
+      path,
+      headers: Object.fromEntries(given),
+    };
+    return new Promise((resolve, reject) => {
+      // An import would also load the WebSocket client of Node.js, which costs each application 15 MB.
+      const http = process.getBuiltinModule('node:http');
+      const request = http
+        .request(target, (body) => {
+          const headers = Object.entries(body.headers).filter(([name]) => !connectionHeaders.has(name));
+          resolve({ status: body.statusCode!, headers: Object.fromEntries(headers) as Answer['headers'], body });
+        })
+        .on('error', reject);
+      if (method !== 'POST' && method !== 'PUT') return void request.end();
+      // Not `pipeline`: it would close the connection of the visitor if the node refuses the request before its end.
+      asked
+        .body()
+        .on('error', (error) => request.destroy(error))
+        .pipe(request);
+    });
+  }
+}
+
+/** Resolves the segments `.` and `..`, so that a request stays below its route. */
+function parse(url: string): URL | undefined {
+  const whole = url.startsWith('/') ? `http://localhost${url}` : url;
+  return URL.canParse(whole) ? new URL(whole) : undefined;
+}
+
+/** Express removes the path of the route from `url`, and its parsers may have read the body. */
+function askedOf(request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown }): Asked {
+  const { method = 'GET', originalUrl, url = '', headers, body = '' } = request;
+  const parsed = (): string | Buffer =>
+    typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);
+  return {
+    method,
+    url: originalUrl ?? url,
+    header: (name) => headers[name]?.toString(),
+    body: () => (request.readableEnded ? Readable.from([parsed()]) : request),
+  };
+}
+
+function send({ status, headers, body }: Answer, response: ServerResponse): void {
+  if (response.headersSent || response.destroyed) return void body.destroy();
+  pipeline(body, response.writeHead(status, headers), () => {});
+}
+
+function plain(status: number, text: string): Answer {
+  return {
+    status,
+    headers: { 'content-type': 'text/plain; charset=utf-8' },
+    body: Readable.from([Buffer.from(`${text}\n`)]),
+  };
+}
+
+function notFound(): Answer {
+  return plain(404, 'no such page');
+}

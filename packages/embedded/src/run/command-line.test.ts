@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { known } from '../resolved-options.js';
+import { parseRunLine } from './command-line.js';
+import { inFlagNames, nodeFlags } from './flags.js';
+
+const parse = (line: string, env = {}) => parseRunLine(line.split(' '), env);
+
+test('each option of embedRedis that can be written is a flag and a variable', () => {
+  const samples = nodeFlags.map(({ name, choices }) => [name, choices?.[0] ?? '1'] as const);
+  const { options } = parse(`${samples.map(([name, text]) => `--${name}=${text}`).join(' ')} -- x`);
+  const missing = Object.keys(known).filter((name) => options[name as 'port'] === undefined);
+  assert.deepEqual(missing.sort(), ['backupCredentials', 'logger', 'signal']);
+  const variables = samples.map(([name, text]) => [`DCACHE_${name.toUpperCase().replaceAll('-', '_')}`, text]);
+  assert.deepEqual(parse('-- x', Object.fromEntries(variables)).options, options);
+});
+
+test('flags win over variables, and the arguments of the command stay as they are', () => {
+  const env = { DCACHE_DRAIN: '1s', DCACHE_PORT: 'tcp://service:1', DCACHE_EXPECT: '', DCACHE_SECRET: 'new old\n' };
+  const { options, command } = parse('--drain 2s -- java -jar --http=1 -- --secret', env);
+  assert.deepEqual(options, { drainMs: 2_000, secret: ['new', 'old'] });
+  assert.deepEqual(command, ['java', '-jar', '--http=1', '--', '--secret']);
+});
+
+test('a mistake is an error that names its place', () => {
+  assert.throws(() => parse('node --watch x.js'), /must follow --/);
+  assert.throws(() => parse('--secret=abc -- x'), /DCACHE_SECRET or --secret-file$/);
+  assert.throws(() => parse('--secret-file no-such-file -- x'), /--secret-file cannot be used/);
+  assert.throws(() => parse('--env REDIS={uri} -- x'), /--env takes/);
+  assert.throws(() => parse('-- x', { DCACHE_PORT: 'six' }), /\(DCACHE_PORT\)/);
+  assert.throws(() => parse('-- x', { DCACHE_DATADIR: 'd' }), /there is DCACHE_DATA_DIR/);
+});
+
+test('messages name flags in place of options', () => {
+  assert.equal(inFlagNames('host needs port: the port of a host'), '--host needs --port: the port of a host');
+  assert.equal(inFlagNames('dataDir /a/dataDir cannot be used'), '--data-dir /a/dataDir cannot be used');
+});

@@ -1,0 +1,77 @@
+import type { ServerOptions, Setting } from 'dcache/embedding/command-line';
+import { optionName, settings } from 'dcache/embedding/command-line';
+import type { EmbeddedOptions } from '../options.js';
+import { known } from '../resolved-options.js';
+
+/** These take functions or objects. The secret must appear in no argument list, so it comes from a variable or a file. */
+const withoutFlag = ['logger', 'signal', 'backupCredentials', 'secret'] as const;
+type Name = Exclude<keyof EmbeddedOptions, (typeof withoutFlag)[number]>;
+
+/**
+ * What differs from the server's flag for the same option. The type demands a row for each option that the server lacks, so that
+ * `dcache run` cannot lack an option of `embedRedis`.
+ */
+const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
+  Partial<Record<Name, Partial<Setting>>> = {
+  dataDir: { description: 'folder for the data; commands with the same folder share one node', byDefault: undefined },
+  port: { kind: 'count', placeholder: 'port', description: 'port for clients on 127.0.0.1', otherwise: 'a free one' },
+  host: {
+    kind: 'text',
+    placeholder: 'address',
+    description: 'also open --port at this address, such as 0.0.0.0; needs a secret',
+  },
+  listen: { kind: 'text', placeholder: 'host:port', description: 'address at which several instances meet' },
+  advertise: { description: 'address at which the other instances reach this one', otherwise: 'that of --listen' },
+  peers: { kind: 'list', placeholder: 'addresses', description: 'the other instances, or a DNS name of all' },
+  expect: {
+    kind: 'count',
+    placeholder: 'count',
+    description: 'instances that must meet for a new cluster; 0 only joins',
+  },
+  streamPort: { kind: 'count', placeholder: 'port', description: 'port for replication', otherwise: 'a free one' },
+  eviction: { description: 'which keys are evicted at --max-bytes: none, volatile or sieve', byDefault: 'none' },
+  http: { description: 'also serve the web UI, metrics and commands over HTTP on the port' },
+  drainMs: {
+    description: 'how long the node waits for remaining clients after the command has ended',
+    byDefault: undefined,
+    otherwise: '5s, and 3s with --backup',
+  },
+};
+
+/** One flag for each option of `embedRedis`. `optionName` leads back to the option. */
+export const nodeFlags: readonly Setting[] = Object.keys(known)
+  .filter((option) => !withoutFlag.some((one) => one === option))
+  .map((option) => {
+    const name = option.replace(/Ms$/, '').replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+    return { name, ...settings.find((one) => optionName(one) === option), ...own[option as Name] } as Setting;
+  });
+
+export const flags: readonly Setting[] = [
+  ...nodeFlags,
+  {
+    name: 'secret-file',
+    kind: 'text',
+    placeholder: 'file',
+    description: 'a file with the secret, in place of DCACHE_SECRET',
+    group: 'security',
+  },
+  {
+    name: 'env',
+    kind: 'list',
+    placeholder: 'NAME=text',
+    description: 'a further variable for the command, in which {url}, {host}, {port} and {password} are replaced',
+    group: 'cluster',
+  },
+];
+
+/** Replaces the options in a message by their flags. Options that are also plain words count only where the message names an option. */
+export function inFlagNames(message: string): string {
+  const names =
+    /(?<![\w/.-])[a-z]+[A-Z]\w*(?![\w/])|^[a-z]+(?= (is|has|needs|takes|contains) )|(?<=needs )[a-z]+(?=[:,])|(?<=\()port(?=\))/g;
+  return message
+    .replace(names, (word) => {
+      const flag = nodeFlags.find((one) => optionName(one) === word);
+      return flag ? `--${flag.name}` : word;
+    })
+    .replace(/^secret|(?<=needs a |the same )secret/, 'secret (DCACHE_SECRET or --secret-file)');
+}

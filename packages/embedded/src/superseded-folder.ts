@@ -1,0 +1,22 @@
+import { join } from 'node:path';
+import { utf8 } from '@dcache/base';
+import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
+import type { SupersededError } from 'dcache/embedding/worker';
+
+/** Without this file, the restarted nodes of a younger cluster would take writes until they meet the older one again. (ADR 141) */
+const name = 'superseded';
+
+const advice = (folder: string): string =>
+  `To join the older cluster, move ${folder} away. To continue with this data instead, stop the older cluster and delete ${join(folder, name)}`;
+
+/** Also adds the advice to the error. Never rejects. */
+export async function markSuperseded(folder: string, error: SupersededError): Promise<void> {
+  await replaceFile(nodeFileSystem, folder, name, utf8(`${error.message}\n`)).catch(() => {});
+  error.message += `. ${advice(folder)}`;
+}
+
+export async function checkNotSuperseded(folder: string): Promise<void> {
+  if ((await readSmallFile(nodeFileSystem, folder, name)) === undefined) return;
+  const message = `dataDir ${folder} belongs to a cluster that has stopped, because it met an older one. ${advice(folder)}`;
+  throw Object.assign(new Error(message), { code: 'superseded' });
+}

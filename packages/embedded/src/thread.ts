@@ -1,0 +1,63 @@
+/** The entry point of the worker thread. */
+import { inspect } from 'node:util';
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
+import type { Logger } from '@dcache/base';
+import { inOptionNames } from 'dcache/embedding/worker';
+import { CredentialsLink } from './credentials-link.js';
+import { Instance } from './instance.js';
+import type { FromWorker, LogLevel, ResolvedOptions, ToWorker } from './resolved-options.js';
+
+const { plan, application, reports } = workerData as { readonly plan: ResolvedOptions } & Record<
+  'application' | 'reports',
+  MessagePort
+>;
+const report = (message: FromWorker): void => reports.postMessage(message);
+
+/** The options of the server that have other names here. */
+const renamed = { addr: 'listen', join: 'peers', bootstrapExpect: 'expect', rpcPort: 'streamPort', encrypt: 'secret' };
+
+const log = (level: LogLevel) => (fields: object, text: string) => {
+  const message = inOptionNames(text, renamed);
+  try {
+    report({ kind: 'log', level, fields, message });
+  } catch {
+    // A field cannot be copied to another thread.
+    const texts = Object.entries(fields).map(([name, value]) => [
+      name,
+      Object(value) === value ? inspect(value) : value,
+    ]);
+    report({ kind: 'log', level, fields: Object.fromEntries(texts), message });
+  }
+};
+// The debug log would fill the queue of a blocked application.
+const logger: Logger = {
+  debug: () => {},
+  info: plan.logsDetails ? log('info') : () => {},
+  warn: log('warn'),
+  error: log('error'),
+};
+
+const credentials = new CredentialsLink(report);
+const instance = new Instance(plan, logger, report, application, plan.hasCredentials ? credentials.ask : undefined);
+parentPort!.on('message', (order: ToWorker | null) => {
+  if (order?.kind === 'stop') instance.stop(plan.drainMs);
+  else if (order?.kind === 'leave-now') instance.stop(0);
+  else if (order?.kind === 'expect-end') instance.expectEnd();
+  else if (order?.kind === 'credentials') credentials.receive(order);
+  else if (order?.kind === 'ask')
+    void instance.answer(order.question).then((text) => report({ kind: 'answer', id: order.id, text }));
+});
+process.on('exit', () => {
+  Atomics.store(plan.hasEnded, 0, 1);
+  Atomics.notify(plan.hasEnded, 0);
+});
+// As in `main.ts`: a rejected promise is the result of one operation.
+process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation failed'));
+instance
+  .run()
+  .catch((cause: NodeJS.ErrnoException) => {
+    const Kind = cause instanceof TypeError ? TypeError : Error;
+    report({ kind: 'ended', error: new Kind(inOptionNames(cause.message, renamed)), code: cause.code });
+  })
+  // Ends only this thread.
+  .finally(() => process.exit());

@@ -1,0 +1,129 @@
+import { systemClock, withoutSecrets } from '@dcache/base';
+import type { Logger as PinoLogger } from 'pino';
+import type { EngineServer } from '../engine/engine-server.js';
+import type { Server } from '../node/server.js';
+import type { ServerContext } from '../node/server-context.js';
+import { logFatal } from '../observe/fatal-log.js';
+import { LogOutput } from '../observe/log-output.js';
+import { standardError } from '../observe/log-target.js';
+import { toText } from '../observe/log-text.js';
+import { formatConfiguration, loadConfiguration } from '../settings/config.js';
+import { toOptions } from '../settings/effective.js';
+import type { ServerOptions } from '../settings/options.js';
+import { inDocumentedFlags } from '../settings/settings.js';
+import { repeatedSignalMs } from '../settings/signals.js';
+import { version } from '../version.js';
+import { tuneGarbageCollector } from './garbage-collector.js';
+import { startMessage } from './start-message.js';
+
+/** Time limit for a stop, in milliseconds. Then the process ends anyway. */
+const stopTimeoutMs = 15_000;
+
+/**
+ * Runs `dcache` with these arguments. Resolves with the exit code if no node is started, or with undefined when the
+ * node serves. SIGINT ends it at once, and SIGTERM after it has drained. An error is reported once in one line on
+ * standard error: as text if the node does not start, and as the last line of the log if it had to stop later.
+ */
+export async function main(args: readonly string[], context: ServerContext = {}): Promise<number | undefined> {
+  if (args[0] === 'dev') return (await import('../solo/dev.js')).dev(args.slice(1));
+  let server: Server | EngineServer;
+  let logger: PinoLogger;
+  try {
+    const { action, completion, effective, warnings } = await loadConfiguration(args, process.env, version);
+    if (action === 'completion') {
+      process.stdout.write(completion);
+      return 0;
+    }
+    if (action === 'config') process.stdout.write(formatConfiguration(effective));
+    const { logLevel, logFormat, ...options } = toOptions(effective);
+    const isForPeople = logFormat === 'auto' ? process.stderr.isTTY === true : logFormat === 'text';
+    const Node = await nodeFor(options);
+    if (action === 'config') {
+      // The constructor opens no ports or connections, but refuses the same settings as a start.
+      new Node(options, { namesFlags: true });
+      for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
+      return 0;
+    }
+    const format = isForPeople ? toText : undefined;
+    const output = new LogOutput({ target: standardError(), clock: systemClock, format });
+    process.on('exit', () => output.flushSync());
+    const { default: pino } = await import('pino');
+    logger = pino({ level: logLevel, base: null, timestamp: pino.stdTimeFunctions.isoTime }, output);
+    for (const warning of warnings) logger.warn({ id: options.id }, warning);
+    server = new Node(options, {
+      ...context,
+      logger,
+      namesFlags: true,
+      logsRequests: logger.isLevelEnabled('debug'),
+      droppedLogLines: () => output.dropped,
+      onFatal: (error) => end(logger, error),
+      onLeft: () => process.exit(0),
+    });
+    endByFault(logger);
+    endBySignal(server, logger);
+    process.on('SIGHUP', () => server.reload());
+    await server.start();
+    tuneGarbageCollector();
+    if (isForPeople && logger.isLevelEnabled('info'))
+      output.write(startMessage(options, server.rpcAddr, version, server.status().cluster, server.redisPorts));
+  } catch (error) {
+    // Commander has printed its message. It also throws for the help, with exit code 0.
+    if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;
+    // A signal arrived during the start. This is not an error, and the signal handler ends the process.
+    if ((error as { code?: unknown }).code === 'stopping') return undefined;
+    process.stderr.write(`dcache: ${withoutSecrets(inDocumentedFlags((error as Error).message, args))}\n`);
+    return 1;
+  }
+  return undefined;
+}
+
+/** Loads the server that these options need. The help and the completion of the shell load none. */
+async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeof EngineServer> {
+  return engine
+    ? (await import('../engine/engine-server.js')).EngineServer
+    : (await import('../node/server.js')).Server;
+}
+
+/**
+ * Ends the process by a signal, also while the node is still starting. SIGTERM comes from a service manager and lets
+ * the node drain first. SIGINT comes from a person and stops it at once, and so does a later SIGTERM. No signal
+ * interrupts the stop itself, which includes the last upload of a backup.
+ */
+function endBySignal(server: Server | EngineServer, logger: PinoLogger): void {
+  let drainsSinceMs: number | undefined;
+  let isStopping = false;
+  const stop = (): void => {
+    if (isStopping) return;
+    isStopping = true;
+    setTimeout(() => end(logger, new Error(`not stopped after ${stopTimeoutMs} ms`)), stopTimeoutMs).unref();
+    server.stop().then(
+      () => process.exit(0),
+      (error) => end(logger, error),
+    );
+  };
+  process.on('SIGINT', stop);
+  process.on('SIGTERM', () => {
+    if (drainsSinceMs !== undefined) {
+      if (systemClock.monotonicMs() - drainsSinceMs >= repeatedSignalMs) stop();
+      return;
+    }
+    drainsSinceMs = systemClock.monotonicMs();
+    server.drain().then(stop, (error) => end(logger, error));
+  });
+}
+
+/**
+ * An exception that no handler caught ends the node, because its state is unknown then. A rejected promise is the
+ * result of one operation, so it is only logged.
+ */
+function endByFault(logger: PinoLogger): void {
+  process.on('uncaughtException', (error) => end(logger, error));
+  process.on('unhandledRejection', (reason) => logger.error({ err: reason }, 'an operation failed'));
+}
+
+function end(logger: PinoLogger, error: unknown): never {
+  // The log is written here without another turn of the event loop, because a write that is acknowledged now could be
+  // lost.
+  logFatal(error, logger, process.stderr);
+  process.exit(1);
+}

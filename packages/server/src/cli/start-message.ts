@@ -1,0 +1,56 @@
+import { type Address, formatAddress, isUnspecified, parseAddress } from '@dcache/base';
+import { parseEngine } from '../settings/engine-address.js';
+import type { ServerOptions } from '../settings/options.js';
+import { type RedisPorts, redisPorts } from '../settings/redis-ports.js';
+import { defaultAddr } from '../settings/table.js';
+
+const formatNode = ({ host, port }: Address): string => formatAddress(host, port);
+
+/**
+ * The message for a user at a terminal after the start: version, addresses, and commands to reach the node. `cluster`
+ * is the cluster to which the node already belonged. A node without one may still be waiting.
+ */
+export function startMessage(
+  options: ServerOptions,
+  rpcAddr: string,
+  version: string,
+  cluster: string | undefined,
+  ports: RedisPorts = {},
+): string {
+  const {
+    id,
+    http,
+    grpc,
+    serverTlsCertFile,
+    addr = defaultAddr,
+    inMemory = true,
+    dataDir,
+    authTokenFile,
+    engine,
+    bootstrap = false,
+    join = [],
+  } = options;
+  const scheme = serverTlsCertFile ? 'https' : 'http';
+  const token = authTokenFile ? " -H 'Authorization: Bearer TOKEN'" : '';
+  const url = `${scheme}://${rpcAddr}`;
+  const serf = parseAddress(addr);
+  const joinAt = serf && !isUnspecified(serf.host) ? formatAddress(serf.host, serf.port) : `HOST:${serf?.port}`;
+  const lines: [what: string, where: string][] = [];
+  if (http) {
+    lines.push(['write', `curl -X PUT -d 'a value'${token} ${url}/greeting`]);
+    lines.push(['read', `curl${token} ${url}/greeting`]);
+    lines.push(['web UI', `${url}/-/`]);
+  }
+  if (grpc) lines.push(['client', `dcache-client --addr ${rpcAddr}${serverTlsCertFile ? ' --tls' : ''} servers`]);
+  const flags = redisPorts.flatMap(({ role, flag }) => (ports[role] ? `--${flag} ${ports[role]}` : []));
+  if (flags.length > 0) lines.push(['redis', flags.join(', ')]);
+  if (engine) lines.push(['data', `in the engine at ${parseEngine(engine).nodes.map(formatNode).join()}`]);
+  else {
+    lines.push(['join', `dcache --join ${joinAt} …`]);
+    lines.push(['data', inMemory ? 'in memory' : String(dataDir)]);
+  }
+  const text = lines.map(([what, where]) => `  ${what.padEnd(7)} ${where}\n`).join('');
+  const waits = !engine && !bootstrap && join.length === 0 && cluster === undefined;
+  const does = waits ? 'waits for a cluster at' : 'serves at';
+  return `\ndcache ${version}, node ${id}, ${does} ${rpcAddr}\n${text}\n`;
+}

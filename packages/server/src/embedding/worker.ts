@@ -1,0 +1,6 @@
+/** What the worker thread of an embedded node uses: the whole server. */
+
+export { storedName } from '../log/local-log.js';
+export { SupersededError } from '../members/seniority.js';
+export { Server } from '../node/server.js';
+export { idAt, inOptionNames, type WrittenOptions } from '../settings/program-options.js';

@@ -1,0 +1,152 @@
+import type { ObjectStorage } from '@dcache/backup';
+import { CommandType } from '@dcache/protocol/commands';
+import { CacheStateMachine } from '@dcache/state';
+import type { StoreSharing } from '@dcache/store';
+import { BufferingMachine } from '../backup/buffering-machine.js';
+import type { BackupHooks } from '../backup/hooks.js';
+import { NodeBackup } from '../backup/node-backup.js';
+import type { SuccessionOptions } from '../backup/succession.js';
+import { Group } from '../group/group.js';
+import type { GroupOptions, Links } from '../group/group-options.js';
+import { keySeedOf } from '../log/cluster-id.js';
+import { FoundingBounds } from '../members/founding-bounds.js';
+import { endFounding } from '../members/founding-file.js';
+import { LocalNode, type LocalNodeOptions } from '../members/local-node.js';
+import { featureLevel } from '../peers/handshake.js';
+import { depart } from './shutdown.js';
+
+/** The revision after the founder has written the cache's limits. All later revisions are writes of clients. */
+const foundingRevision = 1;
+/** The feature level of version 0.4.0. It refuses a snapshot of a higher one, and must start again after a failed deployment. */
+const backupLevel = 9;
+
+export interface ClusterNodeOptions
+  extends Omit<LocalNodeOptions, 'onCluster' | 'backup'>,
+    Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'observeRead'>,
+    Omit<SuccessionOptions, 'localNode'> {
+  readonly connect: (group: Group, localNode: LocalNode) => Links;
+  /** Lets other threads read the store. */
+  readonly sharing?: StoreSharing | undefined;
+  readonly hooks: BackupHooks;
+  /** Replaces the place of the backup, for simulations. */
+  readonly storage?: ObjectStorage;
+}
+
+/** All of a node that decides which cluster serves: identity, replica and backup. It has no port for clients, so the simulation runs it, too. */
+export class ClusterNode {
+  readonly localNode: LocalNode;
+  readonly group: Group;
+  readonly backup: NodeBackup | undefined;
+  readonly #options: ClusterNodeOptions;
+  /** The state comes from a backup, whose limits this founder has not changed yet. */
+  #isRestoring = false;
+
+  /** Throws a `TypeError` for an invalid place of the backup. */
+  constructor(options: ClusterNodeOptions) {
+    const { settings, logger, sharing } = options;
+    const { maxBytes, eviction } = settings;
+    this.#options = options;
+    let seeded: string | undefined;
+    // A new seed copies all entries, which may have come from a backup by then.
+    const onCluster = (cluster: string): void => {
+      if (cluster !== seeded) this.group.stateMachine.reseed(keySeedOf(cluster));
+      seeded = cluster;
+    };
+    const localNode = new LocalNode({ ...options, onCluster, backup: () => this.backup?.succession.view() });
+    const bounds = new FoundingBounds(settings, logger);
+    const Machine = settings.backup === undefined ? CacheStateMachine : BufferingMachine;
+    const storeOptions = { maxBytes, eviction, ...(sharing && { sharing }) };
+    const group = new Group({
+      ...options,
+      localNode,
+      makeStateMachine: (onStamp) =>
+        new Machine(storeOptions, onStamp, (founded) =>
+          this.#isRestoring ? bounds.checkContainer(settings.asked.maxBytes ?? founded.maxBytes) : bounds.are(founded),
+        ),
+      checkWrite: (command) => this.backup?.checkWrite(command),
+      connect: (to) => options.connect(to, localNode),
+    });
+    const machine = group.stateMachine;
+    this.localNode = localNode;
+    this.group = group;
+    if (machine instanceof BufferingMachine) this.backup = new NodeBackup({ ...options, group, machine, localNode });
+    localNode.onGossip(() => group.membership.look());
+  }
+
+  get standsBy(): boolean {
+    return this.backup?.succession.standsBy ?? false;
+  }
+
+  /** Opens the log, and reads the state of the backup. */
+  async open(): Promise<void> {
+    await this.localNode.open(() => this.group.stateMachine.revision > foundingRevision);
+    await this.backup?.succession.open();
+  }
+
+  /**
+   * Founds a cluster, or starts as a node that a leader can add. Returns whether it has founded one. `checkStarting` throws if the node
+   * was stopped meanwhile.
+   */
+  async enter(checkStarting: () => void): Promise<boolean> {
+    const { localNode, group, backup } = this;
+    if (this.standsBy) localNode.joiner.start();
+    const founds = await (this.standsBy ? backup!.succession.isToResume() : localNode.isFounder());
+    checkStarting();
+    if (founds)
+      await localNode.found(async (cluster) => {
+        this.#isRestoring = true;
+        this.#isRestoring = (await backup?.succession.found(cluster)) ?? false;
+        checkStarting();
+      });
+    checkStarting();
+    const configure = (): Promise<void> => this.#configure();
+    await (backup ? backup.startGroup(founds, configure) : group.start(founds, configure));
+    group.log.onLeaderChange(() => localNode.setLeading(group.log.isLeader));
+    localNode.setLeading(group.log.isLeader);
+    if (this.#options.settings.bootstrapExpect) await endFounding(localNode.openLog);
+    checkStarting();
+    // Also on a founder: an address that it could not reach may belong to a cluster, and the gossip pool must learn of it.
+    localNode.joiner.start();
+    return founds;
+  }
+
+  /** For `CLUSTER FAILOVER TAKEOVER`. With a backup, a leader that this node cannot see may still write to it, so the rule decides. */
+  async forceQuorum(): Promise<void> {
+    const { localNode, group, backup } = this;
+    group.requests.check();
+    await (backup && localNode.fate().kind !== 'refuse' ? backup.succession.permitFailover() : group.forceQuorum());
+  }
+
+  /** As in `NodeKind`, like the next two. */
+  async resign(): Promise<void> {
+    this.backup?.prepareStop();
+    // A node that still waits for others must not found a cluster now.
+    if (!this.group.status()) this.localNode.stop();
+    else if (!this.standsBy) await this.group.departure.transferLeadership();
+  }
+
+  interrupt(): void {
+    this.backup?.prepareStop();
+    // Ends a start from the backup.
+    if (!this.group.status()) this.backup?.close();
+    this.localNode.stop();
+  }
+
+  depart(leavesForGood: boolean): Promise<void> {
+    return depart(this, this.#options.logger, leavesForGood);
+  }
+
+  /**
+   * The founder writes the cache's limits into the log, so that all nodes evict the same entries. No node of an earlier
+   * version is a member, so the log may have all commands. A state from a backup keeps its limits, unless others are given.
+   */
+  async #configure(): Promise<void> {
+    const { router } = this.group;
+    await router.write({ type: CommandType.raise, level: this.backup ? backupLevel : featureLevel });
+    const { maxBytes, eviction, asked } = this.#options.settings;
+    const given = (['eviction', 'maxBytes'] as const).filter((limit) => asked[limit] !== undefined);
+    for (const only of this.#isRestoring ? given : [undefined])
+      await router.write({ type: CommandType.configure, maxBytes, eviction, only });
+    this.#isRestoring = false;
+  }
+}

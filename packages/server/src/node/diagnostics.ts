@@ -1,0 +1,110 @@
+import type { ServerInfo } from '@dcache/protocol';
+import type { ApiServer } from '../api/api-server.js';
+import type { Diagnostics } from '../api/http/internal.js';
+import { type NodeStats, nodeMetrics } from '../observe/metrics-node.js';
+import { type Overview, overview } from '../observe/overview.js';
+import type { ServerStatus } from '../observe/status.js';
+import { version } from '../version.js';
+import type { NodeBasis } from './node-basis.js';
+import type { ServerContext } from './server-context.js';
+
+/** What a node knows about itself and its data. */
+export interface NodeReport
+  extends Omit<NodeStats, 'serf' | 'isReady' | 'mux' | 'droppedLogLines' | 'version'>,
+    Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
+  /** Undefined on a node without gossip. As `gossip`, only called while the node runs. */
+  readonly serf: () => NodeStats['serf'];
+  /** The status of each member in gossip, by name. */
+  readonly gossip: () => ReadonlyMap<string, string>;
+}
+
+/** How to ask a node for its state. Its kinds differ in this. */
+export interface ReportingNode {
+  isReady(): boolean;
+  servers(): readonly ServerInfo[];
+  report(): NodeReport;
+  /** Undefined until the node has made it, because the API server itself uses the diagnostics. */
+  apiServer(): Pick<ApiServer, 'stats' | 'collect'>;
+}
+
+/** The status, metrics and overview of any node. They are available even before it has started. */
+export class NodeDiagnostics implements Diagnostics {
+  readonly #basis: NodeBasis;
+  readonly #context: ServerContext;
+  readonly #node: ReportingNode;
+  readonly #startedMs: number;
+
+  constructor(basis: NodeBasis, context: ServerContext, node: ReportingNode) {
+    this.#basis = basis;
+    this.#context = context;
+    this.#node = node;
+    this.#startedMs = basis.clock.monotonicMs();
+  }
+
+  get isReady(): boolean {
+    return this.#node.isReady();
+  }
+
+  servers(): readonly ServerInfo[] {
+    return this.#node.servers();
+  }
+
+  status(): ServerStatus {
+    return this.#statusOf(this.#node.report());
+  }
+
+  /** All metrics in the Prometheus text format. */
+  async metrics(): Promise<{ readonly text: string; readonly type: string }> {
+    await this.#node.apiServer().collect();
+    return nodeMetrics(this.#basis.metrics, this.#statsOf(this.#node.report()));
+  }
+
+  /** The data of the overview page. */
+  overview(): Overview {
+    const report = this.#node.report();
+    const monotonicMs = this.#basis.clock.monotonicMs();
+    const gossip = report.gossip();
+    return overview({
+      status: this.#statusOf(report),
+      stats: this.#statsOf(report),
+      requests: this.#basis.metrics,
+      monotonicMs,
+      uptimeSeconds: (monotonicMs - this.#startedMs) / 1_000,
+      gossip: (name) => gossip.get(name),
+    });
+  }
+
+  #statusOf(report: NodeReport): ServerStatus {
+    const raft = report.raft?.status;
+    return {
+      id: this.#basis.settings.id,
+      raftId: report.raftId,
+      rpcAddr: report.rpcAddr,
+      cluster: report.cluster,
+      role: report.role,
+      term: raft?.term ?? 0,
+      leader: report.leader,
+      isReady: this.isReady,
+      isDiskFull: raft?.isDiskFull ?? false,
+      commitIndex: raft?.commitIndex ?? 0,
+      appliedIndex: raft?.appliedIndex ?? 0,
+      revision: report.revision,
+      stampMs: report.stampMs,
+      entries: report.entries,
+      liveBytes: report.store.liveBytes,
+      stateHash: report.stateHash,
+      servers: report.servers,
+    };
+  }
+
+  #statsOf(report: NodeReport): NodeStats {
+    return {
+      ...report,
+      serf: report.serf(),
+      mux: this.#node.apiServer().stats(),
+      isReady: this.isReady,
+      droppedLogLines: this.#context.droppedLogLines?.() ?? 0,
+      version,
+    };
+  }
+}

@@ -1,0 +1,165 @@
+import { availableParallelism } from 'node:os';
+import { alignedClock, assert, pause, silentLogger } from '@dcache/base';
+import { DcacheError, defaultLimits } from '@dcache/protocol/commands';
+import type { ApiServer } from '../api/api-server.js';
+import type { RequestGate } from '../group/request-gate.js';
+import { RequestMetrics } from '../observe/metrics-requests.js';
+import { SlowLog } from '../observe/slow-log.js';
+import { Tracing } from '../observe/tracing.js';
+import { InputGuard } from '../security/input-guard.js';
+import { Security } from '../security/security.js';
+import { checkOptionNames } from '../settings/effective.js';
+import { resolveOptions, type ServerOptions } from '../settings/options.js';
+import { threadCount } from '../settings/thread-count.js';
+import type { NodeBasis } from './node-basis.js';
+import type { ServerContext } from './server-context.js';
+import { describeTakenPorts } from './taken-ports.js';
+
+/** Throws a `TypeError` for an invalid option. */
+export function basisOf(options: ServerOptions, context: ServerContext): NodeBasis {
+  const { logger = silentLogger, clock: rawClock = alignedClock, logsRequests } = context;
+  const guard = new InputGuard(logger, rawClock);
+  const clock = guard.clock(rawClock);
+  checkOptionNames(options);
+  const { token, otherTokens = [], otherKeys = [], isForOneBoot = false } = context;
+  const settings = { ...resolveOptions(options), token, otherTokens, otherKeys, isForOneBoot };
+  if (token !== undefined && ([token, ...otherTokens].includes('') || settings.ioThreads > 0 || settings.authTokenFile))
+    throw new TypeError('token must not be empty, and excludes --io-threads and --auth-token-file');
+  settings.eviction = options.eviction ?? context.defaultEviction ?? settings.eviction;
+  settings.ioThreads = threadCount(settings, availableParallelism(), logger);
+  const tracing = new Tracing();
+  const slowLog = new SlowLog(settings.slowRequestMs, clock, logger);
+  return {
+    settings,
+    limits: { ...defaultLimits, maxValueBytes: settings.maxValueBytes },
+    guard,
+    clock,
+    logger,
+    tracing,
+    metrics: new RequestMetrics(slowLog, { tracing, logger, debug: logsRequests ? logger : undefined }),
+    security: new Security(settings, clock, logger),
+  };
+}
+
+/** The parts and steps in which kinds of nodes differ. */
+export interface NodeKind {
+  readonly requests: RequestGate;
+  readonly apiServer: ApiServer;
+  /** Opens everything, and the port last. Calls `checkStarting` after each step that takes time. */
+  startUp(): Promise<void>;
+  /** Gives the duties of the node to others, because it is about to stop. It still serves its clients. */
+  resign(): Promise<void> | void;
+  /** After the drain: resolves when the others can do without the node, or at the signal. Default: at once. */
+  linger?(signal: AbortSignal): Promise<void>;
+  /** The node stops. Ends what `startUp` waits for. */
+  interrupt(): void;
+  /** Tells others that the node goes. No requests are pending. */
+  depart(): Promise<void> | void;
+  /** Closes everything that `startUp` has opened. */
+  takeDown(): Promise<void>;
+}
+
+/** Starts a node once and stops it once, also while it is still starting. */
+export class Lifecycle {
+  readonly #basis: NodeBasis;
+  readonly #kind: NodeKind;
+  readonly #endDrain = new AbortController();
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+  #takingDown: Promise<void> | undefined;
+  #isStarted = false;
+  #isLeaving = false;
+
+  constructor(basis: NodeBasis, kind: NodeKind) {
+    this.#basis = basis;
+    this.#kind = kind;
+  }
+
+  get isStarted(): boolean {
+    return this.#isStarted;
+  }
+
+  /** The node is about to stop, so it is not ready, although it still serves its clients. */
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
+  /** Only such a node may be ready: a node that is still starting would stop without draining. */
+  get isServing(): boolean {
+    return this.#isStarted && !this.#isLeaving;
+  }
+
+  async start(): Promise<void> {
+    assert(this.#starting === undefined, 'a server is started once');
+    this.#starting = this.#startUp();
+    try {
+      await this.#starting;
+    } catch (error) {
+      await this.#takeDown();
+      throw await describeTakenPorts(error, this.#basis.settings);
+    }
+  }
+
+  /** Throws if the node was stopped while it started. */
+  checkStarting(): void {
+    if (this.#isLeaving) throw new DcacheError('stopping', 'the node was stopped while it started');
+  }
+
+  async drain(): Promise<void> {
+    const { settings, clock, logger } = this.#basis;
+    const { id, drainMs } = settings;
+    if (!this.#isStarted) return;
+    if (drainMs === 0) return this.#kind.linger?.(this.#endDrain.signal);
+    this.#isLeaving = true;
+    logger.info({ id, ms: drainMs }, 'still serves clients, until load balancers have noticed that it stops');
+    const drained = pause(clock, drainMs, this.#endDrain.signal);
+    await this.#kind.resign();
+    await drained;
+    await this.#kind.linger?.(this.#endDrain.signal);
+  }
+
+  stop(): Promise<void> {
+    this.#isLeaving = true;
+    this.#endDrain.abort();
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  async #startUp(): Promise<void> {
+    await this.#basis.tracing.load();
+    this.checkStarting();
+    try {
+      await this.#kind.startUp();
+    } catch (error) {
+      // The stop may have caused the error.
+      this.checkStarting();
+      throw error;
+    }
+    this.#isStarted = true;
+  }
+
+  async #stop(): Promise<void> {
+    const { clock } = this.#basis;
+    const { requests, apiServer } = this.#kind;
+    this.#kind.interrupt();
+    if (!this.#isStarted) apiServer.close();
+    // `start` reports the error.
+    await this.#starting?.catch(() => {});
+    if (this.#isStarted) {
+      await this.#kind.resign();
+      // The node serves its clients until they have been told to go.
+      await apiServer.leave(clock);
+      requests.close();
+      await requests.drain(clock);
+      await this.#kind.depart();
+    }
+    await this.#takeDown();
+  }
+
+  #takeDown(): Promise<void> {
+    this.#isLeaving = true;
+    this.#kind.requests.close();
+    this.#takingDown ??= this.#kind.takeDown();
+    return this.#takingDown;
+  }
+}

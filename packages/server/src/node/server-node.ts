@@ -1,0 +1,247 @@
+import type { Socket } from 'node:net';
+import { uptime } from 'node:os';
+import { alignedClock, formatAddress, parseAddress } from '@dcache/base';
+import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
+import { renewedBy } from '@dcache/state';
+import { StoreSharing } from '@dcache/store';
+import { Admin } from '../admin/admin.js';
+import { withRescue, withSavedData } from '../admin/rescue.js';
+import { ApiServer } from '../api/api-server.js';
+import { ApplicationLink } from '../api/application-link.js';
+import type { Restart } from '../backup/succession.js';
+import type { Group } from '../group/group.js';
+import { peersOf } from '../group/peer-links.js';
+import { applyMaxBytes } from '../members/max-bytes.js';
+import { SupersededError } from '../members/seniority.js';
+import { waitUntilSpared } from '../members/stop-wait.js';
+import { readinessOf, reportOf } from '../observe/group-report.js';
+import { ReadinessReporter } from '../observe/readiness-reporter.js';
+import type { ResolvedOptions } from '../settings/options.js';
+import { portInTags, redisPorts } from '../settings/redis-ports.js';
+import { WatchService } from '../watch/watch-service.js';
+import { ClusterNode } from './cluster-node.js';
+import { NodeDiagnostics } from './diagnostics.js';
+import { Lifecycle } from './lifecycle.js';
+import type { NodeBasis } from './node-basis.js';
+import { type ServerContext, throwFatal } from './server-context.js';
+import { takeDown } from './shutdown.js';
+
+/** What a node needs of its `Server`. */
+export interface NodeOwner {
+  /** Undefined for the first node of a server. */
+  readonly restart: Restart | undefined;
+  readonly onRestart: (restart: Restart) => void;
+  readonly leave: () => Promise<void>;
+}
+
+/**
+ * A `ClusterNode` with its ports and protocols: the composition root. The constructor creates the components in the order of their
+ * dependencies. `lifecycle` starts them, beginning with the log and the port, and ends them in reverse order.
+ */
+export class ServerNode {
+  readonly member: ClusterNode;
+  readonly diagnostics: NodeDiagnostics;
+  readonly apiServer: ApiServer;
+  readonly lifecycle: Lifecycle;
+  /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
+  leavesForGood = false;
+  readonly #basis: NodeBasis;
+  readonly #readiness: ReadinessReporter;
+  readonly #onFatal: (error: Error) => void;
+  #serfRpc: AgentRpc | undefined;
+  /** The part of the start that waits for other nodes. Never rejects. */
+  #meeting: Promise<void> | undefined;
+  /** An empty node follows this one under the same name. */
+  #isReplaced = false;
+
+  constructor(basis: NodeBasis, context: ServerContext, owner: NodeOwner) {
+    const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {}, application } = context;
+    this.#basis = basis;
+    this.#onFatal = onFatal;
+    const { settings, guard, clock, logger, metrics, security } = basis;
+    const sharing = new StoreSharing();
+    const hasThreads = settings.ioThreads > 0;
+    const member = new ClusterNode({
+      ...basis,
+      onFatal: (error) => this.#fail(error),
+      yieldsToOlderCluster: context.yieldsToOlderCluster,
+      takePeer: hasThreads ? (socket: Socket) => this.apiServer.takePeer(socket) : undefined,
+      sharing: hasThreads || application ? sharing : undefined,
+      // Raft handles its exceptions itself, and stops the node.
+      raft: { clock: rawClock },
+      uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
+      connect: (to, from) => peersOf(to, from, security, { guard, clock, logger }),
+      observeRead: (isHit) => metrics.observeRead(isHit),
+      hooks: context.backup ?? {},
+      restart: owner.restart,
+      onRestart: (restart) => {
+        this.#isReplaced = true;
+        owner.onRestart(restart);
+      },
+    });
+    this.member = member;
+    const { localNode, group, backup } = member;
+    if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
+
+    const diagnostics = new NodeDiagnostics(basis, context, {
+      isReady: readinessOf(group, () => this.lifecycle.isServing && !member.standsBy, clock),
+      servers: () => group.requests.servers(),
+      report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
+      apiServer: () => this.apiServer,
+    });
+    this.diagnostics = diagnostics;
+    // The backup logs itself why the node restores or stands by.
+    const needsNoReport = (): boolean =>
+      diagnostics.isReady || (backup?.succession.view().state ?? 'active') !== 'active';
+    this.#readiness = new ReadinessReporter({ ...basis, localNode, group, isReady: needsNoReport });
+    const admin = new Admin(group, diagnostics, basis, () => void owner.leave().then(onLeft, onFatal));
+    const watches = new WatchService({
+      watches: group.changes.watches,
+      clock,
+      cluster: () => localNode.log?.cluster,
+      caughtUp: (level) => group.requests.look({ level }, () => {}),
+      appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
+      hasLeader: () => group.hasLeader,
+      onCutOff: group.changes.interrupt,
+    });
+    const { links, requests, relay, near, time } = group;
+    this.apiServer = new ApiServer({
+      ...basis,
+      handler: requests,
+      data: requests,
+      views: (level) => requests.views(level),
+      diagnostics,
+      admin,
+      peers: links,
+      relay,
+      watches,
+      near,
+      time,
+      isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
+      portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
+      canServe: () => group.hasLeader,
+      disk: () => (settings.inMemory ? undefined : localNode.log),
+      backup,
+      forceQuorum: () => member.forceQuorum(),
+      onResp: (resp) => application && new ApplicationLink({ ...basis, port: application, sharing, group, resp }),
+      ...(hasThreads && {
+        makePort: async (port, apis) => {
+          const { IoThreads } = await import('../io/io-threads.js');
+          const threads = new IoThreads({ ...basis, ...apis, sharing, group, port });
+          security.onReload = () => threads.reload();
+          return threads;
+        },
+      }),
+    });
+    this.lifecycle = new Lifecycle(basis, {
+      requests,
+      apiServer: this.apiServer,
+      startUp: () => this.#startUp(),
+      resign: () => {
+        this.#readiness.stop();
+        return member.resign();
+      },
+      linger: async (signal) => (member.standsBy ? undefined : waitUntilSpared(basis, group, localNode, signal)),
+      interrupt: () => {
+        this.#readiness.stop();
+        member.interrupt();
+      },
+      depart: async () => {
+        await this.#meeting;
+        if (!this.#isReplaced) await member.depart(this.leavesForGood);
+      },
+      takeDown: () => {
+        backup?.close();
+        this.#readiness.stop();
+        return takeDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
+      },
+    });
+  }
+
+  /** The settings for a node that replaces this one: with the ports that the system has chosen, and the way to the present pool. */
+  keptSettings(given: ResolvedOptions): ResolvedOptions {
+    const { serf, rpcAddr } = this.member.localNode;
+    const known = serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
+    const bound = this.apiServer.redisPorts;
+    return {
+      ...given,
+      ...Object.fromEntries(redisPorts.flatMap(({ role, option }) => (bound[role] ? [[option, bound[role]]] : []))),
+      rpcPort: parseAddress(rpcAddr)!.port,
+      serfAddress: { ...given.serfAddress, port: given.serfAddress.port || serf.localMember().port },
+      join: [...given.join, ...known.map(({ address, port }) => ({ host: address, port }))],
+    };
+  }
+
+  async #startUp(): Promise<void> {
+    const { member, lifecycle } = this;
+    await member.open();
+    lifecycle.checkStarting();
+    await member.localNode.setAddress(await this.#bind(), this.apiServer.redisPorts);
+    lifecycle.checkStarting();
+    this.#readiness.start();
+    if (!member.localNode.expectsOthers && !member.standsBy) return this.#enterCluster();
+    this.#meeting = this.#enterCluster().catch((error: Error) => {
+      if (!lifecycle.isLeaving && !this.#isReplaced) this.#onFatal(error);
+    });
+  }
+
+  async #enterCluster(): Promise<void> {
+    const { member, lifecycle } = this;
+    const { localNode, group } = member;
+    const founds = await member.enter(() => lifecycle.checkStarting());
+    if (this.#basis.settings.applyMaxBytes)
+      void applyMaxBytes(this.#basis, group, localNode, {
+        isReady: () => this.diagnostics.isReady,
+        isOver: () => lifecycle.isLeaving,
+      });
+    const { id, serfAddress } = this.#basis.settings;
+    this.#basis.logger.info(
+      { id, rpc: localNode.rpcAddr, serf: formatAddress(serfAddress.host, serfAddress.port) },
+      founds ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
+    );
+  }
+
+  #fail(error: Error): void {
+    const { inMemory, dataDir } = this.#basis.settings;
+    if (error instanceof SupersededError) void this.#yield(error);
+    else this.#onFatal(inMemory ? withRescue(error, this.member.group.stateMachine.store, dataDir) : error);
+  }
+
+  /** Takes no more requests, and saves the result of the earlier ones. */
+  async #yield(error: SupersededError): Promise<void> {
+    const { settings, clock } = this.#basis;
+    const { requests, stateMachine } = this.member.group;
+    requests.close();
+    await requests.drain(clock);
+    const hasData = settings.inMemory && stateMachine.keyCount > 0;
+    this.#onFatal(hasData ? withSavedData(error, stateMachine.store, settings.dataDir) : error);
+  }
+
+  /** Binds both ports. Returns the address at which other nodes reach the RPC port. */
+  async #bind(): Promise<string> {
+    const { serfAddress, rpcPort, serfRpc, serfRpcAuth: authKey } = this.#basis.settings;
+    const { serf } = this.member.localNode;
+    const { host } = serfAddress;
+    const port = await this.apiServer.listen(await listenAddresses(host), rpcPort);
+    this.lifecycle.checkStarting();
+    await serf.start();
+    this.#basis.security.start();
+    if (serfRpc) {
+      const bind = formatAddress(serfRpc.host, serfRpc.port);
+      this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
+    }
+    this.apiServer.announce();
+    // Gossip has chosen one of the addresses of this machine.
+    return this.apiServer.addressOf(port, serf.localMember().address);
+  }
+}
+
+/** Calls `listener` when the cluster has begun again, which raises the revision to the next multiple of `renewedBy`. (ADR 87) */
+function onRenewal({ changes }: Group, listener: () => void): void {
+  let renewals = 0;
+  changes.listen(({ kind, revision }) => {
+    if (kind !== 'replaced' || Math.floor(revision / renewedBy) <= renewals) return;
+    renewals = Math.floor(revision / renewedBy);
+    queueMicrotask(listener);
+  });
+}

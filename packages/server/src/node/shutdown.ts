@@ -1,0 +1,84 @@
+import type { Logger } from '@dcache/base';
+import type { AgentRpc } from '@dcache/serf';
+import type { ApiServer } from '../api/api-server.js';
+import type { NodeBackup } from '../backup/node-backup.js';
+import type { Group } from '../group/group.js';
+import type { LocalNode } from '../members/local-node.js';
+import type { Security } from '../security/security.js';
+
+const departureMessage = {
+  left: 'left the cluster',
+  last: 'the last voter of the cluster stops',
+  unheard: 'stops without leaving the cluster: no member accepted the request',
+} as const;
+
+const stillNeeded =
+  'stops and stays a member, because no leader has removed it: the others may need its vote; if the cluster does not serve, start this node or the missing ones again';
+const noCluster = 'stops; it did not belong to a cluster';
+
+/**
+ * Leaves the other nodes in order. A node in memory, or one that a client asked to leave, leaves the cluster. A node
+ * with a log on disk hands over leadership and stays a member. The last voter only stops.
+ */
+export async function depart(
+  { group, localNode, backup }: Pick<Started, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
+  logger: Logger,
+  leavesForGood: boolean,
+): Promise<void> {
+  const { name, log, serf } = localNode;
+  const hasCluster = log?.cluster !== undefined;
+  if (group.status() === undefined || backup?.succession.standsBy) {
+    // Without a status, it has still waited for the nodes of `--bootstrap-expect`.
+    logger.info({ id: name }, noCluster);
+    await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);
+  } else if (log?.isDurable && !leavesForGood) {
+    group.rest();
+    await group.departure.transferLeadership();
+    logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
+    await backup?.finish();
+  } else {
+    const result = await group.leave();
+    if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeeded);
+    else logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
+    // Also the last voter: a member that was silent continues with its farewell.
+    const isNeeded = result !== 'left' && !log?.isDurable;
+    // The last upload does not wait for gossip, because the host may kill the process soon.
+    await Promise.all([
+      backup?.finish(),
+      attempt('leave', () => serf.leave(), logger),
+      isNeeded && group.farewells.deliver(),
+    ]);
+  }
+}
+
+/** Everything that a start opens. */
+export interface Started {
+  readonly localNode: LocalNode;
+  readonly group: Group;
+  readonly apiServer: ApiServer;
+  readonly security: Security;
+  /** Undefined if it is disabled or has not started. */
+  readonly serfRpc: AgentRpc | undefined;
+  readonly logger: Logger;
+}
+
+/** Closes everything that a start opened, in reverse order. If one step fails, the others still run. */
+export async function takeDown({ localNode, group, apiServer, security, serfRpc, logger }: Started): Promise<void> {
+  group.rest();
+  localNode.stop();
+  apiServer.close();
+  security.stop();
+  await attempt('serf rpc', () => serfRpc?.stop(), logger);
+  await attempt('gossip', () => localNode.serf.stop(), logger);
+  await attempt('log', () => group.stop() ?? localNode.log?.storage.close(), logger);
+  await attempt('peers', () => group.links.stop(), logger);
+  apiServer.end();
+}
+
+async function attempt(step: string, take: () => Promise<unknown> | undefined, logger: Logger): Promise<void> {
+  try {
+    await take();
+  } catch (error) {
+    logger.warn({ err: error, step }, 'a component failed to stop');
+  }
+}

@@ -1,0 +1,53 @@
+import { createSocket } from 'node:dgram';
+import { createServer } from 'node:net';
+import { formatAddress } from '@dcache/base';
+import { listenAddresses } from '@dcache/serf';
+import { type OwnPort, ownPorts, type PortSettings, type ResolvedOptions } from '../settings/options.js';
+
+/**
+ * The error for a start that failed with `address-in-use`. It names all ports of the node that other processes use, so
+ * that the user has to change the flags only once. Returns other errors unchanged. Call it when the node has closed its
+ * own ports.
+ */
+export async function describeTakenPorts(
+  error: unknown,
+  settings: PortSettings & Pick<ResolvedOptions, 'engine'>,
+): Promise<unknown> {
+  if ((error as { code?: unknown } | undefined)?.code !== 'address-in-use') return error;
+  // A node with an engine has no gossip.
+  const ports = ownPorts(settings).filter(({ flag }) => flag !== 'addr' || settings.engine === undefined);
+  const taken: string[] = [];
+  for (const port of ports)
+    if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (--${port.flag})`);
+  // The other process may have ended meanwhile.
+  if (taken.length === 0) return error;
+  const [are, others] = taken.length === 1 ? ['is', 'another port'] : ['are', 'other ports'];
+  const message = `${taken.join(' and ')} ${are} in use by another process; choose ${others}, or stop that process`;
+  return Object.assign(new Error(message, { cause: error }), { code: 'address-in-use' });
+}
+
+async function isTaken({ flag, host, port }: OwnPort): Promise<boolean> {
+  if (port === 0) return false;
+  for (const address of await listenAddresses(host))
+    if ((await failsTcp(address, port)) || (flag === 'addr' && (await failsUdp(address, port)))) return true;
+  return false;
+}
+
+function failsTcp(host: string, port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'EADDRINUSE'));
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(false)));
+  });
+}
+
+function failsUdp(address: string, port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4' });
+    socket.once('error', (error: NodeJS.ErrnoException) => {
+      socket.close();
+      resolve(error.code === 'EADDRINUSE');
+    });
+    socket.bind({ address, port, exclusive: true }, () => socket.close(() => resolve(false)));
+  });
+}

@@ -1,0 +1,91 @@
+// The worker thread of `dcache/embedded` as one text. The bundler of an application does not follow the path of a worker or of a
+// WebAssembly file, so the module contains all that the thread needs.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const codeFile = 'embedded-thread.cjs';
+
+/** Lets a pattern for the path of a file match the separator of Windows, too. */
+export const onAnySystem = (pattern) => new RegExp(pattern.source.replaceAll('\\/', '[\\\\/]'));
+
+/** A plugin that replaces a text in one file. */
+function replacing(filter, from, to) {
+  const setup = ({ onLoad }) =>
+    onLoad({ filter: onAnySystem(filter) }, ({ path }) => {
+      const text = readFileSync(path, 'utf8');
+      const contents = text.replace(from, () => to);
+      if (contents === text) throw new Error(`${path} no longer has ${from}: update scripts/build/bundle-embedded.mjs`);
+      return { contents };
+    });
+  return { name: `replace ${from}`, setup };
+}
+
+/** An embedded node has one thread, and no tracing. It never loads these modules. */
+const unused = {
+  name: 'unused parts',
+  setup({ onLoad, onResolve }) {
+    // The libraries for health and reflection of gRPC read files beside them. `dcache-client` needs neither.
+    onLoad({ filter: onAnySystem(/server\/dist\/api\/grpc\/health\.js$/) }, () => ({
+      contents: 'export class GrpcHealth { addTo() {} leave() {} stop() {} } export function addReflection() {}',
+    }));
+    // Our gRPC server only reads the metadata of an error. The class of grpc-js would bring half a megabyte of code with it.
+    onResolve({ filter: /^@grpc\/grpc-js$/ }, ({ path }) => ({ path, namespace: 'metadata' }));
+    onLoad({ filter: /./, namespace: 'metadata' }, () => ({
+      contents: 'export class Metadata extends Map { getMap() { return Object.fromEntries(this); } }',
+    }));
+    onResolve({ filter: /^@opentelemetry\/api$|\/io\/io-threads\.js$/ }, ({ path, kind }) =>
+      kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined,
+    );
+  },
+};
+
+/** Writes the code of the thread to lib/. `build` makes a bundle, `common` are the options of all bundles, and `built` finds a built file. */
+export async function bundleThread(build, common, built) {
+  const textOf = async (file, options) => {
+    const small = { write: false, minifyWhitespace: true };
+    return (await build({ ...common, entryPoints: [built(file)], ...small, ...options })).outputFiles[0].text;
+  };
+  const writer = Buffer.from(await textOf('raft/dist/disk/write-worker.js', { format: 'esm' })).toString('base64');
+  const lua = readFileSync(built('lua/dist/lua.wasm')).toString('base64');
+  const page = readdirSync(built('server/page')).map((name) => [
+    name,
+    readFileSync(built(`server/page/${name}`), 'utf8'),
+  ]);
+  const code = await textOf('embedded/dist/thread.js', {
+    format: 'cjs',
+    define: { 'import.meta.url': '"file:///dcache/embedded.js"' },
+    plugins: [
+      unused,
+      replacing(
+        /server\/dist\/page\/files\.js$/,
+        /readFileSync\(new URL\(.*\), 'utf8'\)/,
+        `(${JSON.stringify(Object.fromEntries(page))})[file]`,
+      ),
+      replacing(
+        /raft\/dist\/disk\/write-worker\.js$/,
+        "new URL('./write-worker.js', import.meta.url)",
+        `new URL('data:text/javascript;base64,${writer}')`,
+      ),
+      replacing(
+        /lua\/dist\/vm\.js$/,
+        "readFileSync(new URL('./lua.wasm', import.meta.url))",
+        `Buffer.from('${lua}', 'base64')`,
+      ),
+      ...common.plugins,
+    ],
+  });
+  writeFileSync(join(common.outdir, codeFile), `module.exports = ${JSON.stringify(code)};\n`);
+}
+
+/** Starts the thread from its text. Bundlers would take the argument of a visible `new Worker` for a path. */
+export const threadFromText = {
+  name: 'the thread from its text',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /\/embedded-thread\.cjs$/ }, ({ path }) => ({ path, external: true }));
+    onLoad({ filter: onAnySystem(/embedded\/dist\/start-thread\.js$/) }, () => ({
+      contents: `import code from './${codeFile}';
+        export const startThread = (options) =>
+          Reflect.construct(process.getBuiltinModule('node:worker_threads').Worker, [code, { ...options, eval: true }]);`,
+    }));
+  },
+};

@@ -1,0 +1,252 @@
+// Creates lib/, the contents of the published root package: server, client and bcache with their dependencies, as ES
+// modules and CommonJS, with types. A bundle loads in half the time that hundreds of files take, and contains no unused
+// code.
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { basename, dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build as esbuild } from 'esbuild';
+import { bundleThread, onAnySystem, threadFromText } from './bundle-embedded.mjs';
+import { licensesOf } from './bundle-licenses.mjs';
+import { bundleTypes } from './bundle-types.mjs';
+
+const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
+const lib = join(root, 'lib');
+const built = (path) => join(root, 'packages', path);
+
+/** The modules that programs can import: name after `dcache/` -> file. */
+const libraries = {
+  index: built('all/dist/index.js'),
+  server: built('server/dist/index.js'),
+  testing: built('server/dist/solo/testing.js'),
+  embedded: built('embedded/dist/index.js'),
+  client: built('client/dist/index.js'),
+  bcache: built('bcache/dist/index.js'),
+  'bcache-keyv': built('bcache/dist/adapters/keyv.js'),
+  'bcache-fastify': built('bcache/dist/adapters/fastify.js'),
+  'bcache-next': built('bcache/dist/adapters/next.js'),
+  'bcache-rate-limit': built('bcache/dist/adapters/rate-limit.js'),
+};
+const programs = {
+  'dcache-bin': built('server/bin/dcache.js'),
+  'dcache-client-bin': built('client/bin/dcache-client.js'),
+  'io-worker': built('server/dist/io/io-worker.js'),
+};
+
+for (const file of Object.values({ ...libraries, ...programs }))
+  if (!existsSync(file)) throw new Error(`${file} is missing: run npm run build first`);
+
+const last = join(lib, 'THIRD-PARTY-LICENSES.txt');
+if (isMade()) {
+  console.log(`${basename(lib)}/ is up to date`);
+  process.exit();
+}
+
+/**
+ * Whether nothing has changed since the last run. npm runs this script twice when it installs the package from git or
+ * packs it after an installation.
+ */
+function isMade() {
+  if (!existsSync(last)) return false;
+  const madeMs = statSync(last).mtimeMs;
+  const inputs = readdirSync(join(root, 'packages')).flatMap((name) =>
+    ['dist', 'bin', 'page', 'package.json'].map((part) => built(join(name, part))),
+  );
+  const isOlder = (path) => {
+    if (!existsSync(path)) return true;
+    const found = statSync(path);
+    // The time of a folder shows that a file was deleted.
+    if (found.mtimeMs > madeMs) return false;
+    return !found.isDirectory() || readdirSync(path).every((name) => isOlder(join(path, name)));
+  };
+  return [...inputs, join(root, 'package-lock.json'), join(root, 'scripts')].every(isOlder);
+}
+
+/** Not bundled: a package with a WebAssembly file, and packages that belong to the application. */
+const external = ['@cdktn/hcl2json', 'fastify', 'keyv', 'next'];
+
+/**
+ * Writes the version into the bundle. An application that bundles the package again has no package.json beside the
+ * code.
+ */
+const versions = {
+  name: 'the version as text',
+  setup({ onLoad }) {
+    onLoad({ filter: onAnySystem(/packages\/(client|server)\/dist\/version\.js$/) }, ({ path }) => {
+      const { version } = JSON.parse(readFileSync(join(dirname(path), '../package.json'), 'utf8'));
+      return { contents: `export const version = ${JSON.stringify(version)};` };
+    });
+  },
+};
+
+/**
+ * Replaces `require` of Node.js modules in dependencies. ES modules have no `require`. Creating one needs
+ * `import.meta.url`, which is empty when an application bundles the module as CommonJS.
+ */
+const builtins = {
+  name: 'modules of Node.js',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^(node:)?[a-z]/ }, ({ path, kind }) =>
+      kind === 'require-call' && isBuiltin(path) ? { path, namespace: 'builtin' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+/** Some modules read files from their own folder. These files are in lib/ now. */
+const moved = {
+  name: 'files beside the code',
+  setup({ onLoad }) {
+    const change = (filter, from, to) =>
+      onLoad({ filter: onAnySystem(filter) }, ({ path }) => {
+        const text = readFileSync(path, 'utf8');
+        if (!text.includes(from)) throw new Error(`${path} no longer reads ${from}: update scripts/build/bundle.mjs`);
+        return { contents: text.replaceAll(from, to) };
+      });
+    change(/server\/dist\/page\/files\.js$/, '../../page/', './page/');
+    change(/grpc-health-check\/build\/src\/health\.js$/, '/../../proto', '/proto');
+    change(/@grpc\/reflection\/build\/src\/implementations\/reflection-v1(alpha)?\.js$/, '../../proto/', './proto/');
+  },
+};
+
+const common = {
+  bundle: true,
+  platform: 'node',
+  target: 'node20.19',
+  minifySyntax: true,
+  legalComments: 'none',
+  external,
+  // Its main file loads its modules in a way that bundlers cannot follow.
+  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
+  plugins: [moved, versions],
+  logLevel: 'warning',
+  outdir: lib,
+};
+
+/** The source files of all bundles. */
+const bundled = new Set();
+
+async function build(options) {
+  const result = await esbuild({ ...options, metafile: true });
+  for (const file of Object.keys(result.metafile.inputs)) bundled.add(file);
+  return result;
+}
+
+rmSync(lib, { recursive: true, force: true });
+mkdirSync(lib);
+
+const { server: serverFile, testing: testingFile, ...parts } = libraries;
+
+/** The modules that run inside an application, and can be bundled with it. */
+await build({
+  ...common,
+  entryPoints: parts,
+  format: 'esm',
+  splitting: true,
+  chunkNames: 'parts/[name]-[hash]',
+  plugins: [moved, versions, builtins, threadFromText, { name: 'the server on demand', setup: serverOnDemand }],
+});
+
+const serverAsModule = {
+  ...common,
+  format: 'esm',
+  splitting: true,
+  banner: {
+    js: [
+      "import{createRequire as __createRequire}from'node:module';import{dirname as __folderOf}from'node:path';",
+      "import{fileURLToPath as __pathOf}from'node:url';",
+      'const require=__createRequire(import.meta.url),__filename=__pathOf(import.meta.url),__dirname=__folderOf(__filename);',
+    ].join(''),
+  },
+};
+await build({
+  ...serverAsModule,
+  entryPoints: { server: serverFile, ...programs },
+  plugins: [...common.plugins, threadFromText],
+});
+
+/** The server for tests has its own copy of the code, which uses no timers that a test can replace. */
+const testing = { entryPoints: { testing: testingFile }, inject: [join(root, 'scripts/build/real-time.js')] };
+await build({ ...serverAsModule, ...testing, chunkNames: 'testing-[name]-[hash]' });
+
+await bundleThread(build, common, built);
+
+// The worker thread of the log gets a bundle of its own, without the rest of the server.
+await build({ ...common, entryPoints: { 'write-worker': built('raft/dist/disk/write-worker.js') }, format: 'esm' });
+
+const asCommonJs = {
+  ...common,
+  format: 'cjs',
+  outExtension: { '.js': '.cjs' },
+  define: { 'import.meta.url': '__url' },
+  banner: { js: "const __url=require('node:url').pathToFileURL(__filename).href;" },
+  // All files share one class `Client` and one `CacheError`, so that `instanceof` works.
+  plugins: [moved, versions, threadFromText, { name: 'parts once', setup: partsOnce }],
+};
+await build({ ...asCommonJs, entryPoints: { server: serverFile, ...parts } });
+await build({ ...asCommonJs, ...testing });
+
+/**
+ * In CommonJS, the index imports the server, the client and bcache from their own files instead of including copies.
+ * The adapters of bcache do the same, so that `instanceof` works for a cache and its errors.
+ */
+function partsOnce({ onResolve }) {
+  const files = { dcache: './server-on-demand.cjs', '@dcache/client': './client.cjs', bcache: './bcache.cjs' };
+  const adapters = dirname(libraries['bcache-keyv']);
+  onResolve({ filter: /^(\.\.\/(cache|namespace|rate-limit\/counters)\.js|@dcache\/base)$/ }, ({ importer }) =>
+    dirname(importer) === adapters ? { path: files.bcache, external: true } : undefined,
+  );
+  onResolve({ filter: /^(dcache|@dcache\/client|bcache)$/ }, ({ path, importer }) =>
+    importer === libraries.index ? { path: files[path], external: true } : undefined,
+  );
+}
+
+/** The index loads the server only when a program uses it, because most programs need only the client or the cache. */
+function serverOnDemand({ onResolve }) {
+  onResolve({ filter: /^dcache$/ }, ({ importer }) =>
+    importer === libraries.index ? { path: './server-on-demand.js', external: true, sideEffects: false } : undefined,
+  );
+}
+const onDemand = readFileSync(join(root, 'scripts/build/server-on-demand.js'), 'utf8');
+writeFileSync(join(lib, 'server-on-demand.js'), onDemand);
+writeFileSync(
+  join(lib, 'server-on-demand.cjs'),
+  onDemand
+    .replace(/^import .*\n/m, '')
+    .replace("createRequire(import.meta.url)('./server.js')", "require('./server.cjs')")
+    .replace(/^export const (\w+) =/gm, 'exports.$1 ='),
+);
+
+cpSync(built('server/page'), join(lib, 'page'), { recursive: true });
+for (const folder of ['grpc-health-check/proto', '@grpc/reflection/build/proto'])
+  cpSync(join(root, 'node_modules', folder), join(lib, 'proto'), { recursive: true });
+rmSync(join(lib, 'proto/sample'), { recursive: true });
+cpSync(built('lua/dist/lua.wasm'), join(lib, 'lua.wasm'));
+
+const index = (name) => built(`${name}/dist/index.d.ts`);
+const { outside } = bundleTypes({
+  root,
+  packages: {
+    dcache: index('server'),
+    bcache: index('bcache'),
+    'dcache/embedding/application': built('server/dist/embedding/application.d.ts'),
+    '@dcache/redis/thread': built('redis/dist/thread.d.ts'),
+    '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
+    ...Object.fromEntries(
+      ['backup', 'base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map(
+        (name) => [`@dcache/${name}`, index(name)],
+      ),
+    ),
+  },
+  entries: Object.fromEntries(Object.entries(libraries).map(([name, file]) => [name, file.replace(/\.js$/, '.d.ts')])),
+  target: join(lib, 'types'),
+});
+for (const name of outside)
+  if (!external.includes(name)) throw new Error(`the types import ${name}, which is not a dependency of the package`);
+
+const licenses = [...licensesOf(bundled), readFileSync(built('lua/dist/lua-licenses.txt'), 'utf8')];
+writeFileSync(last, licenses.sort().join(`\n${'-'.repeat(80)}\n\n`));
+
+console.log(`made ${basename(lib)}/`);

@@ -1,0 +1,89 @@
+// Checks this commit and prepares its release in the folder release: the tarball, the Helm chart, the notes and their checksums.
+// Then it creates the tag. It publishes and pushes nothing. HELM names the program of Helm.
+// Options: --dry-run creates no tag. --skip-tests is for a commit that has passed `npm run test:full`.
+import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+process.chdir(fileURLToPath(new URL('../..', import.meta.url)));
+const helm = process.env.HELM || 'helm';
+const chart = 'deploy/helm/dcache';
+const read = (file) => readFileSync(file, 'utf8');
+const { version } = JSON.parse(read('package.json'));
+const tag = `v${version}`;
+
+const flags = process.argv.slice(2);
+const unknown = flags.find((flag) => !['--dry-run', '--skip-tests'].includes(flag));
+if (unknown) fail(`unknown option ${unknown}; usage: npm run release -- [--dry-run] [--skip-tests]`);
+
+const [, heading, notes = ''] = /^## (.*)\n([\s\S]*?)(?=^## |(?![\s\S]))/m.exec(read('CHANGELOG.md')) ?? [];
+const faults = [...gitFaults(), ...versionFaults()];
+if (heading !== version || notes.trim() === '') faults.push(`CHANGELOG.md must begin with a section "## ${version}"`);
+if (spawnSync(helm, ['version']).status !== 0) faults.push('Helm is missing; install it, or name it in HELM');
+if (faults.length > 0) fail(faults.join('\nrelease: '));
+
+run(process.execPath, 'scripts/build/manifests.mjs', '--check');
+run(helm, 'lint', '--strict', chart);
+if (!flags.includes('--skip-tests')) run('npm', 'run', 'test:full');
+
+rmSync('release', { recursive: true, force: true });
+mkdirSync('release');
+run('npm', 'pack', '--silent', '--pack-destination', 'release');
+// The chart has the same file name as the tarball.
+run(helm, 'package', chart, '--destination', 'release/chart');
+writeFileSync('release/notes.md', `${notes.trim()}\n`);
+const files = [`dcache-${version}.tgz`, `chart/dcache-${version}.tgz`, 'notes.md'];
+const sumOf = (file) =>
+  createHash('sha256')
+    .update(readFileSync(`release/${file}`))
+    .digest('hex');
+const sums = files.map((file) => `${sumOf(file)}  ${file}\n`).join('');
+writeFileSync('release/SHA256SUMS', sums);
+
+const later = gitFaults();
+if (later.length > 0) fail(later.join('\nrelease: '));
+if (!flags.includes('--dry-run')) run('git', 'tag', '--annotate', tag, '--message', `dcache ${version}\n\n${sums}`);
+console.log(`
+The folder release has ${files.join(', ')} and SHA256SUMS.
+${flags.includes('--dry-run') ? 'No tag was created' : `The tag ${tag} was created`}, and nothing was published. To publish:
+
+  git push REMOTE ${tag}
+  npm publish ./release/${files[0]}
+  helm push release/${files[1]} oci://REGISTRY
+  docker build -t REGISTRY/dcache:${version} . && docker push REGISTRY/dcache:${version}`);
+
+function gitFaults() {
+  const git = (...args) => spawnSync('git', args, { encoding: 'utf8' });
+  const { status, stdout: changes } = git('status', '--porcelain');
+  if (status !== 0) return ['this folder is no checkout of git'];
+  return [
+    ...(changes === '' ? [] : [`there are changes that are not committed:\n${changes.trimEnd()}`]),
+    ...(git('tag', '--list', tag).stdout === '' ? [] : [`the tag ${tag} exists; raise the version`]),
+  ];
+}
+
+/** Each pattern finds the places where a file names the version. */
+function versionFaults() {
+  const packages = readdirSync('packages').map((name) => `packages/${name}/package.json`);
+  const ofImage = /\bdcache[:-](\d+\.\d+\.\d+(?:-[a-z]+\.\d+)?)/g;
+  const places = [
+    ...packages.filter(existsSync).map((file) => [file, /"(?:version|@dcache\/\w+|dcache|bcache)": "(\d[^"]*)"/g]),
+    ['package-lock.json', /"name": "dcache",\s+"version": "([^"]*)"/g],
+    [`${chart}/Chart.yaml`, /^(?:version|appVersion): (.*)$/gm],
+    ...['README.md', 'Dockerfile', 'deploy/compose/compose.yaml', 'docs/helm.md'].map((file) => [file, ofImage]),
+  ];
+  return places.flatMap(([file, pattern]) => {
+    const other = [...read(file).matchAll(pattern)].find(([, found]) => found !== version);
+    return other ? [`${file} names the version ${other[1]} instead of ${version}`] : [];
+  });
+}
+
+function run(command, ...args) {
+  if (spawnSync(command, args, { stdio: 'inherit' }).status !== 0) fail(`${command} ${args.join(' ')} has failed`);
+}
+
+function fail(message) {
+  console.error(`release: ${message}`);
+  process.exit(1);
+}

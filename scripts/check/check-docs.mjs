@@ -1,0 +1,85 @@
+// Checks all documents. Each link within the repository must lead to an existing file and heading, and each file of source that
+// a page names must exist. The index of the decisions must be complete.
+// A code block below a line with only a link to a file must be equal to the file; --write copies the files.
+// Prints each line that breaks a rule, and exits with 1.
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
+const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '*.md'], { cwd: root })
+  .toString()
+  .split('\n')
+  .filter((file) => file !== '' && existsSync(join(root, file)));
+const texts = new Map(files.map((file) => [file, readFileSync(join(root, file), 'utf8')]));
+const faults = [];
+
+/** The anchors of the headings of a page, and those that it keeps for old links. */
+function anchorsOf(text) {
+  const outside = text.replace(/^```[\s\S]*?^```/gm, '');
+  return new Set([
+    ...[...outside.matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id),
+    ...[...outside.matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
+      heading
+        .toLowerCase()
+        .replace(/[^\p{L}\p{N}\s_-]/gu, '')
+        .replace(/\s/g, '-'),
+    ),
+  ]);
+}
+
+for (const [file, text] of texts)
+  for (const [at, line] of text.split('\n').entries())
+    for (const [, target] of line.matchAll(/\]\(([^)\s]+)\)/g)) {
+      if (/^[a-z]+:/.test(target)) continue;
+      const [path, anchor] = target.split('#');
+      const place = path === '' ? file : join(dirname(file), path);
+      if (!existsSync(join(root, place))) faults.push(`${file}:${at + 1} links to ${target}, which does not exist`);
+      else if (anchor && texts.has(place) && !anchorsOf(texts.get(place)).has(anchor))
+        faults.push(`${file}:${at + 1} links to ${target}, but the page has no such heading`);
+    }
+
+/** All files of the repository, to find the one that a document names by the end of its path. `src` can be left out. */
+const known = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], { cwd: root })
+  .toString()
+  .split('\n')
+  .flatMap((file) => [`/${file}`, `/${file.replace('/src/', '/')}`]);
+for (const [file, text] of texts)
+  for (const [at, line] of text
+    .replace(/^```[\s\S]*?^```/gm, (block) => block.replaceAll(/.+/g, ''))
+    .split('\n')
+    .entries())
+    for (const [, path] of line.matchAll(/`((?:[\w.@-]+\/)+[\w.-]+\.(?:ts|mjs)|[\w.-]+\.ts)`/g))
+      if (!known.some((one) => one.endsWith(`/${path}`)))
+        faults.push(`${file}:${at + 1} names ${path}, which does not exist`);
+
+const index = texts.get('docs/adr/README.md') ?? '';
+for (const [file, text] of texts) {
+  const [, name, number] = /^docs\/adr\/((\d{4})-[^/]+)$/.exec(file) ?? [];
+  if (!name) continue;
+  const title = /^# (\d+)\. (.+)$/m.exec(text);
+  if (Number(title?.[1]) !== Number(number)) faults.push(`${file}: its heading must be "# ${Number(number)}. TITLE"`);
+  else if (!index.includes(`| [${Number(number)}](${name}) | ${title[2]}`))
+    faults.push(`docs/adr/README.md must contain the line | [${Number(number)}](${name}) | ${title[2]} |`);
+  else if (/^Status: replaced/m.test(text) !== index.indexOf(`](${name})`) > index.indexOf('## Replaced decisions'))
+    faults.push(
+      `docs/adr/README.md must list ${name} under "Replaced decisions" if, and only if, its status is "replaced"`,
+    );
+}
+
+/** A line with only a link to a file, and the code block below it. */
+const shown = /^(\[[^\]]+\]\(([^)#]+)\):\n\n```\w+\n)([\s\S]*?)(?=^```$)/gm;
+for (const [file, text] of texts) {
+  const current = text.replace(shown, (all, head, target, code) => {
+    const path = join(root, dirname(file), target);
+    const source = existsSync(path) ? readFileSync(path, 'utf8') : code;
+    if (source !== code && !process.argv.includes('--write'))
+      faults.push(`${file} does not show the present ${target}: run node scripts/check/check-docs.mjs --write`);
+    return source === code ? all : head + source;
+  });
+  if (current !== text && process.argv.includes('--write')) writeFileSync(join(root, file), current);
+}
+
+for (const fault of faults) console.error(fault);
+if (faults.length > 0) process.exit(1);

@@ -1,0 +1,220 @@
+// Checks rules that the linter does not cover: which package and folder may import which, the size of folders, no deep
+// imports, no test support among the sources, no Math.random in the pure cores, and no second copy of some rules. Prints
+// each line that breaks a rule, and exits with 1.
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join, relative, sep } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
+
+/** The arrows in ARCHITECTURE.md: package -> the workspace packages that it may import. */
+const arrows = {
+  base: [],
+  testing: ['@dcache/base'],
+  raft: ['@dcache/base'],
+  serf: ['@dcache/base'],
+  store: ['@dcache/base'],
+  mux: ['@dcache/base'],
+  grpc: ['@dcache/base'],
+  protocol: ['@dcache/base'],
+  lua: ['@dcache/base'],
+  state: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol'],
+  backup: ['@dcache/base', '@dcache/protocol', '@dcache/state'],
+  redis: ['@dcache/base', '@dcache/store', '@dcache/protocol', '@dcache/state', '@dcache/lua'],
+  server: [
+    '@dcache/base',
+    '@dcache/raft',
+    '@dcache/serf',
+    '@dcache/store',
+    '@dcache/mux',
+    '@dcache/grpc',
+    '@dcache/protocol',
+    '@dcache/state',
+    '@dcache/redis',
+    '@dcache/backup',
+  ],
+  embedded: [
+    '@dcache/base',
+    '@dcache/raft',
+    '@dcache/store',
+    '@dcache/protocol',
+    '@dcache/state',
+    '@dcache/redis',
+    '@dcache/backup',
+    'dcache',
+  ],
+  client: ['@dcache/base', '@dcache/protocol', '@dcache/backup'],
+  bcache: ['@dcache/base', '@dcache/serf'],
+  all: ['dcache', '@dcache/client', 'bcache'],
+  sim: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol', 'bcache', 'dcache', '@dcache/client'],
+};
+/** Entry points other than the index, and the packages that may import each of them. */
+const entries = {
+  'dcache/simulation': ['sim'],
+  '@dcache/client/simulation': ['sim'],
+  '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
+  '@dcache/redis/thread': ['server', 'embedded'],
+  'dcache/embedding/application': ['embedded'],
+  'dcache/embedding/command-line': ['embedded'],
+  'dcache/embedding/worker': ['embedded'],
+  '@dcache/state/testing': ['redis', 'server'],
+};
+/** The folders of a package. Each may import only from those before it. Tests and the files beside the folders may import all. */
+const folderOrders = {
+  redis: 'node syntax shared command execution types rdb scripts admin connection rest'.split(' '),
+  server:
+    'settings security log peers members lease watch near group backup observe page api admin io engine solo node cli embedding'.split(
+      ' ',
+    ),
+};
+/** What all kinds of nodes share. The earlier folders of the server may import these files. */
+const sharedByNodes = /\/node\/(node-basis|server-context|lifecycle|diagnostics)\.js$/;
+const maxFolderFiles = 40;
+/**
+ * Rules of connections that exist once, for the main thread and for I/O threads: the constructor of what applies them, and the
+ * only file that may call it.
+ */
+const owners = {
+  ReplyQueue: 'connection/connection-output.ts',
+  RespRequestReader: 'syntax/sizes.ts',
+  HttpGetFastPath: 'api/http/plain-path.ts',
+  HttpSetFastPath: 'api/http/plain-path.ts',
+};
+/** Rules that the server and its store must contain only once: what they decide, how another copy looks, and the file that has the rule. */
+const single = [
+  {
+    what: 'whether an entry has expired',
+    looks: /expiresAtMs\b.{0,9} [!=]== 0 (&&|\|\|).*[<>]/,
+    home: 'packages/store/src/has-expired.ts',
+  },
+  {
+    what: 'how a list is read from bytes',
+    looks: /for \(let \w+ = reader\.varint\(\)/,
+    home: 'packages/base/src/bytes.ts',
+  },
+  {
+    what: 'the name of a key',
+    looks: /Buffer\.from\((\w+)\.buffer, \1\.byteOffset, \1\.length\)\.toString\('latin1'\)/,
+    home: 'packages/state/src/key-name.ts',
+  },
+  {
+    what: 'which time to live a write gets by default',
+    looks: /\bwithDefaultTtl\((?!command: |write, )/,
+    home: 'packages/server/src/group/request-gate.ts',
+  },
+  {
+    what: 'how a node starts and stops',
+    looks: /\bnew Security\(|\bdescribeTakenPorts\((?!$|error: )/,
+    home: 'packages/server/src/node/lifecycle.ts',
+  },
+  {
+    what: 'how a write gets a promise',
+    looks: /new Promise\b.*\.submit\(|commandBytes\(\w+\), resolve\b/,
+    home: 'packages/server/src/log/write-receiver.ts',
+  },
+  {
+    what: 'how a node describes itself',
+    looks: /\bnodeMetrics\((?!$)|\boverview\(\{/,
+    home: 'packages/server/src/node/diagnostics.ts',
+  },
+];
+/** Shared test helpers. Only tests may import them. */
+const helpers = '@dcache/testing';
+/** Names of test support, which belongs in the folder `test` of its package. */
+const support = /(^|\/)(tests?|testing)\/|\.test\.(?!ts$)|\.helpers?\./;
+const ours = new Set([...Object.values(arrows).flat(), '@dcache/client', helpers]);
+const faults = [];
+
+/** Returns the folders in `src` that a package does not publish: "!dist/build" in `files` excludes src/build. */
+function unpublished({ files = [] }) {
+  return files.map((pattern) => /^!dist\/([\w-]+)$/.exec(pattern)?.[1]).filter((folder) => folder !== undefined);
+}
+
+/** Why a file must not import a relative path. Undefined if it may. */
+function againstOrder(name, file, target) {
+  const order = folderOrders[name] ?? [];
+  const [from, to] = [file, join(dirname(file), target)].map((path) => path.split(sep)[0]);
+  const isLater = order.includes(from) && order.indexOf(to) > order.indexOf(from);
+  return isLater && !sharedByNodes.test(target)
+    ? `${from} may import only from the folders before it in: ${order.join(', ')}`
+    : undefined;
+}
+
+function checkFolders(name, source) {
+  const counts = new Map();
+  for (const file of readdirSync(source, { recursive: true }).map(String))
+    if (file.endsWith('.ts') && !file.includes('.test.'))
+      counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
+  for (const [folder, count] of counts) {
+    const place = relative(root, join(source, folder));
+    if (count > maxFolderFiles)
+      faults.push(`${place} has ${count} source files: divide a folder above ${maxFolderFiles}`);
+    if (folder !== '.' && folderOrders[name]?.includes(folder.split(sep)[0]) === false)
+      faults.push(
+        `${place} has no place in the order of folders: add it to ARCHITECTURE.md and scripts/check/check-tree.mjs`,
+      );
+  }
+}
+
+for (const name of readdirSync(join(root, 'packages')))
+  if (arrows[name] === undefined && existsSync(join(root, 'packages', name, 'package.json')))
+    faults.push(`packages/${name} has no arrows: add them to ARCHITECTURE.md and scripts/check/check-tree.mjs`);
+
+for (const [name, allowed] of Object.entries(arrows)) {
+  const source = join(root, 'packages', name, 'src');
+  if (!existsSync(source)) continue;
+  const manifest = JSON.parse(readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'));
+  if (helpers in (manifest.dependencies ?? {}))
+    faults.push(`packages/${name}/package.json has ${helpers} among its dependencies: move it to the devDependencies`);
+  const forTests = unpublished(manifest);
+  checkFolders(name, source);
+  for (const file of readdirSync(source, { recursive: true }).map(String)) {
+    if (!file.endsWith('.ts')) continue;
+    const path = join(source, file);
+    const isForTests = file.includes('.test.') || forTests.includes(file.split(sep)[0]);
+    const place = relative(root, path);
+    if (support.test(file.replaceAll(sep, '/')))
+      faults.push(`${place} is test support: move it to packages/${name}/test, as CONTRIBUTING.md describes`);
+    readFileSync(path, 'utf8')
+      .split('\n')
+      .forEach((line, at) => {
+        const from = /^\s*(?:import|export)\b.*\bfrom '([^']+)'|^} from '([^']+)'|\bimport\('([^']+)'\)/.exec(line);
+        const target = from?.[1] ?? from?.[2] ?? from?.[3];
+        if (!isForTests && (target?.startsWith('#') || target === '@dcache/state/testing'))
+          faults.push(`${place}:${at + 1} imports ${target}: only tests may do that`);
+        if (target !== undefined && !target.startsWith('.')) {
+          const owner = target.startsWith('@') ? target.split('/').slice(0, 2).join('/') : target.split('/')[0];
+          if (ours.has(owner) && target !== owner && !entries[target]?.includes(name))
+            faults.push(`${place}:${at + 1} imports ${target}: only a package's index may be imported`);
+          else if (owner === helpers) {
+            if (!isForTests) faults.push(`${place}:${at + 1} imports ${helpers}: only tests may do that`);
+          } else if (ours.has(owner) && !allowed.includes(owner))
+            faults.push(
+              `${place}:${at + 1} imports ${owner}: packages/${name} may import ${allowed.join(', ') || 'nothing'}`,
+            );
+        }
+        const against = target?.startsWith('.') && !isForTests && againstOrder(name, file, target);
+        if (against) faults.push(`${place}:${at + 1} imports ${target}: ${against}`);
+        const owner = owners[/\bnew (\w+)\(/.exec(line)?.[1]];
+        if (
+          ['server', 'embedded', 'redis'].includes(name) &&
+          owner &&
+          !isForTests &&
+          file !== owner.replaceAll('/', sep)
+        )
+          faults.push(`${place}:${at + 1} repeats a rule of connections: use what ${owner} offers`);
+        for (const { what, looks, home } of isForTests ||
+        !['server', 'embedded', 'redis', 'state', 'store'].includes(name)
+          ? []
+          : single)
+          if (looks.test(line) && place !== home)
+            faults.push(`${place}:${at + 1} decides ${what}, as ${home} does: call that`);
+        if (file.startsWith('core/') && !file.endsWith('.test.ts') && line.includes('Math.random'))
+          faults.push(`${place}:${at + 1} uses Math.random: pass a source of randomness to the core instead`);
+      });
+  }
+}
+
+for (const fault of faults) console.error(fault);
+if (faults.length > 0) process.exit(1);
+console.log('all packages follow the rules of ARCHITECTURE.md');

@@ -1,0 +1,62 @@
+// Runs examples/embedded and the tutorial with the installed package, and tests what only the published
+// bundles of `dcache/embedded` and `dcache/testing` have. Installs into a temporary folder. Exits with 1 if a test fails.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { buildSync } from 'esbuild';
+import { installPacked, isInstallOnly, run } from './packed.mjs';
+
+const packages = [
+  ...['bullmq@6', 'ioredis@5', 'redis@5', 'connect-redis@9', 'express@5', 'express-session@1'],
+  ...['socket.io@4', 'socket.io-client@4', '@socket.io/redis-adapter@8', '@sinonjs/fake-timers@14'],
+  ...['ioredis6@npm:ioredis@6', 'redis4@npm:redis@4', 'redis6@npm:redis@6', 'keyv@5', '@keyv/redis@5'],
+];
+const textOf = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
+const files = {
+  'package.json': '{ "private": true, "type": "module" }',
+  'server.mjs': textOf('examples/embedded/server.mjs'),
+  'delayed-job.test.mjs': textOf('examples/embedded/delayed-job.test.mjs'),
+  'application.test.mjs': textOf('test/programs/embedded-application.test.mjs'),
+  'fake-timers.test.mjs': textOf('test/programs/fake-timers.test.mjs'),
+  'accelerate.test.mjs': textOf('test/programs/accelerate.test.mjs'),
+  'tutorial.test.mjs': textOf('test/programs/tutorial.test.mjs'),
+  'tutorial.md': textOf('docs/tutorial.md'),
+  'README.md': textOf('README.md'),
+  'free-port.mjs': textOf('test/programs/free-port.mjs'),
+  'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
+  'script.mjs': `import { embedRedis } from 'dcache/embedded';
+    import { connect } from 'node:net';
+    embedRedis({ dataDir: 'data-' + process.pid }).then((redis) => {
+      const socket = connect(redis.port, redis.host).once('data', (reply) => {
+        console.log(String(reply).trim());
+        socket.destroy();
+        redis.stop();
+      });
+      socket.write('EVAL "return redis.call([[incr]], [[n]])" 0\\r\\n');
+    });`,
+};
+const folder = installPacked('embedded', files, packages);
+if (isInstallOnly) process.exit();
+
+// Otherwise the tests would report to the test that runs this script.
+delete process.env.NODE_TEST_CONTEXT;
+try {
+  // No file of the package is beside these bundles.
+  for (const [format, name] of Object.entries({ esm: 'script.mjs', cjs: 'script.cjs' })) {
+    const outfile = join(folder, 'bundled', name);
+    buildSync({
+      entryPoints: [join(folder, 'script.mjs')],
+      bundle: true,
+      minify: true,
+      platform: 'node',
+      format,
+      outfile,
+    });
+    const reply = run(process.execPath, [outfile], join(folder, 'bundled'));
+    if (reply !== ':1\n') throw new Error(`the bundle ${name} has answered ${reply}`);
+  }
+  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'tutorial', 'application'])
+    console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
+} catch (error) {
+  console.error(error.message);
+  process.exit(1);
+}

@@ -1,0 +1,258 @@
+// Runs the recipes of docs/recipes.md as their readers do: with the installed package, in a temporary folder. The
+// recipe for Next.js runs in interop-next.mjs, because Next.js is large. Exits 1 if a recipe fails.
+// `--quick` runs only those that need no other framework than Express.
+import { spawn } from 'node:child_process';
+import { cpSync, readFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { dirname, join, resolve } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { eventually, freePort } from '@dcache/testing';
+import { parseAllDocuments } from 'yaml';
+import { installPacked, isInstallOnly, run } from './packed.mjs';
+
+const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
+const isQuick = process.argv.includes('--quick');
+const packages = [
+  ...[
+    'express@5',
+    'express-rate-limit@8',
+    'fastify@5',
+    '@fastify/rate-limit@11',
+    'pm2@6',
+    'jest@30',
+    'vitest@4',
+    'mocha@11',
+    'ioredis@5',
+  ],
+  ...[
+    '@nestjs/common@11',
+    '@nestjs/core@11',
+    '@nestjs/platform-express@11',
+    // Its cache-manager uses an option that Keyv 6 has removed.
+    '@nestjs/cache-manager@3',
+    'cache-manager@7',
+    'keyv@5',
+    'reflect-metadata',
+    'rxjs@7',
+    '@types/node@20',
+  ],
+];
+const folder = installPacked(
+  'recipes',
+  { 'package.json': '{ "private": true }' },
+  isQuick ? packages.filter((name) => name.startsWith('express')) : packages,
+);
+if (isInstallOnly) process.exit();
+const examples = join(folder, 'examples');
+cpSync(join(root, 'examples'), examples, { recursive: true });
+
+const children = new Set();
+/** Sends one request after the other on its connection. */
+const busyProxy = { begin: 'GET / HTTP/1.1\r\nHost: a\r\n', rest: '\r\n', isBusy: true };
+const recipes = { express, cluster, kubernetes, ...(!isQuick && { fastify, nestjs, pm2, jest, vitest, redisTests }) };
+let failed = 0;
+for (const [name, recipe] of Object.entries(recipes)) {
+  try {
+    await recipe();
+    console.log(`pass  ${name}`);
+  } catch (error) {
+    failed++;
+    console.log(`FAIL  ${name}: ${error.stack}`);
+  }
+  for (const child of children) child.kill('SIGKILL');
+  children.clear();
+}
+process.exit(failed > 0 ? 1 : 0);
+
+async function express() {
+  const [one, two] = await pair('express/server.mjs');
+  await shows(two, '/products/1', /Teapot/);
+  await expect((await one.ask('/products/2')).status === 404, 'a missing product is 404');
+  const body = JSON.stringify({ name: 'Cup' });
+  const headers = { 'content-type': 'application/json' };
+  // Each process has a database of its own here. The cache of the other one must not keep the old value.
+  for (const server of [one, two]) await server.ask('/products/1', { method: 'PUT', headers, body });
+  await shows(one, '/products/1', /Cup/);
+  await shows(two, '/products/1', /Cup/);
+  for (const server of [one, two]) await server.ask('/products/1/views', { method: 'POST' });
+  await eventually('views of both are counted', async () => {
+    const { views } = await (await one.ask('/products/1/views', { method: 'POST' })).json();
+    return views >= 3;
+  });
+  const limit = (await two.ask('/products/1')).headers.get('ratelimit');
+  expect(/^"100-in-1min"; r=\d+; t=\d+$/.test(limit), `the limit is ${limit}`);
+  await Promise.all([one.end(), two.end()]);
+}
+
+async function fastify() {
+  const [one, two] = await pair('fastify/server.mjs');
+  const report = await (await one.ask('/reports/2025')).text();
+  await eventually(
+    'the other server has the report',
+    async () => (await (await two.ask('/reports/2025')).text()) === report,
+  );
+  await two.ask('/reports', { method: 'DELETE' });
+  await eventually('it is made again', async () => (await (await one.ask('/reports/2025')).text()) !== report);
+  // Fastify refuses requests that begin after SIGTERM, so only the body of this one comes later.
+  const begin = 'DELETE /reports HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n';
+  const open = { begin, rest: '{}', isBusy: false };
+  await Promise.all([one.end(open), two.end(open)]);
+}
+
+async function nestjs() {
+  run(join(root, 'node_modules/.bin/tsc'), ['-p', join(examples, 'nestjs')], folder);
+  const [one, two] = await pair('nestjs/dist/main.js');
+  const user = await (await one.ask('/users/7')).text();
+  expect(/"id":"7"/.test(user), `the user is ${user}`);
+  await eventually('the other server has the user', async () => (await (await two.ask('/users/7')).text()) === user);
+  await Promise.all([one.end(), two.end()]);
+  run('npx', ['vitest', 'run', '--root', join(examples, 'nestjs')], folder);
+}
+
+async function cluster() {
+  const env = { PORT: await freePort(), CACHE_PORT: await freePort({ count: 3 }), INSTANCES: 3 };
+  const primary = start('cluster/cluster.mjs', env);
+  await sharePages(env.PORT, 3);
+  await end(primary);
+}
+
+async function pm2() {
+  const env = { PORT: await freePort(), CACHE_PORT: await freePort({ count: 4 }), PM2_HOME: join(folder, 'pm2') };
+  const bin = join(folder, 'node_modules/pm2/bin/pm2-runtime');
+  const runtime = start(bin, env, ['cluster/ecosystem.config.cjs']);
+  await sharePages(env.PORT, 4);
+  await end(runtime);
+}
+
+/** What one process made, all of them serve. */
+async function sharePages(port, processes) {
+  const seen = new Set();
+  const made = new Set();
+  await eventually('all processes serve', async () => {
+    // Each connection can reach another process.
+    const answer = await fetch(`http://127.0.0.1:${port}/page`, { headers: { connection: 'close' } });
+    const [, maker, server] = /made by (\d+), served by (\d+)/.exec(await answer.text());
+    made.add(maker);
+    seen.add(server);
+    return seen.size === processes;
+  });
+  expect(made.size === 1, `the page was made by ${[...made]}`);
+}
+
+/** The manifest on this machine: a pod is a process with an address of its own. */
+async function kubernetes() {
+  const text = readFileSync(join(root, 'deploy/kubernetes/application.yaml'), 'utf8');
+  const documents = parseAllDocuments(text).map((document) => document.toJS());
+  const { spec } = documents.find(({ kind }) => kind === 'Deployment');
+  const [container] = spec.template.spec.containers;
+  const setting = (name) => container.env.find((one) => one.name === name).value;
+  const [service, port] = setting('CACHE_PEERS').split(':');
+  const headless = documents.find(({ kind, metadata }) => kind === 'Service' && metadata.name === service);
+  expect(headless.spec.clusterIP === 'None' && headless.spec.publishNotReadyAddresses, 'the service is headless');
+  expect(headless.spec.selector.app === spec.template.metadata.labels.app, 'the service selects the pods');
+  const addresses = Array.from({ length: spec.replicas }, (_, i) => `127.77.0.${i + 1}`);
+  const [, file] = container.command;
+  const pods = addresses.map((address, i) => {
+    const own = { POD_NAME: `shop-${i}`, POD_IP: address, CACHE_KEY: Buffer.alloc(32, 7).toString('base64') };
+    // The name of the service resolves to all pods.
+    const env = { ...own, PORT: 0, CACHE_PEERS: addresses.map((peer) => `${peer}:${port}`).join() };
+    return serve(join('kubernetes', file), env);
+  });
+  const servers = await Promise.all(pods);
+  const { path } = container.readinessProbe.httpGet;
+  for (const server of servers)
+    await eventually('the pod is ready', async () => (await server.ask(path)).status === 200);
+  const page = await (await servers[0].ask('/page')).text();
+  for (const server of servers) await shows(server, '/page', new RegExp(`^${page}$`));
+  await Promise.all(servers.map((server) => server.end()));
+}
+
+async function jest() {
+  run('npx', ['jest', '--rootDir', join(examples, 'jest')], folder);
+}
+
+async function vitest() {
+  run('npx', ['vitest', 'run', '--root', join(examples, 'vitest')], folder);
+}
+
+/** The examples of docs/testing-with-redis.md. */
+async function redisTests() {
+  const tests = join(examples, 'redis-tests');
+  run('node', ['--test', join(tests, 'node.test.mjs')], folder);
+  run('npx', ['vitest', 'run', '--root', tests], folder);
+  run('npx', ['jest', '--rootDir', tests, '--testMatch', '**/jest.test.cjs'], folder);
+  run('npx', ['mocha', join(tests, 'mocha.test.mjs')], folder);
+  run('/usr/bin/python3', [join(tests, 'test_counter.py')], folder);
+}
+
+/** Two servers that find each other. */
+async function pair(file) {
+  const addresses = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  return Promise.all(
+    addresses.map((address, i) => serve(file, { PORT: 0, CACHE_LISTEN: address, CACHE_PEERS: addresses[1 - i] })),
+  );
+}
+
+/** Starts a server, and waits until it listens. */
+async function serve(file, env) {
+  const child = start(file, env);
+  const port = await new Promise((resolve, reject) => {
+    let text = '';
+    child.stdout.on('data', (chunk) => {
+      text += chunk;
+      const [, found] = /listening on port (\d+)/.exec(text) ?? [];
+      if (found !== undefined) resolve(found);
+    });
+    child.once('exit', (code) => reject(new Error(`${file} ended with ${code}: ${text}`)));
+  });
+  return {
+    ask: (path, options) => fetch(`http://127.0.0.1:${port}${path}`, options),
+    end: (request) => endInUse(child, port, request),
+  };
+}
+
+function start(file, env, args = []) {
+  const child = spawn(process.execPath, [resolve(examples, file), ...args], {
+    cwd: examples,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  children.add(child);
+  return child;
+}
+
+/** Ends a server while a proxy uses it. The open request gets its answer, and the server does not wait for the proxy. */
+async function endInUse(child, port, { begin, rest, isBusy } = busyProxy) {
+  const proxy = connect(port, '127.0.0.1');
+  let answers = 0;
+  proxy.on('error', () => {}); // The server closes the connection.
+  proxy.on('data', () => {
+    answers++;
+    if (isBusy) proxy.write(begin + rest);
+  });
+  proxy.write(begin);
+  await setTimeout(300);
+  const ended = end(child);
+  await setTimeout(300);
+  proxy.write(rest);
+  const isInTime = await Promise.race([ended.then(() => true), setTimeout(4_000, false)]);
+  expect(answers > 0, 'the open request has an answer');
+  expect(isInTime, 'the server ends within 4 seconds');
+}
+
+/** Ends a process as its manager does. It must not have to be killed. */
+async function end(child) {
+  const ended = new Promise((resolve) => child.once('exit', resolve));
+  child.kill('SIGTERM');
+  await ended;
+  children.delete(child);
+}
+
+async function shows(server, path, pattern) {
+  await eventually(`${path} shows ${pattern}`, async () => pattern.test(await (await server.ask(path)).text()));
+}
+
+function expect(isRight, what) {
+  if (!isRight) throw new Error(`not so: ${what}`);
+}

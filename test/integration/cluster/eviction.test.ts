@@ -1,0 +1,75 @@
+/** A cache and a queue in one cluster. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Client } from '@dcache/client';
+import { eventually } from '@dcache/testing';
+import { Redis } from 'ioredis';
+import { Cluster, ofCluster } from '../support/harness.js';
+
+const value = 'x'.repeat(50_000);
+
+test(
+  'after a change of the policy, all nodes evict only keys with a TTL, and no queue is lost',
+  ofCluster,
+  async (t) => {
+    const cluster = await Cluster.start(3, ['--grpc', '--resp', '--max-bytes', '4mb']);
+    const clients = cluster.nodes.map((node) => new Redis({ port: node.rpcPort }));
+    t.after(async () => {
+      for (const client of clients) client.disconnect();
+      await cluster.destroy();
+    });
+    const [first, second, third] = clients as [Redis, Redis, Redis];
+    const node = cluster.nodes[0]!;
+    for (const name of ['lost', 'lost too']) await first.rpush(name, 'job');
+    for (let at = 0; at < 100; at++) await first.set(`page ${at}`, value, 'EX', 600);
+    assert.equal(await first.exists('lost', 'lost too'), 0);
+    const metrics = await (await fetch(`http://127.0.0.1:${node.rpcPort}/-/metrics`)).text();
+    assert.match(metrics, /^store_evicted_collections_total 2$/m);
+    await eventually('the node has warned', async () => node.output.includes('maxmemory-policy volatile-lru'));
+    assert.equal(node.output.match(/evicted a collection without a TTL/g)?.length, 1);
+
+    await assert.rejects(
+      second.config('SET', 'maxmemory-policy', 'volatile-ttl'),
+      /one of the following: volatile-lru/,
+    );
+    await second.config('SET', 'maxmemory-policy', 'volatile-lru');
+    await third.config('SET', 'maxmemory', '5mb');
+    assert.deepEqual(await third.config('GET', 'maxmemory-policy'), ['maxmemory-policy', 'volatile-lru']);
+    let added = 0;
+    await assert.rejects(async () => {
+      for (; ; added++) await clients[added % 3]!.xadd('events', '*', 'data', value);
+    }, /OOM /);
+    assert.ok(added > 90, `${added}`);
+    await assert.rejects(first.mset('a', value, 'b', value, 'c', value), /OOM /);
+    for (const client of clients)
+      assert.deepEqual([await client.xlen('events'), await client.keys('*')], [added, ['events']]);
+
+    await cluster.converged();
+
+    await first.config('SET', 'eviction', 's3fifo');
+    assert.deepEqual(await first.config('GET', 'maxmemory-policy'), ['maxmemory-policy', 'allkeys-lru']);
+    assert.equal(await second.mset('a', value, 'b', value, 'c', value), 'OK');
+  },
+);
+
+for (const protocol of ['resp', 'http', 'grpc'])
+  test(`a value may have 8 MiB, and the log has the first refusal of ${protocol}`, ofCluster, async (t) => {
+    const cluster = await Cluster.start(1, ['--grpc', '--resp']);
+    const node = cluster.nodes[0]!;
+    const redis = new Redis({ port: node.rpcPort });
+    const client = new Client({ address: [`127.0.0.1:${node.rpcPort}`] });
+    t.after(async () => {
+      redis.disconnect();
+      await client.close();
+      await cluster.destroy();
+    });
+    const set = async (bytes: number): Promise<unknown> => {
+      const body = Buffer.alloc(bytes);
+      if (protocol !== 'http') return protocol === 'resp' ? redis.set('k', body) : client.set('k', body);
+      assert.ok((await fetch(`http://127.0.0.1:${node.rpcPort}/k`, { method: 'PUT', body })).ok);
+    };
+    await set(8 * 2 ** 20);
+    for (const mebibytes of [17, 9]) await assert.rejects(set(mebibytes * 2 ** 20));
+    await eventually('the node has warned', async () => node.output.includes('refused a value'));
+    assert.equal(node.output.match(/refused a value above --max-value-bytes/g)?.length, 1);
+  });

@@ -1,0 +1,375 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { SeededRandom } from '@dcache/base';
+import { Client } from '@dcache/client';
+import { encodeLogEntry } from '@dcache/protocol';
+import { type Command, CommandType, ExpireOnly, ExpiryType, type Update, UpdateType } from '@dcache/protocol/commands';
+import { RandomWrites } from '@dcache/sim';
+import { eventually } from '@dcache/testing';
+import { CacheStateMachine } from 'dcache';
+import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
+import { Load } from '../support/load.js';
+import { RedisLoad } from '../support/redis-load.js';
+import { buildReleased, type Released, released, whyNotReleased } from '../support/released.js';
+import { RespWire } from '../support/resp-wire.js';
+
+const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
+const folder = mkdtempSync(join(tmpdir(), 'dcache-upgrade-'));
+after(() => rmSync(folder, { recursive: true, force: true }));
+
+/** The released versions. Each one is built once for all tests. */
+const building = new Map<Released, ReturnType<typeof buildReleased>>();
+function builtRelease(commit: Released = released[0]): ReturnType<typeof buildReleased> {
+  const known = building.get(commit) ?? buildReleased(folder, commit);
+  building.set(commit, known);
+  return known;
+}
+
+for (const commit of released)
+  test(`this version opens the data folder of ${commit.slice(0, 7)}`, { skip: whyNotReleased() }, async () => {
+    const place = join(folder, `data-${commit}`);
+    const node = await Node.create('node1', ['--in-memory=false', '--data-dir', place]);
+    const command = async (bin: string, ...args: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await run(process.execPath, [bin, '--addr', addressOf(node), ...args]);
+      assert.equal(code, 0, stderr);
+      return stdout;
+    };
+    try {
+      const old = await builtRelease(commit);
+      node.bin = old.server;
+      node.start('--bootstrap');
+      await new Cluster([node]).formed(1);
+      for (let i = 0; i < 50; i++) assert.equal((await node.set(`in-snapshot-${i}`, `value ${i}`)).status, 200);
+      const saved = join(folder, `${commit}.dcache`);
+      await command(old.client, 'snapshot-save', saved);
+      for (let i = 0; i < 50; i++) assert.equal((await node.set(`in-log-${i}`, `value ${i}`)).status, 200);
+      assert.equal(await node.stop(), 0, node.output);
+      node.bin = dcacheBin;
+      node.start();
+      await new Cluster([node]).formed(1);
+      const check = async (kind: string): Promise<void> => {
+        for (let i = 0; i < 50; i++) assert.equal((await node.get(`${kind}-${i}`)).text, `value ${i}`);
+      };
+      await check('in-snapshot');
+      await check('in-log');
+      await node.set('in-snapshot-0', 'other');
+      await command(clientBin, 'snapshot-restore', saved, '--replace');
+      await check('in-snapshot');
+      assert.equal((await node.get('in-log-0')).status, 404);
+    } finally {
+      await node.kill();
+    }
+  });
+
+test('a cluster of the released version can be upgraded node by node under load, with its data folders', {
+  skip: whyNotReleased(),
+}, async () => {
+  const nodes: Node[] = [];
+  const cluster = new Cluster(nodes);
+  let load: Load | undefined;
+  let redisLoad: RedisLoad | undefined;
+  try {
+    const old = await builtRelease();
+    for (const name of ['node1', 'node2', 'node3'])
+      nodes.push(await Node.create(name, ['--in-memory=false', '--grpc', '--resp', '--data-dir', join(folder, name)]));
+    for (const node of nodes) node.bin = old.server;
+    const [first, ...rest] = nodes as [Node, Node, Node];
+    first.start('--bootstrap');
+    for (const node of rest) node.start('--join', first.serfAddress);
+    await cluster.formed(3);
+    const cli = (bin: string, node: Node, ...args: string[]) =>
+      run(process.execPath, [bin, '--addr', addressOf(node), ...args]);
+    assert.equal((await cli(old.client, first, 'set', 'before', 'kept')).code, 0);
+
+    load = new Load(nodes, 4, 'load', 25);
+    redisLoad = await RedisLoad.start(nodes);
+    await using near = new Client({ address: nodes.map(addressOf), near: { maxBytes: 1_000_000, level: 'lease' } });
+    let count = 0;
+    const countOnAll = async (): Promise<void> => {
+      for (const asked of nodes) {
+        const wire = new RespWire(asked.rpcPort);
+        const replies = await wire.pipeline([
+          ['EVAL', "return redis.call('HINCRBY', KEYS[1], 'n', 1)", '1', 'hash'],
+          ...[['MULTI'], ['RPUSH', 'list', 'x'], ['EXEC']],
+          ['SWAPDB', '1', '2'],
+        ]);
+        wire.close();
+        count++;
+        assert.deepEqual([replies[0], ...replies.slice(3)], [`:${count}\r\n`, `*1\r\n:${count}\r\n`, '+OK\r\n']);
+      }
+    };
+    for (const node of nodes) {
+      await countOnAll();
+      assert.equal(Buffer.from((await near.get('before'))!).toString(), 'kept');
+      const before = load.acknowledged;
+      assert.equal(await node.stop(), 0, node.output);
+      node.bin = dcacheBin;
+      node.start();
+      await cluster.formed(3);
+      await eventually('writes go on', () => load!.acknowledged > before + 20);
+      // In the first round, the released version leads.
+      await redisLoad.progress();
+      // Now a new version leads members with the old one. It must not write new commands to the log.
+      await eventually('it leads', async () => {
+        await cli(clientBin, node, 'transfer-leadership', node.name);
+        return (await node.status()).role === 'leader';
+      });
+      await redisLoad.progress();
+      const wire = new RespWire(first.rpcPort);
+      assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), /:-1/);
+      assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), /OK/);
+      assert.equal(await wire.send('CONFIG', 'SET', 'maxmemory', `${count}00mb`), '+OK\r\n');
+      assert.equal(await wire.send('SET', 'large', 'x'.repeat(5_000_000)), '+OK\r\n');
+      wire.close();
+    }
+    await countOnAll();
+    await load.stop();
+    await redisLoad.stop();
+    await redisLoad.check();
+    await load.checkEveryRead(nodes);
+    await cluster.converged();
+    assert.equal((await cli(old.client, first, 'get', 'before')).stdout, 'kept', 'the released client goes on');
+    // The log has no new command, so a node can go back.
+    await first.stop();
+    first.bin = old.server;
+    first.start();
+    await cluster.formed(3);
+    await cluster.converged();
+  } finally {
+    await Promise.all([load?.stop(), redisLoad?.stop(), cluster.destroy()]);
+  }
+});
+
+test('the released version and this one exclude each other from a data folder', {
+  skip: whyNotReleased(),
+}, async () => {
+  const flags = ['--in-memory=false', '--standalone', '--data-dir', join(folder, 'locked')];
+  const nodes = [await Node.create('node1', flags), await Node.create('node1', flags)] as const;
+  nodes[0].bin = (await builtRelease()).server;
+  try {
+    for (const [owner, other] of [nodes, [nodes[1], nodes[0]]]) {
+      owner.start();
+      await new Cluster([owner]).formed(1);
+      other.start();
+      assert.notEqual(await other.exited(), 0);
+      assert.match(other.output, /is in use by process \d+/);
+      assert.equal((await owner.set('a', '1')).status, 200);
+      await owner.kill();
+    }
+    nodes[0].start();
+    await new Cluster([nodes[0]]).formed(1);
+  } finally {
+    await Promise.all(nodes.map((node) => node.kill()));
+  }
+});
+
+test('a log has the same replies, changes and states as in the released version', {
+  skip: whyNotReleased(),
+}, async () => {
+  const { server } = await builtRelease();
+  const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
+    String(pathToFileURL(join(server, '../../dist/index.js')))
+  );
+  for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none', 'none'] as const).entries()) {
+    const random = new RandomWrites(seed);
+    const replicas = [CacheStateMachine, old.CacheStateMachine].map((Machine) => {
+      const machine = new Machine({ maxBytes: seed === 4 ? 15_000 : 50_000, eviction });
+      const changes: string[] = [];
+      machine.onChange = ({ kind, key, revision, by, isTimed }) =>
+        void changes.push(`${kind} ${key} ${revision} ${by} ${isTimed}`);
+      return { machine, changes };
+    });
+    for (let index = 1; index <= 3_000; index++) {
+      const data = encodeLogEntry({ stampMs: 5 * index, commands: [random.command(), random.command()] });
+      const [now, before] = replicas.map(({ machine, changes }) => [
+        machine.apply({ index, data }),
+        changes.splice(0),
+        machine.stateHash(),
+      ]);
+      assert.deepEqual(now, before, `${eviction}, entry ${index}`);
+    }
+  }
+});
+
+test('changes of large values have the same replies and states as in the released version', {
+  skip: whyNotReleased(),
+}, async () => {
+  const { server } = await builtRelease();
+  const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
+    String(pathToFileURL(join(server, '../../dist/index.js')))
+  );
+  const noise = Uint8Array.from({ length: 400_000 }, (_, at) => Math.imul(at, 0x9e3779b1) >>> 24);
+  for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none'] as const).entries()) {
+    const random = new SeededRandom(seed);
+    const below = (max: number): number => Math.floor(random.next() * max);
+    const anyKey = (): Uint8Array => noise.subarray(0, [1, 2, 3, 50, 400][below(5)]);
+    const change = (): Update => {
+      const [bytes, maxBytes] = [noise.subarray(7, 7 + below(30_000)), 500_000];
+      const updates: Update[] = [
+        { type: UpdateType.append, bytes, maxBytes },
+        { type: UpdateType.setRange, bytes, maxBytes, offset: below(400_000) },
+        { type: UpdateType.expire, expiry: { type: ExpiryType.after, ms: 1 + below(500) }, only: ExpireOnly.always },
+        { type: UpdateType.move, to: anyKey(), isCareful: false, ...(below(3) === 0 && { keeps: true }) },
+      ];
+      return updates[below(4)]!;
+    };
+    const machines = [CacheStateMachine, old.CacheStateMachine].map(
+      (Machine) => new Machine({ maxBytes: 900_000, eviction }),
+    );
+    for (let index = 1; index <= 300; index++) {
+      const value = noise.subarray(0, [3_000, 9_000, 300_000][below(3)]! + below(9));
+      const command: Command =
+        below(4) === 0
+          ? { type: CommandType.set, key: anyKey(), value, ttlMs: 0, flags: [0, 3, 0x100][below(3)]! }
+          : { type: CommandType.update, key: anyKey(), update: change() };
+      const data = encodeLogEntry({ stampMs: 5 * index, commands: [command] });
+      const [now, before] = machines.map((one) => [one.apply({ index, data }), index % 5 === 0 && one.stateHash()]);
+      assert.deepEqual(now, before, `${eviction}, entry ${index}`);
+    }
+  }
+});
+
+const prefix = '\xff\xfedb\xfe\xff';
+const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
+
+for (const place of ['log', 'snapshot'])
+  test(`this version opens a ${place} that commands have damaged in version 0.2.0`, {
+    skip: whyNotReleased(),
+  }, async () => {
+    const node = await Node.create('node1', [
+      '--in-memory=false',
+      '--grpc',
+      '--resp',
+      '--data-dir',
+      join(folder, `damaged-${place}`),
+    ]);
+    const long = 'k'.repeat(70_000);
+    let wire: RespWire | undefined;
+    const send = async (...commands: (string | Buffer)[][]): Promise<string[]> => {
+      wire = new RespWire(node.rpcPort);
+      const replies: string[] = [];
+      for (const command of commands) replies.push(await wire.send(...command));
+      wire.close();
+      return replies;
+    };
+    try {
+      node.bin = (await builtRelease(released[3])).server;
+      node.start('--standalone');
+      await new Cluster([node]).formed(1);
+      await send(
+        ['SELECT', '2'],
+        ['SET', 'x', 'own'],
+        ['SELECT', '1'],
+        ['SET', bytes(`${prefix}\x00\x02x`), 'other'],
+        ['SWAPDB', '0', '1'],
+      );
+      await send(
+        ['RPUSH', 'list', 'a', 'b'],
+        ['BLMOVE', 'list', long, 'LEFT', 'LEFT', '1'],
+        ['SET', bytes(`${prefix}\x02`), 'marker'],
+      );
+      if (place === 'snapshot') {
+        // A snapshot is due after 64 MiB.
+        await send(...Array.from({ length: 70 }, () => ['SET', 'filler', 'x'.repeat(1_000_000)]));
+        await eventually('there is a snapshot', async () =>
+          /^raft_snapshots_written_total [1-9]/m.test((await http(node.rpcPort, 'GET', '/-/metrics')).text),
+        );
+      }
+      // The script depends on the revision of the key, so every earlier entry must be applied as it was.
+      await send(['SET', 'last', '1'], ['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'last']);
+      // Each of these stops that version.
+      const fatal =
+        place === 'log'
+          ? ['ZREMRANGEBYSCORE', 'z', '0x0p2000', 'inf']
+          : ['BLMOVE', 'other', 'k'.repeat(1_500_000), 'LEFT', 'LEFT', '1'];
+      await send(['RPUSH', 'other', 'a'], fatal);
+      assert.notEqual(await node.exited(), 0);
+
+      node.bin = dcacheBin;
+      node.start('--standalone');
+      await new Cluster([node]).formed(1);
+      const reads = [
+        ['GET', 'last'],
+        ['LPOP', 'list'],
+        ['LINDEX', long, '0'],
+        ['GET', bytes(`${prefix}\x02`)],
+        ['SELECT', '2'],
+        ['GET', 'x'],
+      ];
+      assert.deepEqual(
+        (await send(...reads)).map((reply) => reply.split('\r\n').at(-2)),
+        ['2', 'b', 'a', 'marker', '+OK', 'own'],
+      );
+      assert.deepEqual((await send(['MULTI'], ['SET', 'a', '1'], ['EXEC'], ['GET', 'a'], ['DEL', long])).slice(3), [
+        '$1\r\n1\r\n',
+        ':1\r\n',
+      ]);
+      if (place === 'log')
+        assert.match(node.output, /left out a write of the key \\"z\\" in database 0 in log entry \d+/);
+      assert.match(node.output, /left out the entry with revision \d+ of the key \\"x\\" in database 2/);
+      if (place === 'snapshot') assert.match(node.output, /\(70000 bytes\) in database 0 exceeds the limit/);
+    } finally {
+      await node.kill();
+    }
+  });
+
+test('tokens can be given to a running cluster node by node, and then each node must prove that it has one', async () => {
+  const tokens = join(folder, 'tokens');
+  writeFileSync(tokens, 'a-token-of-the-cluster\n');
+  const nodes: Node[] = [];
+  for (const name of ['node1', 'node2', 'node3'])
+    nodes.push(await Node.create(name, ['--in-memory=false', '--data-dir', join(folder, `tokens-${name}`)]));
+  const joins = nodes.flatMap((node) => ['--join', node.serfAddress]);
+  const headers = { authorization: 'Bearer a-token-of-the-cluster' };
+  /** Waits until the node sees three voters. */
+  const formed = (node: Node): Promise<unknown> =>
+    eventually(`${node.name} sees three voters`, async () => {
+      const { text } = await http(node.rpcPort, 'GET', '/-/servers', { headers });
+      return text.match(/"voteStatus":"Voter"/g)?.length === 3;
+    });
+  const [first, second, third] = nodes as [Node, Node, Node];
+  try {
+    for (const node of nodes) node.start(...(node === first ? ['--bootstrap'] : joins));
+    await formed(third);
+    assert.equal((await http(first.rpcPort, 'PUT', '/before', { body: 'kept' })).status, 200);
+    for (const node of nodes) {
+      assert.equal(await node.stop(), 0, node.output);
+      node.start(...joins, '--auth-token-file', tokens);
+      await formed(node);
+      assert.equal((await http(node.rpcPort, 'GET', '/before', { headers })).text, 'kept');
+    }
+    assert.match(
+      first.output,
+      /node3 is accepted without a proof until all nodes have tokens, .*: give node3 the same/,
+    );
+    for (const node of nodes) await eventually('proofs are required', () => /every node must prove/.test(node.output));
+    await third.stop();
+    third.start(...joins);
+    await eventually('it is refused', () => /"fault":"node3: it has no write token/.test(first.output + second.output));
+  } finally {
+    await Promise.all(nodes.map((node) => node.kill()));
+  }
+});
+
+test('version 0.2.0 is refused with the way to upgrade it', {
+  skip: whyNotReleased(),
+}, async () => {
+  const cluster = await Cluster.start(1);
+  const [first] = cluster.nodes as [Node];
+  const old = await Node.create('old');
+  try {
+    old.bin = (await builtRelease(released[3])).server;
+    old.start('--join', first.serfAddress);
+    await eventually('it is refused', () =>
+      /old runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/.test(first.output),
+    );
+    assert.equal((await first.set('a', '1')).status, 200);
+  } finally {
+    await old.kill();
+    await cluster.destroy();
+  }
+});

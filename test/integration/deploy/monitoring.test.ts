@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { eventually, FakeS3, s3Env } from '@dcache/testing';
+import { parse } from 'yaml';
+import { http, Node } from '../support/harness.js';
+
+const root = fileURLToPath(new URL('../../../../', import.meta.url));
+const read = (path: string): string => readFileSync(join(root, path), 'utf8');
+
+interface Rules {
+  readonly groups: readonly {
+    readonly rules: readonly { readonly expr: string; readonly annotations: { readonly runbook: string } }[];
+  }[];
+}
+interface Dashboard {
+  readonly panels: readonly { readonly targets: readonly { readonly expr: string }[] }[];
+}
+
+const rules = (parse(read('deploy/prometheus/dcache.rules.yaml')) as Rules).groups.flatMap((group) => group.rules);
+
+test('the alert rules and the dashboard use existing metrics and labels', async (t) => {
+  const { panels } = JSON.parse(read('deploy/grafana/dcache.json')) as Dashboard;
+  const expressions = [
+    ...rules.map(({ expr }) => expr),
+    ...panels.flatMap(({ targets }) => targets.map((t) => t.expr)),
+  ];
+  const names = new Set(expressions.flatMap((text) => text.match(/\b(dcache|raft|serf|store|mux|process)_\w+/g) ?? []));
+  assert.ok(names.size > 20);
+  const s3 = await FakeS3.start();
+  t.after(() => s3.stop());
+  Object.assign(process.env, s3Env);
+  const node = (await Node.create('metrics')).start('--bootstrap', '--backup', s3.url('metrics'));
+  try {
+    await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
+    await http(node.rpcPort, 'PUT', '/k', { body: 'v' });
+    // An error creates the metrics with the label `code`.
+    await http(node.rpcPort, 'PUT', '/k?ttl=soon', { body: 'v' });
+    const { text } = await http(node.rpcPort, 'GET', '/-/metrics');
+    for (const name of names) assert.match(text, new RegExp(`^(# TYPE )?${name}\\b`, 'm'), name);
+    for (const [, label] of expressions.join('\n').matchAll(/[{,](\w+)="(?!\$)/g))
+      assert.match(text, new RegExp(`[{,]${label}="`), label);
+  } finally {
+    await node.kill();
+  }
+});
+
+test('each alert links to an existing page and section', () => {
+  const anchorOf = (heading: string): string =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w\- ]/g, '')
+      .replaceAll(' ', '-');
+  assert.ok(rules.length > 8);
+  for (const { annotations } of rules) {
+    const [page, anchor] = annotations.runbook.split('#') as [string, string?];
+    const anchors = [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => anchorOf(heading!));
+    if (anchor !== undefined) assert.ok(anchors.includes(anchor), annotations.runbook);
+  }
+});
+
+const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
+
+test('the alerts fire in the intended situations', {
+  skip: !hasPromtool && !process.env['DCACHE_CI'] && 'there is no promtool',
+}, () => {
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'dcache.rules.test.yaml'], {
+    cwd: join(root, 'deploy/prometheus'),
+    encoding: 'utf8',
+  });
+  assert.equal(status, 0, stdout + stderr);
+});

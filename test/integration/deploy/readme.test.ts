@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { eventually, freePort } from '@dcache/testing';
+import { http, Node, run } from '../support/harness.js';
+
+test('the bcache example in the README runs unchanged while its peer is down', async () => {
+  const text = await readFile(new URL('../../../../README.md', import.meta.url), 'utf8');
+  const example = /```js\n(import \{ createCache \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
+  assert.ok(example.includes("from 'dcache'"));
+  assert.ok(example.includes("'127.0.0.1:12345'") && example.includes("'127.0.0.1:12346'"));
+  const file = fileURLToPath(new URL(`./readme-bcache-${process.pid}.mjs`, import.meta.url));
+  await writeFile(
+    file,
+    // In the workspace, the module has another name.
+    example
+      .replace("'dcache'", "'bcache'")
+      .replace('127.0.0.1:12345', `127.0.0.1:${await freePort()}`)
+      .replace('127.0.0.1:12346', `127.0.0.1:${await freePort()}`),
+  );
+  try {
+    const { code, stdout } = await run(process.execPath, [file]);
+    assert.deepEqual({ code, stdout }, { code: 0, stdout: "{ name: 'Ada' }\na slow report\n" });
+  } finally {
+    await rm(file);
+  }
+});
+
+test('headers that are ignored according to docs/http.md do not change a request', async () => {
+  const node = (await Node.create('headers')).start('--bootstrap');
+  const write = (body: string, headers: Record<string, string>) =>
+    http(node.rpcPort, 'PUT', '/k', { body, headers }).then(({ status }) => status);
+  const past = 'Sun, 06 Nov 1994 08:49:37 GMT';
+  try {
+    await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
+    assert.equal(await write('first value', { 'if-unmodified-since': past }), 200);
+    assert.equal(await write('value', { 'content-encoding': 'gzip' }), 200);
+    assert.equal(await write('va', { 'content-range': 'bytes 0-1/5' }), 400, 'a part is no value');
+    const read = await http(node.rpcPort, 'GET', '/k', {
+      headers: { range: 'bytes=0-1', 'if-modified-since': new Date(Date.now() + 86_400_000).toUTCString() },
+    });
+    assert.deepEqual([read.status, read.text, read.headers['content-encoding']], [200, 'value', undefined]);
+  } finally {
+    await node.kill();
+  }
+});
+
+/** Returns the members of an interface or a string union in a source file of bcache. */
+async function declaredIn(source: string, name: string, member: RegExp): Promise<string[]> {
+  const text = await readFile(new URL(`../../../../packages/bcache/src/${source}`, import.meta.url), 'utf8');
+  const body = new RegExp(`interface ${name}\\b[\\s\\S]*?\\n}|type ${name}\\b[\\s\\S]*?;\\n`).exec(text)?.[0] ?? '';
+  return [...body.matchAll(member)].map(([, found]) => found!);
+}
+
+test('the manual of bcache lists every option, event and error code', async () => {
+  const pages = ['reference', 'fills', 'events-and-errors'].map((page) =>
+    readFile(new URL(`../../../../docs/bcache/${page}.md`, import.meta.url), 'utf8'),
+  );
+  const manual = (await Promise.all(pages)).join();
+  const options = [
+    ...(await declaredIn('options.ts', 'CacheOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('net/options.ts', 'NetworkOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('fill/options.ts', 'SetOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('fill/options.ts', 'FillOptions', /readonly (\w+)\?:/g)),
+  ];
+  const events = await declaredIn('events.ts', 'CacheEvents', /^ {2}'?([\w-]+)'?: \[/gm);
+  const codes = await declaredIn('errors.ts', 'CacheErrorCode', /\| '([\w-]+)'/g);
+  assert.ok(options.length > 30 && events.length > 12 && codes.length > 14, `${options} ${events} ${codes}`);
+  for (const name of [...options, ...events, ...codes]) assert.ok(manual.includes(`\`${name}\``), name);
+});

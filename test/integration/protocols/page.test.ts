@@ -1,0 +1,370 @@
+import assert from 'node:assert/strict';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { eventually, FakeS3, s3Env } from '@dcache/testing';
+import type { Page } from 'playwright-core';
+import { holds, open, screens, shots, skip } from '../support/browser.js';
+import { Cluster, http, Node } from '../support/harness.js';
+
+/** How long the page runs before the screenshots, in milliseconds. */
+const shotDelayMs = Number(process.env['PAGE_SCREENSHOT_DELAY_MS'] ?? 5_000);
+
+let cluster: Cluster;
+
+before(async () => {
+  if (skip) return;
+  cluster = await Cluster.start(3);
+});
+
+after(async () => {
+  await cluster?.destroy();
+});
+
+/** Sends requests to all nodes until it is stopped. The rate is low, so that the browser gets enough processor time. */
+function load(): () => Promise<void> {
+  let isEnded = false;
+  const run = async (): Promise<void> => {
+    for (let i = 0; !isEnded; i++) {
+      const node = cluster.nodes[i % 3]!;
+      const rank = Math.floor(2 ** (((i * 7_919) % 1_000) / 100));
+      if ((await node.get(`user:${rank}`)).status === 404 && rank < 900)
+        await node.set(`user:${rank}`, 'x'.repeat(200 + rank));
+      // Ensures that there are writes when all users exist.
+      if (i % 20 === 0) await node.set('turn', String(i));
+      // Screenshots show higher rates.
+      if (!shots) await setTimeout(5);
+    }
+  };
+  const running = run();
+  return async () => {
+    isEnded = true;
+    await running;
+  };
+}
+
+const text = (page: Page, id: string): Promise<string> => page.locator(`#${id}`).innerText();
+
+test('the page shows members, current rates and the slowest requests, on every node and every kind of screen', {
+  skip,
+  timeout: 240_000,
+}, async (context) => {
+  const end = load();
+  context.after(end);
+  const pages = [];
+  for (const [i, [name, options]] of screens.entries()) {
+    const { page, faults } = await open(context, options);
+    const node = cluster.nodes[i]!;
+    await page.goto(`http://127.0.0.1:${node.rpcPort}${i === 0 ? '/-' : '/-/'}`);
+    pages.push({ name, page, faults, node });
+  }
+  for (const { name, page, faults, node } of pages) {
+    await holds(page, `document.getElementById('state').textContent === 'Healthy'`);
+    assert.equal(await text(page, 'node'), node.name);
+    assert.equal(await page.locator('#members li').count(), 3);
+    assert.equal(await page.locator('#members .role.leader').count(), 1);
+    assert.equal(await page.locator('#members .dot[data-state="good"]').count(), 3);
+    await holds(page, `Number(document.getElementById('ops').textContent) > 0`);
+    await holds(page, `/%$/.test(document.getElementById('ratio').textContent)`);
+    await holds(page, `document.querySelectorAll('#ops-chart path.line').length === 2`);
+    assert.ok((await page.locator('#slow tr').count()) > 1);
+    const applied = await text(page, 'applied');
+    await holds(page, `document.getElementById('applied').textContent !== ${JSON.stringify(applied)}`);
+    const overflow = await page.evaluate('document.documentElement.scrollWidth - window.innerWidth');
+    assert.ok((overflow as number) <= 0, `${name}: the page is ${overflow} pixels wider than the screen`);
+    const columns = await page.evaluate(
+      `new Set([...document.querySelectorAll('.card:not([hidden])')].map((card) => card.offsetLeft)).size`,
+    );
+    assert.equal(columns, name === 'phone' ? 1 : 2, name);
+    assert.deepEqual(faults, [], name);
+  }
+  if (shots) {
+    await pages[0]!.page.waitForTimeout(shotDelayMs);
+    for (const { name, page } of pages) await page.screenshot({ path: join(shots, `${name}.png`), fullPage: true });
+  }
+});
+
+test('the page shows whose disk is full, and that nothing can be written if too many are', {
+  skip,
+  timeout: 240_000,
+}, async (context) => {
+  for (const [name, options] of screens) {
+    const { page, faults } = await open(context, options);
+    let full: readonly number[] = [1];
+    let failed: number | undefined;
+    await page.route('**/-/overview', async (route) => {
+      const answer = await route.fetch();
+      const overview = (await answer.json()) as { members: object[] };
+      overview.members = overview.members.map((member, i) => ({
+        ...member,
+        ...(i === failed ? { gossip: 'failed' } : {}),
+        isDiskFull: full.includes(i),
+      }));
+      await route.fulfill({ json: overview });
+    });
+    await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
+    await holds(page, `document.getElementById('state').textContent === '1 disk is full'`);
+    assert.equal(await page.locator('#state').getAttribute('data-state'), 'warn');
+    assert.equal(await page.locator('#members .full').count(), 1);
+    assert.match(await page.locator('#members li').nth(1).innerText(), /disk full/);
+    const overflow = await page.evaluate('document.documentElement.scrollWidth - window.innerWidth');
+    assert.ok((overflow as number) <= 0, `${name}: the page is ${overflow} pixels wider than the screen`);
+    if (shots) await page.screenshot({ path: join(shots, `full-${name}.png`), fullPage: true });
+    full = [0, 1];
+    await holds(page, `document.getElementById('state').textContent === 'No room for writes'`);
+    assert.equal(await page.locator('#state').getAttribute('data-state'), 'bad');
+    assert.equal(await page.locator('#members .full').count(), 2);
+    if (shots) await page.screenshot({ path: join(shots, `closed-${name}.png`), fullPage: true });
+    [full, failed] = [[1], 2];
+    await holds(page, `document.querySelectorAll('#members .full').length === 1`);
+    assert.equal(await text(page, 'state'), 'No room for writes', 'one that cannot be heard has no room to give');
+    [full, failed] = [[], undefined];
+    await holds(page, `document.getElementById('state').textContent === 'Healthy'`);
+    assert.equal(await page.locator('#members .full').count(), 0);
+    assert.deepEqual(faults, [], name);
+  }
+});
+
+test('the page shows the period of the hit ratio, and does not call a removed member up to date', {
+  skip,
+  timeout: 120_000,
+}, async (context) => {
+  const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
+  const seen = { hits: 0, misses: 0, gossip: 'alive', lagEntries: 0 };
+  await page.clock.install();
+  await page.route('**/-/overview', async (route) => {
+    const answer = await route.fetch();
+    const overview = (await answer.json()) as { members: object[]; status: object };
+    const { hits, misses, gossip, lagEntries } = seen;
+    const totals = { reads: hits + misses, writes: 0, hits, misses, seconds: 0 };
+    const [first, second, ...rest] = overview.members as [object, object];
+    const members = [{ ...first, isLeader: true }, { ...second, isLeader: false, gossip, lagEntries }, ...rest];
+    await route.fulfill({ json: { ...overview, members, hits, misses, totals } });
+  });
+  await page.route('**/-/history', (route) => route.fulfill({ json: { samples: [] } }));
+  await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
+  const ratio = (share: string, note: string) =>
+    holds(
+      page,
+      `document.getElementById('ratio').textContent === '${share}' && document.getElementById('ratio-note').textContent === '${note}'`,
+    );
+  await ratio('–', 'no reads yet');
+  const lag = page.locator('#members li').nth(1).locator('.lag');
+  assert.equal(await lag.innerText(), 'up to date');
+  Object.assign(seen, { gossip: 'failed' });
+  await holds(page, `document.querySelectorAll('#members .dot[data-state="bad"]').length === 1`);
+  assert.equal(await lag.count(), 0);
+  Object.assign(seen, { lagEntries: 5 });
+  await holds(page, `document.querySelectorAll('#members li')[1].textContent.includes('5 behind')`);
+
+  Object.assign(seen, { hits: 30, misses: 10 });
+  await page.reload();
+  await ratio('75%', 'since the node started');
+  Object.assign(seen, { hits: 40 });
+  await ratio('100%', 'last minute');
+  await page.clock.fastForward(120_000);
+  await ratio('80%', 'since the node started');
+  Object.assign(seen, { misses: 20 });
+  await ratio('0%', 'last minute');
+  assert.deepEqual(faults, []);
+});
+
+test('the charts show the last hour, also from before the page was opened', {
+  skip,
+  timeout: 120_000,
+}, async (context) => {
+  const node = cluster.nodes[0]!;
+  await node.set('counted', '1');
+  await eventually('the node has counted the write', async () => {
+    const { samples } = JSON.parse((await http(node.rpcPort, 'GET', '/-/history')).text);
+    return samples.length > 1 && samples.at(-1).writes > 0;
+  });
+  const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
+  await page.route('**/-/history', async (route) => {
+    const { monotonicMs } = JSON.parse((await http(node.rpcPort, 'GET', '/-/overview')).text);
+    const samples = Array.from({ length: 721 }, (_, i) => {
+      const counts = { reads: i * 500, writes: i * 50, hits: i * 250, misses: i * 250, seconds: i };
+      return { monotonicMs: monotonicMs - (721 - i) * 5_000, ...counts };
+    });
+    await route.fulfill({ json: { samples } });
+  });
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  await holds(page, `document.getElementById('ops-chart').textContent.includes('5 min ago')`);
+  await page.click('#spans button[value=hour]');
+  for (const chart of ['ops-chart', 'ratio-chart'])
+    await holds(page, `document.getElementById('${chart}').textContent.includes('60 min ago')`);
+  const points = await page.evaluate<number>(
+    `document.querySelector('#ops-chart path.line.read').getAttribute('d').split('L').length`,
+  );
+  assert.ok(points > 700, `${points} points`);
+  await page.hover('#ops-chart', { position: { x: 300, y: 100 } });
+  await holds(page, `/reads 100 · writes 10 · 4. min ago/.test(document.querySelector('#ops-chart .tip').textContent)`);
+  assert.deepEqual(faults, []);
+});
+
+test('keys are found by their beginning, and their values are shown as text', {
+  skip,
+  timeout: 120_000,
+}, async (context) => {
+  const node = cluster.nodes[0]!;
+  const markup = '<img src=x onerror=alert(1)>';
+  const values: Record<string, string | Buffer> = {
+    'shop:a/b?c=d&e#f%': 'text',
+    [`shop:${markup}`]: markup,
+    'shop:ä 水': 'Zähler',
+    'shop:bytes': Buffer.from([0, 255, 16]),
+    'shop:large': 'ä'.repeat(100_000),
+    'shop:empty': '',
+    '-shop': 'begins with a hyphen',
+  };
+  for (const [key, value] of Object.entries(values))
+    assert.equal((await node.set(encodeURIComponent(key).replace(/^-/, '%2D'), value)).status, 200);
+  const many = Array.from({ length: 1_500 }, (_, i) => `many:${i}`);
+  await Promise.all(many.map((key) => node.set(key, 'x')));
+  const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  const search = async (prefix: string, status: string): Promise<void> => {
+    await page.fill('#pattern', prefix);
+    await page.press('#pattern', 'Enter');
+    await holds(page, `document.querySelector('#keys [role=status]').textContent === '${status}'`);
+  };
+  const shown = async (key: string, text: string): Promise<void> => {
+    await page.locator('#keys li button', { hasText: key }).click();
+    await eventually(`the value of ${key}`, async () =>
+      (await page.locator('#keys .value').textContent())!.includes(text),
+    );
+  };
+  await search('shop:', '6 keys');
+  await shown('shop:a/b?c=d&e#f%', 'text');
+  await shown(markup, markup);
+  await shown('shop:ä 水', 'Zähler');
+  await shown('shop:bytes', '00 ff 10');
+  await shown('shop:large', 'the first 16 KiB are shown');
+  assert.doesNotMatch((await page.locator('#keys .value pre').textContent())!, /[^ä]/);
+  await shown('shop:empty', '0 B');
+  assert.equal(await page.locator('#keys img').count(), 0);
+  if (shots) await page.screenshot({ path: join(shots, 'keys.png'), fullPage: true });
+  await search('-', '1 key');
+  await shown('-shop', 'begins with a hyphen');
+  await search('sh*:*e', '1 key');
+  await search('none', '0 keys');
+  await page.fill('#pattern', 'many:');
+  await page.press('#pattern', 'Enter');
+  await holds(page, `/so far$/.test(document.querySelector('#keys [role=status]').textContent)`);
+  while (await page.locator('#keys .more').isVisible()) {
+    const before = await page.locator('#keys li').count();
+    await page.click('#keys .more');
+    await eventually('there are more', async () => (await page.locator('#keys li').count()) > before);
+  }
+  await holds(page, `document.querySelector('#keys [role=status]').textContent === '1,500 keys'`);
+  assert.deepEqual(faults, []);
+});
+
+test('the page shows a key that contains markup as text', { skip, timeout: 120_000 }, async (context) => {
+  const { page, faults } = await open(context, { viewport: { width: 1280, height: 900 } });
+  const node = cluster.nodes[0]!;
+  const key = '<img src=x onerror=alert(1)>';
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  await page.route('**/-/overview', async (route) => {
+    const answer = await route.fetch();
+    const overview = (await answer.json()) as { slowest: object[] };
+    overview.slowest = [{ protocol: 'http', verb: 'get', key, ms: 120_000, atMs: Date.now() }];
+    await route.fulfill({ json: overview });
+  });
+  await holds(page, `document.querySelector('#slow td:nth-child(2)')?.textContent.startsWith('<img')`);
+  assert.equal(await page.locator('#slow img').count(), 0);
+  assert.deepEqual(faults, []);
+});
+
+test('the page reports that its node is down, and recovers with it', { skip, timeout: 180_000 }, async (context) => {
+  const { page } = await open(context, { viewport: { width: 1280, height: 900 } });
+  const node = cluster.nodes[2]!;
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  await holds(page, `document.getElementById('state').textContent === 'Healthy'`);
+  const other = await open(context, { viewport: { width: 1280, height: 900 } });
+  await other.page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
+  await node.kill();
+  await holds(page, `document.getElementById('state').textContent === 'No answer'`);
+  assert.equal(await page.locator('#notice').isVisible(), true);
+  await holds(other.page, `document.querySelectorAll('#members .dot[data-state="bad"]').length === 1`);
+  if (shots) await other.page.screenshot({ path: join(shots, 'failed.png'), fullPage: true });
+  if (shots) await page.screenshot({ path: join(shots, 'gone.png'), fullPage: true });
+  node.start('--join', cluster.nodes[0]!.serfAddress);
+  await eventually('it is ready', async () => (await node.status()).isReady);
+  await holds(page, `document.getElementById('state').textContent !== 'No answer'`);
+  assert.equal(await page.locator('#notice').isVisible(), false);
+});
+
+test('the page of a node with tokens is locked until a valid token is entered, and remains unlocked after a reload', {
+  skip,
+  timeout: 120_000,
+}, async (context) => {
+  const folder = await mkdtemp(join(tmpdir(), 'dcache-page-token-'));
+  const file = join(folder, 'tokens');
+  await writeFile(file, 'may-read-and-write-1\nread may-only-read-key-2\n');
+  const node = (await Node.create('locked', ['--auth-token-file', file])).start('--bootstrap');
+  context.after(async () => {
+    await node.kill();
+    await rm(folder, { recursive: true });
+  });
+  await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
+  const { page } = await open(context, { viewport: { width: 375, height: 812 } });
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  const state = (text: string) => holds(page, `document.getElementById('state').textContent === '${text}'`);
+  const enter = async (token: string): Promise<void> => {
+    await page.fill('#token', token);
+    await page.click('#login button');
+  };
+  await state('Locked');
+  assert.equal(await page.locator('#login').isVisible(), true);
+  assert.equal(await page.locator('#main').isVisible(), false, 'nothing is shown without a token');
+  if (shots) await page.screenshot({ path: join(shots, 'locked.png') });
+  const headers = { authorization: 'Bearer may-only-read-key-2' };
+  const overview = async (): Promise<{ errors: number; uptimeSeconds: number }> =>
+    JSON.parse((await http(node.rpcPort, 'GET', '/-/overview', { headers })).text);
+  /** Waits for three update intervals of the page. Returns the number of errors. */
+  const pass = async (): Promise<number> => {
+    const before = (await overview()).uptimeSeconds;
+    await eventually('time has passed', async () => (await overview()).uptimeSeconds > before + 3);
+    return (await overview()).errors;
+  };
+  assert.equal(await pass(), 0, 'to open it is no error');
+  await enter('this-is-no-token-at-all');
+  await state('Token refused');
+  assert.equal(await pass(), 1, 'a wrong token is, once');
+  assert.equal(await page.locator('#main').isVisible(), false);
+  await enter('may-only-read-key-2');
+  await state('Healthy');
+  assert.equal(await page.locator('#login').isVisible(), false);
+  assert.equal(await page.locator('#main').isVisible(), true);
+  assert.equal(await page.inputValue('#token'), '', 'the token does not stay in the field');
+  await page.reload();
+  await state('Healthy');
+  assert.ok(!page.url().includes('may-only-read'), 'nor does it get into the address');
+});
+
+test('the page shows the age of the backup, and why it fails', { skip, timeout: 120_000 }, async (context) => {
+  const s3 = await FakeS3.start();
+  Object.assign(process.env, s3Env);
+  const node = (await Node.create('backed')).start(
+    '--standalone',
+    '--backup',
+    s3.url('p'),
+    '--backup-interval',
+    '100ms',
+  );
+  context.after(() => node.kill().then(() => s3.stop()));
+  await eventually('it is ready', async () => (await node.status()).isReady);
+  const { page, faults } = await open(context, screens[0]![1]);
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  await eventually('the backup is complete', async () => (await text(page, 'backup-age')) === 'has all writes');
+  s3.fault = () => 403;
+  await node.set('k', 'v');
+  await eventually('the age shows', async () => /^lacks the writes of the last/.test(await text(page, 'backup-age')));
+  await eventually('the cause shows', async () => /answers 403/.test(await text(page, 'backup-error')));
+  assert.equal(await text(page, 'state'), 'The backup fails');
+  if (shots) await page.screenshot({ path: `${shots}/backup.png`, fullPage: true });
+  assert.deepEqual(faults, []);
+});

@@ -1,0 +1,77 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { run } from './harness.js';
+
+const root = fileURLToPath(new URL('../../../..', import.meta.url));
+
+/** The released states whose data this version opens, the last one first. They are 0.5.0 to 0.2.0, and three of 0.1.0. */
+export const released = [
+  '80e4ae94a01b6708d9e2a490886e8723a9ff8428',
+  '922b91e61b902c39cb2f9a4c83e996c92f3afc77',
+  'ea29bfbd386b0fb2fdd9a756b0fd2d1c692e8221',
+  '695c53aa29e57dcd4ce150e86057f1d2df57ffb3',
+  'bc238fc21d7feb3025ab0a8928dabe876e12dc0d',
+  '3664d55eddc6188af7d8e5884a4eb9919cff095b',
+  '3dff65445a00fff27eb025cd4c77a11e65010b36',
+] as const;
+export type Released = (typeof released)[number];
+
+/** Returns the reason why the released versions cannot be built here, or false. */
+export function whyNotReleased(): string | false {
+  if (spawnSync('git', ['--version']).error) return 'git is not on the PATH';
+  const missing = released.find(
+    (commit) => spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0,
+  );
+  return missing === undefined ? false : `the history here does not reach back to ${missing.slice(0, 7)}`;
+}
+
+/**
+ * Builds a released version in this folder, with the installed dependencies. `lua-wasm-bindings` is installed only for the
+ * versions before 0.3.0. Returns the paths of the programs.
+ */
+export async function buildReleased(
+  folder: string,
+  commit: string = released[0],
+): Promise<{ readonly server: string; readonly client: string }> {
+  const place = join(folder, commit.slice(0, 8));
+  const archive = join(place, 'released.tar');
+  const modules = join(place, 'node_modules');
+  await mkdir(join(modules, '@dcache'), { recursive: true });
+  await finished('git', ['archive', '--output', archive, commit, 'packages', 'package.json', 'tsconfig.base.json']);
+  await finished('tar', ['-xf', archive, '-C', place]);
+  const own = new Set<string>();
+  for (const name of await readdir(join(place, 'packages'))) {
+    const source = join(place, 'packages', name);
+    const about = JSON.parse(await readFile(join(source, 'package.json'), 'utf8')) as { readonly name: string };
+    own.add(about.name);
+    await symlink(source, join(modules, about.name));
+    if (!(await readdir(source)).includes('src')) continue;
+    const files = await readdir(join(source, 'src'), { recursive: true });
+    await build({
+      entryPoints: files
+        .filter((file) => file.endsWith('.ts') && !/\.(test|d)\.ts$/.test(file))
+        .map((file) => join(source, 'src', file)),
+      outbase: join(source, 'src'),
+      outdir: join(source, 'dist'),
+      format: 'esm',
+      target: 'node22',
+    });
+  }
+  for (const name of await readdir(join(root, 'node_modules')))
+    if (name !== '@dcache' && !own.has(name)) await symlink(join(root, 'node_modules', name), join(modules, name));
+  const buildLua = join(place, 'packages/lua/dist/build/main.js');
+  if (existsSync(buildLua)) await finished(process.execPath, [buildLua]);
+  return {
+    server: join(place, 'packages/server/bin/dcache.js'),
+    client: join(place, 'packages/client/bin/dcache-client.js'),
+  };
+}
+
+async function finished(command: string, args: readonly string[]): Promise<void> {
+  const { code, stdout, stderr } = await run(command, args, { cwd: root });
+  if (code !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${code}: ${stdout}${stderr}`);
+}
