@@ -8,12 +8,23 @@ const renewMs = 300_000;
 /** Time limit for the function of the application, and the least time between two renewals. In milliseconds. */
 const askMs = 10_000;
 
-/** Files with secrets often end with a line break, which gets into the variable. */
+/**
+ * The backup's own keys, or else those that it shares with the application. The two sets are never mixed. Throws a
+ * `TypeError` for half a pair of its own keys, which would otherwise select the application's account.
+ */
 export function credentialsIn(env: Environment): Credentials | undefined {
-  const [accessKeyId, secretAccessKey, sessionToken] = ['ACCESS_KEY_ID', 'SECRET_ACCESS_KEY', 'SESSION_TOKEN'].map(
-    (name) => env[`AWS_${name}`]?.trim() || undefined,
+  // Files with secrets often end with a line break, which gets into the variable.
+  const read = (name: string): string | undefined => env[name]?.trim() || undefined;
+  const hasOwnKeys = read('DCACHE_BACKUP_ACCESS_KEY_ID') ?? read('DCACHE_BACKUP_SECRET_ACCESS_KEY');
+  const prefix = hasOwnKeys ? 'DCACHE_BACKUP' : 'AWS';
+  const accessKeyId = read(`${prefix}_ACCESS_KEY_ID`);
+  const secretAccessKey = read(`${prefix}_SECRET_ACCESS_KEY`);
+  const sessionToken = read(`${prefix}_SESSION_TOKEN`);
+  if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey, sessionToken };
+  if (!hasOwnKeys) return undefined;
+  throw new TypeError(
+    'the backup has half a key pair; it takes both DCACHE_BACKUP_ACCESS_KEY_ID and DCACHE_BACKUP_SECRET_ACCESS_KEY',
   );
-  return accessKeyId && secretAccessKey ? { accessKeyId, secretAccessKey, sessionToken } : undefined;
 }
 
 /** Returns valid credentials. `refused` are those that the storage has just called outdated. */

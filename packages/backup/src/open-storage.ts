@@ -25,7 +25,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   const { name = 'the backup', env = process.env, credentials, signal } = options;
   const wrong = (what: string, takes: string): TypeError => new TypeError(`${name} ${what}; it takes ${takes}`);
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (!url || !/^(s3|file):\/\//i.test(text)) throw wrong('is no known kind of URL', forms);
+  if (!url || !/^(s3|file):\/\//i.test(text)) throw wrong('is not a supported URL', forms);
   if (url.username || url.password)
     throw wrong('contains credentials', 'them from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
   const known = url.protocol === 's3:' ? ['endpoint', 'region', 'style'] : [];
@@ -54,7 +54,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
       'https://host or http://host:port, without credentials; style=virtual needs a name as the host',
     );
   const fixed = credentialsIn(env);
-  const renewed = credentials ?? (fixed ? undefined : roleIn(env, amazon('sts', region), signal));
+  const renewed = credentials ?? (fixed ? undefined : roleIn(env, awsEndpoint('sts', region), signal));
   if (!renewed && !fixed)
     throw wrong(
       'has no credentials',
@@ -75,12 +75,14 @@ function bucketUrl(
   endpoint: string | undefined,
   style: string | undefined,
 ): URL | undefined {
-  const root = (endpoint || amazon('s3', region)).replace(/\/+$/, '');
+  const root = (endpoint || awsEndpoint('s3', region)).replace(/\/+$/, '');
   const isVirtual = style ? style === 'virtual' : !endpoint && /^[a-z\d-]+$/.test(bucket);
   const text = isVirtual ? `${root.replace('://', `://${bucket}.`)}/` : `${root}/${bucket}/`;
   return /^https?:\/\/[^@?#]+$/i.test(root) && URL.canParse(text) ? new URL(text) : undefined;
 }
 
-function amazon(service: string, region: string): string {
-  return `https://${service}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+/** The default endpoint of a service. China and the European Sovereign Cloud have their own domains. */
+export function awsEndpoint(service: string, region: string): string {
+  const suffix = region.startsWith('cn-') ? 'com.cn' : region.startsWith('eusc-') ? 'eu' : 'com';
+  return `https://${service}.${region}.amazonaws.${suffix}`;
 }

@@ -20,9 +20,11 @@ export function roleIn(
   signal: AbortSignal | undefined,
 ): CredentialsProvider | undefined {
   if (env['AWS_ROLE_ARN'] && env['AWS_WEB_IDENTITY_TOKEN_FILE']) {
-    const url = checkedUrl(env['AWS_ENDPOINT_URL_STS'] || sts, 'AWS_ENDPOINT_URL_STS');
+    const variable = env['AWS_ENDPOINT_URL_STS'] ? 'AWS_ENDPOINT_URL_STS' : 'AWS_ENDPOINT_URL';
+    const url = checkedUrl(env[variable] || sts, variable);
     return () => ofWebIdentity(url, env, signal);
   }
+  // As in the AWS SDK, the relative URI has priority over the full one, and the token file over the token.
   const path = env['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI'];
   const address = path ? `http://${ecsAgent}${path}` : env['AWS_CONTAINER_CREDENTIALS_FULL_URI'];
   if (!address) return undefined;

@@ -11,7 +11,7 @@ import { type TestContext, test } from 'node:test';
 import { s3Env } from '@dcache/testing';
 import { Archive } from './archive.js';
 import { agentFor, proxyAdvice } from './http-exchange.js';
-import { openStorage } from './open-storage.js';
+import { awsEndpoint, openStorage } from './open-storage.js';
 import { roleIn } from './role-credentials.js';
 
 type Answer = readonly [status: number, body?: string, headers?: Record<string, string>];
@@ -112,3 +112,37 @@ for (const source of ['a container', 'a web identity'])
       /: http:\S+ answers 200 without credentials; [a-z ]+$/,
     );
   });
+
+test("the backup's own keys replace those of the application, and are not mixed with them", async (t) => {
+  const endpoint = await serve(t, ({ headers }) => [
+    200,
+    `${headers['x-amz-security-token']} ${headers.authorization}`,
+  ]);
+  const half = { ...s3Env, AWS_SESSION_TOKEN: 'application', DCACHE_BACKUP_ACCESS_KEY_ID: 'own' };
+  const whole = { ...half, DCACHE_BACKUP_SECRET_ACCESS_KEY: 'key' };
+  assert.match(String(await open(endpoint, whole).get('a')), /^undefined .*Credential=own\//);
+  assert.throws(() => open(endpoint, half), /half a key pair/);
+});
+
+test('a web identity token goes to the most specific endpoint', async (t) => {
+  const issuer = (name: string): Promise<string> => serve(t, () => failure(403, name));
+  const directory = mkdtempSync(join(tmpdir(), 'dcache-role-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'token');
+  writeFileSync(file, 'token');
+  const byDefault = await issuer('Default');
+  const general = {
+    AWS_ROLE_ARN: 'role',
+    AWS_WEB_IDENTITY_TOKEN_FILE: file,
+    AWS_ENDPOINT_URL: await issuer('General'),
+  };
+  const specific = { ...general, AWS_ENDPOINT_URL_STS: await issuer('Specific') };
+  await assert.rejects(async () => roleIn(general, byDefault, undefined)!(), /General/);
+  await assert.rejects(async () => roleIn(specific, byDefault, undefined)!(), /Specific/);
+});
+
+test('each AWS partition has its domain', () => {
+  assert.equal(awsEndpoint('s3', 'eu-west-1'), 'https://s3.eu-west-1.amazonaws.com');
+  assert.equal(awsEndpoint('s3', 'cn-north-1'), 'https://s3.cn-north-1.amazonaws.com.cn');
+  assert.equal(awsEndpoint('sts', 'eusc-de-east-1'), 'https://sts.eusc-de-east-1.amazonaws.eu');
+});

@@ -141,7 +141,7 @@ test('the endpoint, the region and the credentials come from the variables, with
 
 test('a wrong URL is refused with its cause, and is not repeated', () => {
   const wrong = {
-    '/var/hunter2': /no known kind of URL/,
+    '/var/hunter2': /not a supported URL/,
     'file://hunter2/b': /three slashes/,
     's3://key:hunter2@bucket/p': /contains credentials/,
     's3://bucket/p?secret=hunter2': /unknown part/,

@@ -9,10 +9,18 @@ function variableName(name: string): string {
 }
 
 /** Variables of this project that are not settings. */
-const otherNames = new Set(['DCACHE_CONF', 'DCACHE_CI', 'DCACHE_TOKEN', 'DCACHE_SOURCE_PASSWORD']);
+const otherNames = new Set([
+  'DCACHE_CONF',
+  'DCACHE_CI',
+  'DCACHE_TOKEN',
+  'DCACHE_SOURCE_PASSWORD',
+  'DCACHE_BACKUP_ACCESS_KEY_ID',
+  'DCACHE_BACKUP_SECRET_ACCESS_KEY',
+  'DCACHE_BACKUP_SESSION_TOKEN',
+]);
 
 function isOfOthers(variable: string): boolean {
-  return otherNames.has(variable) || variable.startsWith('DCACHE_CLIENT_');
+  return otherNames.has(variable) || /^DCACHE_(CLIENT|RUN)_/.test(variable);
 }
 
 /**
