@@ -72,6 +72,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 
   receiveEnd(): void {
     this.#hasEnded = true;
+    this.#written(0);
     this.#options.onEnd();
   }
 
@@ -91,7 +92,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 
   #written(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#writtenBytes < acceptedBytes) return;
+    if (this.#writtenBytes < (this.#hasEnded ? 1 : acceptedBytes)) return;
     this.#link.send(['accepted', this.id, this.#writtenBytes]);
     this.#writtenBytes = 0;
   }

@@ -32,6 +32,8 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   #timeoutMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
+  /** The last bytes are with the I/O thread. A shutdown would end that thread if the stream finished before them. */
+  #isFlushing = false;
 
   constructor(id: number, { address, port, certificate }: RelayedClient, send: (message: ToThread) => void) {
     super({ allowHalfOpen: true });
@@ -65,7 +67,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   accepted(bytes: number): void {
     this.#isActive();
     this.#unacceptedBytes -= bytes;
-    if (this.#unacceptedBytes > freeBytes) return;
+    if (this.#unacceptedBytes > (this.#isFlushing ? 0 : freeBytes)) return;
     const written = this.#written;
     this.#written = undefined;
     written?.();
@@ -126,7 +128,9 @@ export class RelayedSocket extends Duplex implements RelayEnd {
 
   override _final(done: () => void): void {
     this.#send(['end', this.id]);
-    done();
+    this.#isFlushing = true;
+    if (this.#unacceptedBytes === 0) done();
+    else this.#written = done;
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {

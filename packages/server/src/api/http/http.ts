@@ -90,6 +90,8 @@ export class HttpApi {
   readonly #inTarget = new WeakSet<Duplex>();
   /** Connections that have received their last answer. */
   readonly #ending = new WeakSet<Duplex>();
+  /** The connections that `node:http` serves. */
+  readonly #handedOver = new Set<Socket>();
   #open = 0;
   #isLeaving = false;
 
@@ -140,6 +142,7 @@ export class HttpApi {
       resources: this.#resources,
       handOver: (socket, held) => {
         if (held !== undefined && !held.includes('\n')) this.#inTarget.add(socket);
+        this.#handedOver.add(socket);
         this.#server.emit('connection', socket);
         socket.resume();
       },
@@ -155,7 +158,10 @@ export class HttpApi {
 
   accept(socket: Socket): void {
     this.#open++;
-    socket.once('close', () => this.#open--);
+    socket.once('close', () => {
+      this.#open--;
+      this.#handedOver.delete(socket);
+    });
     this.#fastPath.accept(socket);
   }
 
@@ -168,7 +174,12 @@ export class HttpApi {
   /** Closes the connections without a pending request. */
   closeIdle(): void {
     this.#fastPath.closeIdle();
-    this.#server.closeIdleConnections();
+    // `closeIdleConnections` of `node:http` would discard a response that a slow client is still reading.
+    for (const socket of this.#handedOver) {
+      if (this.#connections.get(socket)?.pending.size !== 0) continue;
+      this.#handedOver.delete(socket);
+      socket.destroySoon();
+    }
   }
 
   /** Answers a connection whose request line is too long, and ends it. */

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
+import type { Socket } from 'node:net';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { until } from '@dcache/testing';
 import { Client, get, post, start } from '#test/http.js';
+import { RelayedSocket } from '../../io/relayed-socket.js';
 
 /** The fast path hands over a request with this header. */
 const byNode = 'TE: trailers\r\n';
@@ -64,4 +67,35 @@ test('a large last answer does not keep a connection open whose client has sent 
   await client.closed();
   assert.deepEqual([client.statuses, client.error], [[404, 200], undefined]);
   await until('it is gone', () => api.connections === 0);
+});
+
+test('a connection whose response is still being sent is not idle', async () => {
+  const { api, cache, port } = await start();
+  const value = Buffer.alloc(20_000, 'v');
+  cache.values.set('k', { value, revision: 1, expiresAtMs: 0, flags: 0 });
+  // Above and below the number of bytes that an I/O thread takes without a confirmation.
+  for (const key of ['k', 'missing']) {
+    let unreadBytes = 0;
+    const socket = new RelayedSocket(
+      1,
+      { protocol: 'http', address: '127.0.0.1', port, certificate: undefined },
+      (message) => {
+        if (message[0] === 'data') unreadBytes += message[2].length;
+      },
+    );
+    api.accept(socket as unknown as Socket);
+    socket.receive(Buffer.from(get(key, byNode)));
+    await until('the response is written', () => unreadBytes > 0);
+    await setImmediate();
+    api.closeIdle();
+    await setImmediate();
+    assert.equal(socket.destroyed, false, key);
+    await until('the connection closes when the client has read everything', () => {
+      const bytes = unreadBytes;
+      unreadBytes = 0;
+      socket.accepted(bytes);
+      api.closeIdle();
+      return socket.destroyed;
+    });
+  }
 });
