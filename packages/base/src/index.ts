@@ -74,6 +74,7 @@ export { Pulse } from './pulse.js';
 export { type Random, SeededRandom, systemRandom } from './random.js';
 export { markReusable } from './reused-memory.js';
 export { secretText, tokenMistake, withoutSecrets } from './secret-text.js';
+export { type SettingNames, settingAdvice, settingName, useSettingNames, withSettingNames } from './setting-names.js';
 export { Share, SharedBudget, type SharedBudgetOptions } from './shared-budget.js';
 export { parseSize } from './size.js';
 export { copiesWrites, SocketWriter, writeAndReturn } from './socket-writer.js';

@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { formatAddress, pause, systemClock } from '@dcache/base';
+import { formatAddress, pause, settingName, systemClock } from '@dcache/base';
 
 /** Limit for connections that wait for a node. */
 const maxWaiting = 1_024;
@@ -37,7 +37,7 @@ export class ClientListener {
   async open(port: number, host: string = loopback): Promise<number> {
     const { signal } = this.#closing;
     const { address } = await lookup(host).catch((error: Error) => {
-      throw new Error(`host ${host} cannot be used: ${error.message}`);
+      throw new Error(`${settingName('host')} ${host} cannot be used: ${error.message}`);
     });
     if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
     // Also after a failure, because the clients of other processes may have used the address that was just closed.
@@ -61,9 +61,9 @@ export class ClientListener {
       } catch (error) {
         const { code, message } = error as NodeJS.ErrnoException;
         if (code === 'EADDRNOTAVAIL')
-          throw new Error(`host ${host} is no address of this machine; 0.0.0.0 means all of them`);
+          throw new Error(`${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`);
         if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
-        const taken = `${address} (port) is in use; stop the program that has it, or choose another port`;
+        const taken = `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
         if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
         await pause(systemClock, 5 * lookMs);
       }

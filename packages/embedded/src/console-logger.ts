@@ -10,23 +10,18 @@ export class ConsoleLogger implements Logger {
   /** Undefined after the start, or when it takes long. */
   #held: string[] | undefined = [];
   readonly #timer = setTimeout(() => this.release(), patienceMs).unref();
-  readonly #reword: (message: string) => string;
-
-  constructor(reword = (message: string): string => message) {
-    this.#reword = reword;
-  }
 
   debug(): void {}
   info(): void {}
 
   warn(fields: object, message: string): void {
-    const line = lineOf(fields, this.#reword(message));
+    const line = lineOf(fields, message);
     if (this.#held && ofWaiting.test(message)) this.#held.push(line);
     else console.warn(line);
   }
 
   error(fields: object, message: string): void {
-    console.error(lineOf(fields, this.#reword(message)));
+    console.error(lineOf(fields, message));
   }
 
   /** Prints why the node has waited. */

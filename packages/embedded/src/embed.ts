@@ -1,7 +1,7 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
-import { type Logger, silentLogger } from '@dcache/base';
+import { type Logger, silentLogger, withSettingNames } from '@dcache/base';
 import { Accelerator } from './accelerate/accelerator.js';
 import { type CallSite, callSiteOf } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
@@ -9,8 +9,10 @@ import { answerCredentials } from './credentials-link.js';
 import { addExitHook } from './exit-hooks.js';
 import { leaving } from './leaving.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
+import { unpackError, withError } from './packed-error.js';
 import { keepOrStart, type Reloadable } from './reload.js';
 import {
+  type EntryPoint,
   type FromWorker,
   type Question,
   type ResolvedOptions,
@@ -18,6 +20,7 @@ import {
   type ToWorker,
 } from './resolved-options.js';
 import { Routes } from './routes.js';
+import { settingNamesOf } from './setting-names.js';
 import { startThread } from './start-thread.js';
 import { threadEnvironment } from './thread-environment.js';
 
@@ -26,6 +29,10 @@ const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 
 /** Time limit for the status and the metrics, in milliseconds. */
 const answerMs = 2_000;
+
+const emptySecretWarning =
+  'secret is empty, so the node has no password and every user of this machine can read and change the data; ' +
+  'check its environment variable, or omit the option';
 
 /** The side of the application. It only exchanges messages with the thread, so a blocked event loop does not affect the node. */
 class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
@@ -75,15 +82,14 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     this.#ended = new Promise((resolve) => thread.once('exit', () => resolve(failure)));
     this.#started = new Promise((resolve, reject) => {
       const take = (report: FromWorker): void => {
-        if (report.kind === 'log') this.#logger[report.level](report.fields, report.message);
+        if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
         else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
           this.emit(report.kind);
         else if (report.kind === 'backup') this.emit('backup', report.status);
         else if (report.kind === 'needs-credentials')
           void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
         else if (report.kind === 'answer') this.#asked.get(report.id)?.(report.text);
-        else if (report.kind === 'ended')
-          failure ??= report.error && Object.assign(report.error, report.code ? { code: report.code } : {});
+        else if (report.kind === 'ended') failure ??= unpackError(report.error);
         else if (report.kind === 'ready') {
           this.port = report.port;
           resolve();
@@ -207,20 +213,24 @@ function isWorkerProcess(): boolean {
  * When a development server runs the calling module again, the result is the node of its earlier run.
  */
 export function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
-  return embedWith(options, callSiteOf(embedRedis));
+  return embedWith(options, 'embedRedis', callSiteOf(embedRedis));
 }
 
-/** `embedRedis` for a caller that is never reloaded, or that has other names for the options in the messages on the console. */
+/** `embedRedis` for either entry point. Without `site`, the caller is never reloaded. */
 export async function embedWith(
   options: EmbeddedOptions,
+  entryPoint: EntryPoint,
   site?: CallSite,
-  reword?: (message: string) => string,
 ): Promise<EmbeddedRedis> {
   const { signal } = options;
   signal?.throwIfAborted();
-  const plan = resolveOptions(options, isWorkerProcess());
+  const plan = withSettingNames(settingNamesOf(entryPoint), () =>
+    resolveOptions(options, isWorkerProcess(), entryPoint),
+  );
   const redis = await keepOrStart(site, plan, () => new Embedded(plan));
-  const onConsole = new ConsoleLogger(reword);
+  const onConsole = new ConsoleLogger();
+  if (entryPoint === 'embedRedis' && 'secret' in options && plan.secret === undefined)
+    (options.logger ?? onConsole).warn({}, emptySecretWarning);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {

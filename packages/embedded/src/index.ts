@@ -17,6 +17,7 @@
 export type { BackupStatus } from 'dcache/embedding/application';
 export { embedRedis } from './embed.js';
 export type {
+  EmbeddedError,
   EmbeddedEvents,
   EmbeddedOptions,
   EmbeddedRedis,

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import type { MessagePort } from 'node:worker_threads';
 import type { CredentialsProvider } from '@dcache/backup';
-import { type Logger, pause, systemClock } from '@dcache/base';
+import { type Logger, pause, settingName, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
 import { idAt, Server, SupersededError, type WrittenOptions } from 'dcache/embedding/worker';
 import { ClientListener } from './client-listener.js';
@@ -60,7 +60,8 @@ export class Instance {
       if (!folder && this.#plan.fsync)
         this.#logger.warn(
           {},
-          'fsync has no effect, because the data is only in memory; set dataDir to keep it on a disk',
+          `${settingName('fsync')} has no effect, because the data is only in memory; ` +
+            `set ${settingName('data-dir')} to keep it on a disk`,
         );
       await (folder ? this.#share(folder) : this.#runNode(undefined));
     } finally {
@@ -97,7 +98,7 @@ export class Instance {
       if (waitedMs === sayAfterMs)
         this.#logger.warn(
           {},
-          `waits for the process that has the lock of ${folder.path}; processes with the same dataDir are one instance`,
+          `waits for the process that has the lock of ${folder.path}; processes with the same ${settingName('data-dir')} are one instance`,
         );
     }
   }
@@ -219,17 +220,18 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
       dataDir: folder.path,
       fsync: plan.fsync ?? (folder.isTemporary ? 'everysec' : 'always'),
     }),
-    ...backupOptions(plan),
+    ...passedOptions(plan),
     ...(advertise === undefined ? {} : { advertise }),
     ...(maxBytes === undefined ? {} : { maxBytes }),
     ...(secret === undefined ? {} : { encrypt: gossipKey(secret) }),
   };
 }
 
-function backupOptions(plan: ResolvedOptions): WrittenOptions {
-  return Object.fromEntries(
-    Object.entries(plan).filter(([name, value]) => name.startsWith('backup') && value !== undefined),
-  );
+/** The options that the server takes under the same name, and checks itself. */
+function passedOptions(plan: ResolvedOptions): WrittenOptions {
+  const isPassed = (name: string): boolean =>
+    name.startsWith('backup') || ['scriptTimeoutMs', 'clientMemory', 'skipEntry'].includes(name);
+  return Object.fromEntries(Object.entries(plan).filter(([name, value]) => isPassed(name) && value !== undefined));
 }
 
 function gossipKey(secret: string): string {

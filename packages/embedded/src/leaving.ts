@@ -1,6 +1,7 @@
 import type { Logger } from '@dcache/base';
 import { ConsoleLogger } from './console-logger.js';
 import type { ExitHook } from './exit-hooks.js';
+import { unpackError, withError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions } from './resolved-options.js';
 
 export interface LeavingNode {
@@ -32,8 +33,9 @@ export function leaving(plan: ResolvedOptions, { expectEnd, abandon, nextReport,
     wait(ms) {
       const hasEnded = Atomics.wait(plan.hasEnded, 0, 0, ms) !== 'timed-out';
       for (let report = nextReport(); report; report = nextReport()) {
-        if (report.kind === 'log') log(report.level, report.fields, report.message);
-        else if (report.kind === 'ended') log('error', { err: report.error }, 'the node has not stopped in order');
+        if (report.kind === 'log') log(report.level, withError(report.fields, report.error), report.message);
+        else if (report.kind === 'ended')
+          log('error', { err: unpackError(report.error) }, 'the node has not stopped in order');
       }
       return hasEnded;
     },

@@ -54,6 +54,12 @@ export interface EmbeddedOptions {
   readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;
   /** Keyspace notifications, in the letters of Redis, such as `'Ex'`. A `CONFIG SET` replaces it for the cluster. Default none. */
   readonly notifyKeyspaceEvents?: string | undefined;
+  /** CPU time after which a Lua script is aborted, in milliseconds. Default 1,000. */
+  readonly scriptTimeoutMs?: number | undefined;
+  /** Memory for incomplete requests and unread replies of all clients, in bytes or as text. Default `'512mb'`. */
+  readonly clientMemory?: number | string | undefined;
+  /** Log entries to leave out, as named in the error of a node that could not apply one. Default none. */
+  readonly skipEntry?: string | readonly string[] | undefined;
   /** Also serves HTTP on the port: the web UI under `/-/`, `/-/metrics`, and Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean | undefined;
   /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000, and 3,000 with `backup`. */
@@ -62,6 +68,12 @@ export interface EmbeddedOptions {
   readonly logger?: Logger | undefined;
   /** Ends the wait for other instances; `embedRedis` then rejects. No effect after it has resolved. */
   readonly signal?: AbortSignal | undefined;
+}
+
+/** An error of the node. Its `name`, `stack` and `cause` are those from the worker thread. */
+export interface EmbeddedError extends Error {
+  /** Such as `bad-argument`, `address-in-use`, `disk-full` or `superseded`. */
+  readonly code?: string;
 }
 
 export interface EmbeddedEvents {
@@ -80,7 +92,7 @@ export interface EmbeddedEvents {
    * The node cannot continue, and has stopped. Without a listener, this is an uncaught exception. The `code` is `superseded` if its
    * cluster has met an older one.
    */
-  readonly error: (error: Error) => void;
+  readonly error: (error: EmbeddedError) => void;
 }
 
 /** The status of the node, as at `/-/status`. It has only `isReady` if no node answers. */

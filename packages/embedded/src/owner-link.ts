@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { type Logger, parseAddress } from '@dcache/base';
+import { type Logger, parseAddress, settingName } from '@dcache/base';
 import { askOwner } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
 import type { Owner } from './shared-folder.js';
@@ -33,7 +33,7 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
     return { closed, relay: (client) => relay(client, dial(true)), close: () => void watch.destroy() };
   watch.destroy();
   if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(answer)))
-    throw new Error(`process ${owner.pid} uses the same dataDir with another secret; stop it first`);
+    throw new Error(`process ${owner.pid} uses the same ${settingName('data-dir')} with another secret; stop it first`);
   return undefined;
 }
 
@@ -47,10 +47,10 @@ export function backupIdOf({ backup = '' }: ResolvedOptions): string {
  */
 export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
   const { listen, port, host } = plan;
-  const uses = `process ${owner.pid} uses dataDir ${path}`;
+  const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (owner.listen !== listen)
     throw new Error(
-      `${uses} with listen ${owner.listen ?? 'unset'}; stop it first, or give each instance its own dataDir`,
+      `${uses} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance its own ${settingName('data-dir')}`,
     );
   if (owner.backupId === undefined) {
     if (port === 0 || (owner.port === port && host === undefined)) return true;

@@ -1,8 +1,17 @@
 import { isIP } from 'node:net';
 import type { Credentials } from '@dcache/backup';
-import { ArgumentError, isLoopback, type Known, parseAddress, show, warnOfUnknownOptions } from '@dcache/base';
+import {
+  ArgumentError,
+  isLoopback,
+  type Known,
+  parseAddress,
+  settingName,
+  show,
+  warnOfUnknownOptions,
+} from '@dcache/base';
 import type { BackupStatus } from 'dcache/embedding/application';
 import type { EmbeddedOptions } from './options.js';
+import type { PackedError } from './packed-error.js';
 
 /** The checked options, as the worker thread gets them. The server checks the others. */
 export interface ResolvedOptions
@@ -17,6 +26,7 @@ export interface ResolvedOptions
   readonly drainMs: number;
   /** Whether this process is one of several workers of `node:cluster` or PM2. */
   readonly hasSiblings: boolean;
+  readonly entryPoint: EntryPoint;
   readonly logsDetails: boolean;
   /** Shared memory, which the thread sets to 1 when it ends. The application may be unable to receive messages then. */
   readonly hasEnded: Int32Array;
@@ -33,14 +43,23 @@ export type Question = 'status' | 'metrics';
 /** What the worker thread tells the application. */
 export type FromWorker =
   | { readonly kind: 'ready'; readonly port: number }
-  | { readonly kind: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
+  | {
+      readonly kind: 'log';
+      readonly level: LogLevel;
+      readonly fields: object;
+      readonly message: string;
+      readonly error?: PackedError | undefined;
+    }
   | { readonly kind: 'data-lost' | 'handed-over' | 'resumed' | 'needs-credentials' }
   | { readonly kind: 'backup'; readonly status: BackupStatus }
   | { readonly kind: 'answer'; readonly id: number; readonly text: string | undefined }
-  | { readonly kind: 'ended'; readonly error?: Error | undefined; readonly code?: unknown };
+  | { readonly kind: 'ended'; readonly error: PackedError };
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
+export type EntryPoint = 'embedRedis' | 'dcache run';
+
+/** The options of `embedRedis`. The flags of `dcache run` and the names in messages follow from them. */
 export const known: Known<EmbeddedOptions> = {
   dataDir: true,
   fsync: true,
@@ -62,6 +81,9 @@ export const known: Known<EmbeddedOptions> = {
   maxBytes: true,
   eviction: true,
   notifyKeyspaceEvents: true,
+  scriptTimeoutMs: true,
+  clientMemory: true,
+  skipEntry: true,
   http: true,
   drainMs: true,
   logger: true,
@@ -69,7 +91,11 @@ export const known: Known<EmbeddedOptions> = {
 };
 
 /** Throws an `ArgumentError` that names the option. An empty string counts as not given, as from an unset variable. */
-export function resolveOptions(options: EmbeddedOptions, hasSiblings: boolean): ResolvedOptions {
+export function resolveOptions(
+  options: EmbeddedOptions,
+  hasSiblings: boolean,
+  entryPoint: EntryPoint = 'embedRedis',
+): ResolvedOptions {
   warnOfUnknownOptions('embedRedis', options, known);
   const { expect, streamPort, maxBytes, eviction, port = 0, http = false } = options;
   // Some hosts kill a process 5 s after their signal, and the last upload must come before.
@@ -84,24 +110,34 @@ export function resolveOptions(options: EmbeddedOptions, hasSiblings: boolean): 
   if (host !== undefined) checkHost(host, portOf(port), secret);
   const address = listen === undefined ? undefined : parseAddress(listen);
   if (listen !== undefined && !address)
-    throw new ArgumentError(`listen is ${show(listen)}; it takes host:port, such as '0.0.0.0:7946'`);
+    throw new ArgumentError(`${settingName('listen')} is ${show(listen)}; it takes host:port, such as '0.0.0.0:7946'`);
   const peers = peersOf(options.peers ?? [], address?.port);
   if (!address && (peers.length > 0 || advertise))
-    throw new ArgumentError(`${advertise ? 'advertise' : 'peers'} needs listen, such as '0.0.0.0:7946'`);
+    throw new ArgumentError(
+      `${settingName(advertise ? 'advertise' : 'peers')} needs ${settingName('listen')}, such as '0.0.0.0:7946'`,
+    );
   if (peers.length > 0 && expect === undefined)
     throw new ArgumentError(
-      'peers needs expect: the number of instances that must meet before they found a cluster, such as 3, or 0 to only join one',
+      `${settingName('peers')} needs ${settingName('expect')}: the number of instances that bootstrap ` +
+        'a new cluster together, such as 3, or 0 to only join one',
     );
   if (peers.length === 0 && expect !== undefined && Number(expect) !== 1)
-    throw new ArgumentError(`expect is ${show(expect)}, which needs peers: the addresses of the other instances`);
+    throw new ArgumentError(
+      `${settingName('expect')} is ${show(expect)}, which needs ${settingName('peers')}: ` +
+        `the addresses of the other instances`,
+    );
   if (address && !isLoopback(address.host) && secret === undefined)
-    throw new ArgumentError(`listen is ${show(listen)}, which others can reach: give all instances the same secret`);
+    throw new ArgumentError(
+      `${settingName('listen')} is ${show(listen)}, which others can reach: ` +
+        `give all instances the same ${settingName('secret')}`,
+    );
   if (!Number.isSafeInteger(drainMs) || drainMs < 0)
-    throw new ArgumentError(`drainMs is ${show(drainMs)}; it takes milliseconds, 0 or more`);
+    throw new ArgumentError(`${settingName('drain')} is ${show(drainMs)}; it takes milliseconds, 0 or more`);
   const fsync = (options.fsync as unknown) === '' ? undefined : options.fsync;
   if (fsync !== undefined && fsync !== 'always' && fsync !== 'everysec')
-    throw new ArgumentError(`fsync is ${show(fsync)}; it takes 'always' or 'everysec'`);
-  if (typeof http !== 'boolean') throw new ArgumentError(`http is ${show(http)}; it takes true or false`);
+    throw new ArgumentError(`${settingName('fsync')} is ${show(fsync)}; it takes 'always' or 'everysec'`);
+  if (typeof http !== 'boolean')
+    throw new ArgumentError(`${settingName('http')} is ${show(http)}; it takes true or false`);
   const { backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired, backupCredentials } =
     options;
   if (backupCredentials !== undefined && typeof backupCredentials !== 'function')
@@ -120,6 +156,10 @@ export function resolveOptions(options: EmbeddedOptions, hasSiblings: boolean): 
     peers,
     drainMs,
     hasSiblings,
+    entryPoint,
+    scriptTimeoutMs: options.scriptTimeoutMs,
+    clientMemory: options.clientMemory,
+    skipEntry: options.skipEntry,
     logsDetails,
     ...{ backup, backupIntervalMs, backupRetentionMs, backupTakeoverMs, backupMaxAgeMs, backupRequired },
     hasCredentials: !!backupCredentials,
@@ -130,14 +170,17 @@ export function resolveOptions(options: EmbeddedOptions, hasSiblings: boolean): 
 function checkHost(host: string, port: number, secret: string | undefined): void {
   if (!isIP(host) && !/^[\w.-]+$/.test(host))
     throw new ArgumentError(
-      `host is ${show(host)}; it takes an address of this machine without a port, such as '0.0.0.0'`,
+      `${settingName('host')} is ${show(host)}; it takes an address of this machine without a port, such as '0.0.0.0'`,
     );
   if (!isLoopback(host) && secret === undefined)
     throw new ArgumentError(
-      `host is ${show(host)}, which others can reach: it needs a secret as the password of clients`,
+      `${settingName('host')} is ${show(host)}, which others can reach: ` +
+        `it needs a ${settingName('secret')} as the password of clients`,
     );
   if (port === 0 && host !== '127.0.0.1')
-    throw new ArgumentError('host needs port: the fixed port to which the clients connect, such as 6379');
+    throw new ArgumentError(
+      `${settingName('host')} needs ${settingName('port')}: the fixed port for clients, such as 6379`,
+    );
 }
 
 /** Without the missing ones. The errors do not show a secret. */
@@ -146,7 +189,7 @@ function secretsOf(given: EmbeddedOptions['secret']): string[] {
   if (!list.every((one) => typeof one === 'string'))
     throw new ArgumentError('secret takes a string, or an array of strings');
   if (!list.every((one) => /^[!-~]{16,}$/.test(one)))
-    throw new ArgumentError('secret takes 16 or more visible ASCII characters without spaces');
+    throw new ArgumentError(`${settingName('secret')} takes 16 or more visible ASCII characters without spaces`);
   return [...new Set(list)];
 }
 
@@ -154,14 +197,14 @@ function secretsOf(given: EmbeddedOptions['secret']): string[] {
 function portOf(given: unknown): number {
   const port = typeof given === 'string' && /^\d*$/.test(given) ? Number(given) : given;
   if (typeof port !== 'number' || !Number.isInteger(port) || port < 0 || port > 65_535)
-    throw new ArgumentError(`port is ${show(given)}; it takes 1 to 65535, or 0 for a free port`);
+    throw new ArgumentError(`${settingName('port')} is ${show(given)}; it takes 1 to 65535, or 0 for a free port`);
   return port;
 }
 
 function peersOf(peers: string | readonly string[], port: number | undefined): string[] {
   const list: readonly unknown[] = [peers].flat();
   if (!list.every((peer) => typeof peer === 'string'))
-    throw new ArgumentError(`peers is ${show(peers)}; it takes host:port, or an array of them`);
+    throw new ArgumentError(`${settingName('peers')} is ${show(peers)}; it takes host:port, or an array of them`);
   return list
     .flatMap((peer) => peer.split(','))
     .map((peer) => peer.trim())

@@ -5,7 +5,7 @@ import { lstat, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { parseAddress } from '@dcache/base';
+import { parseAddress, settingName } from '@dcache/base';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from 'dcache/embedding/worker';
 import { limitToThisBoot } from './boot-mark.js';
@@ -54,7 +54,7 @@ export class SharedFolder {
     if (dataDir === undefined && !hasSiblings) return undefined;
     const path = dataDir === undefined ? await temporaryFolder(listen) : resolve(dataDir);
     await mkdir(path, { recursive: true, mode: 0o700 }).catch((error: Error) => {
-      throw new Error(`dataDir ${path} cannot be used: ${error.message}`);
+      throw new Error(`${settingName('data-dir')} ${path} cannot be used: ${error.message}`, { cause: error });
     });
     return new SharedFolder(path, dataDir === undefined);
   }
@@ -71,7 +71,9 @@ export class SharedFolder {
       return release;
     } catch (error) {
       if (error instanceof RaftError && / by (process|other)/.test(error.message)) return undefined;
-      throw new Error(`dataDir ${this.path} cannot be used: ${(error as Error).message}`);
+      throw new Error(`${settingName('data-dir')} ${this.path} cannot be used: ${(error as Error).message}`, {
+        cause: error,
+      });
     }
   }
 
@@ -124,7 +126,9 @@ async function temporaryFolder(listen: string | undefined): Promise<string> {
   await mkdir(parent, { recursive: true, mode: 0o700 });
   const found = await lstat(parent);
   if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
-    throw new Error(`${parent} belongs to another user, so the workers cannot keep their data there; give a dataDir`);
+    throw new Error(
+      `${parent} belongs to another user, so the workers cannot keep their data there; give a ${settingName('data-dir')}`,
+    );
   for (const name of await readdir(parent))
     if (!isRunning(Number.parseInt(name, 10)))
       // Another worker may remove it at the same time.

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { utf8 } from '@dcache/base';
+import { settingName, utf8 } from '@dcache/base';
 import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 import type { SupersededError } from 'dcache/embedding/worker';
 
@@ -17,6 +17,6 @@ export async function markSuperseded(folder: string, error: SupersededError): Pr
 
 export async function checkNotSuperseded(folder: string): Promise<void> {
   if ((await readSmallFile(nodeFileSystem, folder, name)) === undefined) return;
-  const message = `dataDir ${folder} belongs to a cluster that has stopped, because it met an older one. ${advice(folder)}`;
+  const message = `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it met an older one. ${advice(folder)}`;
   throw Object.assign(new Error(message), { code: 'superseded' });
 }

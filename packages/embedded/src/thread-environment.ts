@@ -10,6 +10,8 @@ export function threadEnvironment(): NodeJS.ProcessEnv {
   return {
     ...process.env,
     NODE_OPTIONS: flags.match(ofNetwork)?.join(' ') ?? '',
+    // Some versions refuse this flag for a thread, so it is passed as a variable.
+    ...(flags.includes('--use-system-ca') && { NODE_USE_SYSTEM_CA: '1' }),
     ...(flags.includes('--use-env-proxy') && { NODE_USE_ENV_PROXY: '1' }),
   };
 }

@@ -1,10 +1,11 @@
 /** The entry point of the worker thread. */
+import './thread-names.js';
 import { inspect } from 'node:util';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import type { Logger } from '@dcache/base';
-import { inOptionNames } from 'dcache/embedding/worker';
 import { CredentialsLink } from './credentials-link.js';
 import { Instance } from './instance.js';
+import { packError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions, ToWorker } from './resolved-options.js';
 
 const { plan, application, reports } = workerData as { readonly plan: ResolvedOptions } & Record<
@@ -13,20 +14,18 @@ const { plan, application, reports } = workerData as { readonly plan: ResolvedOp
 >;
 const report = (message: FromWorker): void => reports.postMessage(message);
 
-/** The options of the server that have other names here. */
-const renamed = { addr: 'listen', join: 'peers', bootstrapExpect: 'expect', rpcPort: 'streamPort', encrypt: 'secret' };
-
-const log = (level: LogLevel) => (fields: object, text: string) => {
-  const message = inOptionNames(text, renamed);
+const log = (level: LogLevel) => (given: { readonly err?: unknown }, message: string) => {
+  const error = given.err instanceof Error ? packError(given.err) : undefined;
+  const fields = error ? { ...given, err: undefined } : given;
   try {
-    report({ kind: 'log', level, fields, message });
+    report({ kind: 'log', level, fields, message, error });
   } catch {
     // A field cannot be copied to another thread.
     const texts = Object.entries(fields).map(([name, value]) => [
       name,
       Object(value) === value ? inspect(value) : value,
     ]);
-    report({ kind: 'log', level, fields: Object.fromEntries(texts), message });
+    report({ kind: 'log', level, fields: Object.fromEntries(texts), message, error });
   }
 };
 // The debug log would fill the queue of a blocked application.
@@ -55,9 +54,6 @@ process.on('exit', () => {
 process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation failed'));
 instance
   .run()
-  .catch((cause: NodeJS.ErrnoException) => {
-    const Kind = cause instanceof TypeError ? TypeError : Error;
-    report({ kind: 'ended', error: new Kind(inOptionNames(cause.message, renamed)), code: cause.code });
-  })
+  .catch((error) => report({ kind: 'ended', error: packError(error) }))
   // Ends only this thread.
   .finally(() => process.exit());

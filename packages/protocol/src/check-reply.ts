@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { type Reply, ReplyType } from './command.js';
 import { DcacheError } from './errors.js';
 
@@ -29,7 +30,8 @@ export function checkReply(reply: Reply): number {
     case ReplyType.tooLarge:
       throw new DcacheError(
         'too-large',
-        'the entry does not fit into the cache at all: it takes more than the --max-bytes of the cluster',
+        `the entry does not fit into the cache at all: it takes more than the ${settingName('max-bytes')} of the ` +
+          'cluster',
       );
     case ReplyType.keyReused:
       throw new DcacheError(

@@ -1,6 +1,6 @@
 import { type Command, CommandType } from './command.js';
 import { DcacheError } from './errors.js';
-import { defaultLimits } from './limits.js';
+import { defaultLimits, orRaiseValueLimit } from './limits.js';
 
 /** A transaction may exceed the usual limit by this many bytes for each key that it checks. */
 const bytesOfCheck = 128;
@@ -20,6 +20,8 @@ export function maxEntryBytes(maxValueBytes: number, commands?: readonly Command
 export function entryTooLarge(bytes: number, maxBytes: number): DcacheError {
   return new DcacheError(
     'too-large',
-    `the write takes ${bytes} bytes in the log; at most ${maxBytes} are allowed. Nothing was done; divide the write into smaller commands, or raise --max-value-bytes: a write may take 2 MiB more than that`,
+    `the write takes ${bytes} bytes in the log; at most ${maxBytes} are allowed. ` +
+      `Nothing was done; divide the write into smaller commands` +
+      orRaiseValueLimit(': a write may take 2 MiB more than that'),
   );
 }

@@ -1,3 +1,4 @@
+import { settingAdvice } from '@dcache/base';
 import { keyIn } from './database.js';
 import { DcacheError } from './errors.js';
 
@@ -31,7 +32,7 @@ export function keySizeFault(bytes: number, { maxKeyBytes }: Limits): string | u
 /** Why a value is too large for the limits, or undefined. */
 export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string | undefined {
   return bytes > maxValueBytes
-    ? `the value has ${bytes} bytes; at most ${maxValueBytes} are allowed (--max-value-bytes)`
+    ? `the value has ${bytes} bytes; at most ${maxValueBytes} are allowed${valueLimitName()}`
     : undefined;
 }
 
@@ -48,4 +49,14 @@ export function checkKey(key: Uint8Array, limits: Limits): void {
 export function checkValueBytes(bytes: number, limits: Limits): void {
   const fault = valueSizeFault(bytes, limits);
   if (fault) throw new DcacheError('too-large', fault);
+}
+
+/** Ends a message about the size limit of values. Empty for an embedded node, which always has the highest limit. */
+export function valueLimitName(): string {
+  return settingAdvice('max-value-bytes', (name) => ` (${name})`);
+}
+
+/** As `valueLimitName`, after other advice. */
+export function orRaiseValueLimit(remark = ''): string {
+  return settingAdvice('max-value-bytes', (name) => `, or raise ${name}${remark}`);
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { known } from '../resolved-options.js';
 import { parseRunLine } from './command-line.js';
-import { inFlagNames, nodeFlags } from './flags.js';
+import { nodeFlags } from './flags.js';
 
 const parse = (line: string, env = {}) => parseRunLine(line.split(' '), env);
 
@@ -31,7 +31,9 @@ test('a mistake is an error that names its place', () => {
   assert.throws(() => parse('-- x', { DCACHE_DATADIR: 'd' }), /there is DCACHE_DATA_DIR/);
 });
 
-test('messages name flags in place of options', () => {
-  assert.equal(inFlagNames('host needs port: the port of a host'), '--host needs --port: the port of a host');
-  assert.equal(inFlagNames('dataDir /a/dataDir cannot be used'), '--data-dir /a/dataDir cannot be used');
+test("the server's names of the flags are aliases", () => {
+  assert.deepEqual(
+    parse('--serf-addr a:1 --join=b --bootstrap-expect 3 --redis-port 2 --rpc-port 4 --eviction noeviction -- x'),
+    parse('--listen a:1 --peers=b --expect 3 --port 2 --stream-port 4 --eviction none -- x'),
+  );
 });

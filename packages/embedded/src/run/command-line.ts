@@ -45,7 +45,7 @@ export function parseRunLine(args: readonly string[], environment: NodeJS.Proces
     .allowExcessArguments()
     .passThroughOptions();
   addFlags(program, flags, () => 'Options:');
-  program.parse(normalizeArguments(own), { from: 'user' });
+  program.parse(normalizeArguments(own, flags), { from: 'user' });
   if (!file || program.args.length > 0)
     throw new TypeError('the command must follow --, as in: dcache run --data-dir ./data -- node server.js');
 

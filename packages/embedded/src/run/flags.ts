@@ -2,6 +2,7 @@ import type { ServerOptions, Setting } from 'dcache/embedding/command-line';
 import { optionName, settings } from 'dcache/embedding/command-line';
 import type { EmbeddedOptions } from '../options.js';
 import { known } from '../resolved-options.js';
+import { settingIdOf } from '../setting-names.js';
 
 /** These take functions or objects. The secret must appear in no argument list, so it comes from a variable or a file. */
 const withoutFlag = ['logger', 'signal', 'backupCredentials', 'secret'] as const;
@@ -42,7 +43,7 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
 export const nodeFlags: readonly Setting[] = Object.keys(known)
   .filter((option) => !withoutFlag.some((one) => one === option))
   .map((option) => {
-    const name = option.replace(/Ms$/, '').replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+    const name = settingIdOf(option);
     return { name, ...settings.find((one) => optionName(one) === option), ...own[option as Name] } as Setting;
   });
 
@@ -63,15 +64,3 @@ export const flags: readonly Setting[] = [
     group: 'cluster',
   },
 ];
-
-/** Replaces the options in a message by their flags. Options that are also plain words count only where the message names an option. */
-export function inFlagNames(message: string): string {
-  const names =
-    /(?<![\w/.-])[a-z]+[A-Z]\w*(?![\w/])|^[a-z]+(?= (is|has|needs|takes|contains) )|(?<=needs )[a-z]+(?=[:,])|(?<=\()port(?=\))/g;
-  return message
-    .replace(names, (word) => {
-      const flag = nodeFlags.find((one) => optionName(one) === word);
-      return flag ? `--${flag.name}` : word;
-    })
-    .replace(/^secret|(?<=needs a |the same )secret/, 'secret (DCACHE_SECRET or --secret-file)');
-}

@@ -8,7 +8,6 @@ import { withoutSecrets } from '@dcache/base';
 import { embedWith } from '../embed.js';
 import { CommandError, checkCommand, type Ending, runChild } from './child.js';
 import { fillVariables, parseRunLine, type RunLine } from './command-line.js';
-import { inFlagNames } from './flags.js';
 
 /** The exit code for a fault of the wrapper, as with `env`, `timeout` and `docker run`. */
 const ownFault = 125;
@@ -35,7 +34,7 @@ export async function run(args: readonly string[]): Promise<number> {
     const { exitCode, message } = error as Error & { readonly exitCode?: number };
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (exitCode !== undefined) return exitCode === 0 ? 0 : ownFault;
-    say(inFlagNames(message));
+    say(message);
     return error instanceof CommandError ? error.status : ownFault;
   }
 }
@@ -46,7 +45,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
   const interrupt = (signal: NodeJS.Signals): void => starting.abort(signal);
   for (const signal of endingSignals) process.on(signal, interrupt);
   const { signal } = starting;
-  const redis = await embedWith({ ...options, signal }, undefined, inFlagNames).catch((error) => {
+  const redis = await embedWith({ ...options, signal }, 'dcache run').catch((error) => {
     if (!signal.aborted) throw error;
   });
   if (!redis) return signal.reason as NodeJS.Signals;
@@ -54,7 +53,7 @@ async function runWithNode(line: RunLine): Promise<Ending> {
 
   const failure = new AbortController();
   redis.on('error', (error) => {
-    say(`stops ${command[0]}, because its Redis has failed: ${inFlagNames(error.message)}`);
+    say(`stops ${command[0]}, because its Redis has failed: ${error.message}`);
     failure.abort();
   });
   try {

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { settingAdvice } from '@dcache/base';
 import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
@@ -16,7 +17,11 @@ const maxBits = 4_096;
 
 const fixed = (): RespError =>
   new RespError(
-    'ERR this server has tokens instead of users. Change the file of --auth-token-file on each node, which reads it again within two seconds',
+    `ERR this server has tokens instead of users. ${settingAdvice(
+      'auth-token-file',
+      (name) => `Change the file of ${name} on each node, which reads it again within two seconds`,
+      'Its secret is the only token',
+    )}`,
   );
 
 /** The commands that need the right to write, with `|` before a subcommand. */

@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { RespError, type RespReply, RespSimple } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
@@ -12,7 +13,7 @@ export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number |
 
 function backgroundSave(args: Arguments, { server: { backup } }: Asker): RespReply {
   if (args.length > 2 || (args[1] && word(args[1]) !== 'SCHEDULE')) throw syntaxError();
-  if (!backup) throw new RespError('ERR there is no place to save to; start the node with --backup');
+  if (!backup) throw new RespError(`ERR there is no place to save to; start the node with ${settingName('backup')}`);
   if (backup.isSaving) throw new RespError('ERR Background save already in progress');
   backup.save();
   return new RespSimple('Background saving started');

@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { refusedName, rightOf } from '../command/rights.js';
@@ -40,7 +41,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     // A web page can make a browser send an HTTP request to this port. Its headers and body must not run as commands.
     if (/^(post|host:)$/i.test(name)) {
       client.end();
-      throw new RespError('ERR this server does not accept HTTP; start it with --http');
+      throw new RespError(`ERR this server does not accept HTTP; start it with ${settingName('http')}`);
     }
     client.server.unknownCommands.add(name);
     // As in C, a text ends at its first zero byte. 128 characters contain at most 42 arguments.

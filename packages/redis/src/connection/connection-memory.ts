@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { Share } from '@dcache/base';
+import { type Share, settingName } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { ReplyRoom, Resources } from '../node/resources.js';
 import { UnreadReplies } from './unread-replies.js';
@@ -8,7 +8,8 @@ import { UnreadReplies } from './unread-replies.js';
 const stepBytes = 65_536;
 
 const stalled = new RespError(
-  'BUSY nothing has arrived of the rest of a command, and other clients need the memory (--client-memory); send it again',
+  'BUSY nothing has arrived of the rest of a command, and other clients need the memory ' +
+    `(${settingName('client-memory')}); send it again`,
 );
 
 /**

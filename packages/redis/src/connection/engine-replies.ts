@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { DcacheError, type RespReply, smallBytes } from '@dcache/protocol/commands';
 import type { RespClient } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
@@ -25,7 +26,8 @@ export function fromEngine(
     else if (bytes > sureValues * limits.maxValueBytes && resources.answers.usedBytes > resources.answers.maxBytes)
       throw new DcacheError(
         'unknown-outcome',
-        `the engine has run the command, but other clients use the memory for its reply of ${bytes} bytes (--client-memory)`,
+        `the engine has run the command, but other clients use the memory for its reply of ${bytes} bytes ` +
+          `(${settingName('client-memory')})`,
       );
     room.hold(bytes);
     return reply;

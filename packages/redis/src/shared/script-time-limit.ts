@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 
 /** The default of `--script-timeout`, in milliseconds. */
@@ -52,7 +53,8 @@ export function timeLimit(options: TimeLimitOptions, usedKeys: () => number): ()
     if (usedMs - uncountedMs > timeoutMs)
       throw new DcacheError(
         'timeout',
-        `the script ran for more than ${timeoutMs} ms and was ended; nothing was done. Divide its work, or raise --script-timeout`,
+        `the script ran for more than ${timeoutMs} ms and was ended; nothing was done. Divide its work, or raise ` +
+          `${settingName('script-timeout')}`,
       );
   };
 }

@@ -1,4 +1,4 @@
-import { concatBytes, equalBytes } from '@dcache/base';
+import { concatBytes, equalBytes, settingName } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import { damageMessage, snapshotFileMagic as magic } from '@dcache/state';
 import { type DamageListener, Store, StoreError } from '@dcache/store';
@@ -31,7 +31,8 @@ export class SnapshotFileReader {
     if (this.#bytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',
-        `the snapshot has more than ${this.#maxBytes} bytes, which is more than this cluster may hold (--max-bytes)`,
+        `the snapshot has more than ${this.#maxBytes} bytes, which is more than this cluster may hold ` +
+          `(${settingName('max-bytes')})`,
       );
     if (this.#head === undefined) {
       this.#feed(chunk);

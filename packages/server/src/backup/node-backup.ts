@@ -1,5 +1,5 @@
 import { Archive, BackupError, hedged, type ObjectStorage, openStorage } from '@dcache/backup';
-import { inTime, pause } from '@dcache/base';
+import { inTime, pause, settingName } from '@dcache/base';
 import { type Command, CommandType, DcacheError } from '@dcache/protocol/commands';
 import type { RespBackup } from '@dcache/redis';
 import type { BackupBasis } from './basis.js';
@@ -59,7 +59,8 @@ export class NodeBackup implements RespBackup {
     const { settings, clock, logger, hooks, group, machine, localNode } = options;
     const { credentials } = hooks;
     const storage =
-      options.storage ?? openStorage(settings.backup!, { name: '--backup', credentials, signal: this.#closing.signal });
+      options.storage ??
+      openStorage(settings.backup!, { name: settingName('backup'), credentials, signal: this.#closing.signal });
     const isUrgent = (): boolean => this.#schedule.isHurried || this.#handover.isSealed || lease.isNeeded;
     const chain = new Chain(new Archive(hedged(storage, clock, isUrgent)));
     const timing = timingOf(settings);

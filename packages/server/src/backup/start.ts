@@ -12,6 +12,7 @@ import {
   Replay,
   skippedRevisions,
 } from '@dcache/backup';
+import { settingName } from '@dcache/base';
 import type { BackupBasis } from './basis.js';
 
 /** Interval of the progress in the log, in milliseconds. */
@@ -38,7 +39,10 @@ export async function startFromBackup(basis: BackupBasis, cluster: string, after
       if (setsTimeBack) replay = replayOf(basis);
       await replay.run();
       if (replay.head || !basis.settings.backupRequired) return replay.head;
-      throw new BackupError('not-found', `${url} is empty; check the place, or start once without --backup-required`);
+      throw new BackupError(
+        'not-found',
+        `${url} is empty; check the place, or start once without ${settingName('backup-required')}`,
+      );
     },
     onWait: (writer) => {
       hasWaited = true;

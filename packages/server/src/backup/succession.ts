@@ -1,5 +1,5 @@
 import { BackupError, formatTime, type Head } from '@dcache/backup';
-import { inTime, pause } from '@dcache/base';
+import { inTime, pause, settingName } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import { type BackupView, electionMs, type Fate } from '../members/fate.js';
 import type { LocalNode } from '../members/local-node.js';
@@ -123,7 +123,9 @@ export class Succession {
     if (hasHistory && localNode.fate().kind === 'refuse')
       throw new BackupError(
         'foreign',
-        `${new ForeignBackupError(archive.url, chain.head!, node.cluster()!).message}, whose data is in ${settings.dataDir}; nothing was changed. To start from the backup, move that folder away. To keep its data, give another --backup`,
+        `${new ForeignBackupError(archive.url, chain.head!, node.cluster()!).message}, whose data is in ` +
+          `${settings.dataDir}; nothing was changed. To start from the backup, move that folder away. To keep its ` +
+          `data, give another ${settingName('backup')}`,
       );
     const pollMs = (): number => timing.pollMs;
     void tasks.repeat('handover', pollMs, () => this.#poll());

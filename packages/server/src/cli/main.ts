@@ -1,4 +1,4 @@
-import { systemClock, withoutSecrets } from '@dcache/base';
+import { systemClock, useSettingNames, withoutSecrets } from '@dcache/base';
 import type { Logger as PinoLogger } from 'pino';
 import type { EngineServer } from '../engine/engine-server.js';
 import type { Server } from '../node/server.js';
@@ -10,7 +10,7 @@ import { toText } from '../observe/log-text.js';
 import { formatConfiguration, loadConfiguration } from '../settings/config.js';
 import { toOptions } from '../settings/effective.js';
 import type { ServerOptions } from '../settings/options.js';
-import { inDocumentedFlags } from '../settings/settings.js';
+import { flagNames } from '../settings/settings.js';
 import { repeatedSignalMs } from '../settings/signals.js';
 import { version } from '../version.js';
 import { tuneGarbageCollector } from './garbage-collector.js';
@@ -26,6 +26,7 @@ const stopTimeoutMs = 15_000;
  */
 export async function main(args: readonly string[], context: ServerContext = {}): Promise<number | undefined> {
   if (args[0] === 'dev') return (await import('../solo/dev.js')).dev(args.slice(1));
+  useSettingNames(flagNames(args));
   let server: Server | EngineServer;
   let logger: PinoLogger;
   try {
@@ -71,7 +72,7 @@ export async function main(args: readonly string[], context: ServerContext = {})
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;
     // A signal arrived during the start. This is not an error, and the signal handler ends the process.
     if ((error as { code?: unknown }).code === 'stopping') return undefined;
-    process.stderr.write(`dcache: ${withoutSecrets(inDocumentedFlags((error as Error).message, args))}\n`);
+    process.stderr.write(`dcache: ${withoutSecrets((error as Error).message)}\n`);
     return 1;
   }
   return undefined;

@@ -14,4 +14,5 @@ export { SharedNumbers } from '../lease/shared-numbers.js';
 export { KeyFrequencies } from '../observe/key-frequencies.js';
 export { fieldsAsText, printable } from '../observe/log-text.js';
 export type { ServerStatus } from '../observe/status.js';
+export { embeddedNames } from '../settings/names.js';
 export { repeatedSignalMs } from '../settings/signals.js';

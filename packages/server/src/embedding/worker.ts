@@ -3,4 +3,4 @@
 export { storedName } from '../log/local-log.js';
 export { SupersededError } from '../members/seniority.js';
 export { Server } from '../node/server.js';
-export { idAt, inOptionNames, type WrittenOptions } from '../settings/program-options.js';
+export { idAt, type WrittenOptions } from '../settings/program-options.js';

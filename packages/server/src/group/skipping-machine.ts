@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { Logger } from '@dcache/base';
+import { type Logger, settingName } from '@dcache/base';
 import type { Reply } from '@dcache/protocol/commands';
 import type { StateMachine } from '@dcache/raft';
 import type { CacheStateMachine } from '@dcache/state';
@@ -22,7 +22,10 @@ export function skippingMachine(
   return {
     apply(entry) {
       if (indexes.has(entry.index) && skipped.includes(entryName(entry))) {
-        logger.warn({ index: entry.index }, `left out all writes of log entry ${entry.index} because of --skip-entry`);
+        logger.warn(
+          { index: entry.index },
+          `left out all writes of log entry ${entry.index} because of ${settingName('skip-entry')}`,
+        );
         return [];
       }
       try {
@@ -48,6 +51,6 @@ function entryName({ index, data }: LoggedEntry): string {
 /** Adds to the cause what an operator can do. */
 function failedEntry(entry: LoggedEntry, cause: unknown): Error {
   const fault = cause instanceof Error ? cause.message : String(cause);
-  const cure = `If all nodes stop at this entry, --skip-entry ${entryName(entry)} leaves it out: see docs/runbooks/failed-entry.md`;
+  const cure = `If all nodes stop at this entry, ${settingName('skip-entry')} ${entryName(entry)} leaves it out: see docs/runbooks/failed-entry.md`;
   return new Error(`${fault}. ${cure}`, { cause });
 }

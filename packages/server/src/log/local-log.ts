@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type Clock, fromUtf8, type Logger, utf8 } from '@dcache/base';
+import { type Clock, fromUtf8, type Logger, settingAdvice, settingName, utf8 } from '@dcache/base';
 import {
   DiskStorage,
   defaultSegmentBytes,
@@ -65,7 +65,9 @@ export class LocalLog implements RespDisk {
       await claimForName(fileSystem, dataDir, name, logger);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
-      throw new Error(`--data-dir ${dataDir} cannot be used: ${(error as Error).message}`, { cause: error });
+      throw new Error(`${settingName('data-dir')} ${dataDir} cannot be used: ${(error as Error).message}`, {
+        cause: error,
+      });
     }
     try {
       const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
@@ -73,7 +75,9 @@ export class LocalLog implements RespDisk {
       return new LocalLog(disk, disk.nodeId, disk, dataDir, fsync !== 'no');
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
-      throw new RaftError('disk-full', `--data-dir ${await describeFullDisk(dataDir)}`, { cause: error });
+      throw new RaftError('disk-full', `${settingName('data-dir')} ${await describeFullDisk(dataDir)}`, {
+        cause: error,
+      });
     }
   }
 
@@ -149,7 +153,11 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   if (format !== nameFormat || typeof found !== 'string')
     throw new Error(`${path} is damaged; it should hold {"format":1,"name":"…"}`);
   if (found !== name)
-    throw new Error(`${dataDir} belongs to node ${found}, not to ${name}; give --id ${found} or another --data-dir`);
+    throw new Error(
+      `${dataDir} belongs to node ${found}, not to ${name}; give ` +
+        settingAdvice('id', (id) => `${id} ${found} or `) +
+        `another ${settingName('data-dir')}`,
+    );
 }
 
 /** The name of the node to which the directory belongs. Undefined if it has none yet. */

@@ -1,6 +1,7 @@
-import type { Clock, Logger } from '@dcache/base';
+import { type Clock, type Logger, settingAdvice, settingName } from '@dcache/base';
 import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
+import { bootstrapName } from '../settings/names.js';
 import { type BackupView, type Fate, fateOf, isRetired } from './fate.js';
 import { memberTags } from './member-tags.js';
 import { isOlder, SupersededError } from './seniority.js';
@@ -87,7 +88,7 @@ export class ClusterWatch {
     this.#saidNameMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: theirs, other },
-      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; this node keeps its name, because ${this.#whyKept}: give one of the two another --id, and each cluster a Serf key of its own`,
+      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; this node keeps its name, because ${this.#whyKept}: give ${settingAdvice('id', (id) => `one of the two another ${id}, and `)}each cluster a Serf key of its own`,
     );
     return true;
   }
@@ -173,7 +174,9 @@ export class ClusterWatch {
       if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
       this.#end(
         new Error(
-          `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; they share no data. Start it without --bootstrap and with --join, or with both, and it joins the other`,
+          `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} was there already; ` +
+            `they share no data. Start it without ${bootstrapName()} and with ${settingName('join')}, or with ` +
+            'both, and it joins the other',
         ),
       );
     } else if (log.isDurable && joins) {
@@ -184,7 +187,9 @@ export class ClusterWatch {
       } else
         this.#end(
           new Error(
-            `--data-dir ${log.dataDir} belongs to cluster ${own}, but --join leads to cluster ${cluster} of ${nodes}; nothing was changed. Give another --data-dir, or the addresses of its own cluster`,
+            `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} ` +
+              `leads to cluster ${cluster} of ${nodes}; nothing was changed. Give another ` +
+              `${settingName('data-dir')}, or the addresses of its own cluster`,
           ),
         );
     }
@@ -226,7 +231,7 @@ export class ClusterWatch {
       : '';
     logger.error(
       { cluster: log.cluster, seen },
-      `the gossip pool holds several clusters that share no data: was a node started with --bootstrap twice?${own}`,
+      `the gossip pool holds several clusters that share no data: was a node started with ${bootstrapName()} twice?${own}`,
     );
   }
 
@@ -241,7 +246,8 @@ export class ClusterWatch {
       } else if (own === undefined && runsStandalone(member) && this.#isDue(`standalone ${name}`))
         logger.error(
           { name },
-          `${name} runs with --standalone and does not add this node: start ${name} with --bootstrap instead, or give this node another --join`,
+          `${name} runs with --standalone and does not add this node: start ${name} with ${bootstrapName()} ` +
+            `instead, or give this node another ${settingName('join')}`,
         );
     }
   }

@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { memberTags } from './member-tags.js';
 
 /** A member of the gossip pool, as far as the vote needs it. */
@@ -81,9 +82,11 @@ export class FounderVote {
 
   #tooFew(equals: readonly PoolMember[], met: number, listed: number): string | undefined {
     const expect = Math.max(this.#expect, ...equals.map(({ tags }) => Number(tags.get(memberTags.expect)) || 0));
-    if (equals.length + 1 < expect) return `${equals.length + 1} of the ${expect} nodes of --bootstrap-expect have met`;
+    if (equals.length + 1 < expect)
+      return `${equals.length + 1} of the ${expect} nodes of ${settingName('bootstrap-expect')} have met`;
     // Of two groups that cannot reach each other, only one can have the majority.
-    if (2 * met <= listed) return `--join leads to ${listed} nodes, and only ${met} have met, which is no majority`;
+    if (2 * met <= listed)
+      return `${settingName('join')} leads to ${listed} nodes, and only ${met} have met, which is no majority`;
     return undefined;
   }
 }

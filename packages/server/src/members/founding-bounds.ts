@@ -1,4 +1,4 @@
-import type { Logger } from '@dcache/base';
+import { type Logger, settingName } from '@dcache/base';
 import type { Bounds } from '@dcache/state';
 import { containerWarning } from '../settings/container-memory.js';
 import type { ResolvedOptions } from '../settings/options.js';
@@ -35,8 +35,8 @@ export class FoundingBounds {
     const { id, asked, applyMaxBytes } = this.#options;
     this.checkContainer(maxBytes);
     const others: [flag: string, founded: string | number, own: string | number | undefined][] = [
-      ['--max-bytes', maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
-      ['--eviction', eviction, asked.eviction],
+      [settingName('max-bytes'), maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
+      [settingName('eviction'), eviction, asked.eviction],
     ];
     const differing = others.filter(([, founded, own]) => own !== undefined && own !== founded);
     const of = (value: 1 | 2): string => differing.map((one) => `${one[0]} ${one[value]}`).join(' and ');

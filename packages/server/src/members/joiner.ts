@@ -1,4 +1,4 @@
-import { type Address, type Clock, formatAddress, type Logger } from '@dcache/base';
+import { type Address, type Clock, formatAddress, type Logger, settingName } from '@dcache/base';
 import type { Seeker, Serf } from '@dcache/serf';
 
 /** Pause before the second attempt, which doubles up to the second value. A founder relies on it (`meetMs`). */
@@ -109,7 +109,7 @@ export class Joiner {
 
   #failed(address: string, reason: string): void {
     const fault = withCause(reason);
-    this.#logger.debug({ address, fault }, 'an address of --join does not answer');
+    this.#logger.debug({ address, fault }, `an address of ${settingName('join')} does not answer`);
     this.#faults.set(address, fault);
     if (this.#isAnswered) this.#sayMissing(address, fault);
     else if (this.#faults.size === this.#addresses.length) this.#sayNobody();
@@ -143,5 +143,5 @@ function withCause(fault: string): string {
   // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
   // bytes.
   if (!/closed the stream without a response/.test(fault)) return fault;
-  return `${fault}: it takes the port of the other's --addr, not its --rpc-port, and the same --encrypt key`;
+  return `${fault}: it takes the port of the other's ${settingName('addr')}, not its ${settingName('rpc-port')}, and the same ${settingName('encrypt')} key`;
 }

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { assert, ByteWriter, isLoopback } from '@dcache/base';
+import { assert, ByteWriter, isLoopback, settingAdvice, settingName } from '@dcache/base';
 import type { ConflictReport, Serf } from '@dcache/serf';
 import { writeIdentity } from '@dcache/state';
 import { newClusterId } from '../log/cluster-id.js';
@@ -63,7 +63,11 @@ export class LocalNode {
     const serf = options.simulated?.serf ?? makeGossip(settings, { security, clock, logger, keepsName, takePeer });
     this.serf = serf;
     serf.on('shutdown', () =>
-      onFatal(new Error(`another live node of the cluster is called ${settings.id}; give this one another --id`)),
+      onFatal(
+        new Error(
+          `another live node of the cluster is called ${settings.id}; give this one another ${settingAdvice('id', (id) => id, settingName('data-dir'))}`,
+        ),
+      ),
     );
     this.onGossip(() => this.#look());
     this.joiner = new Joiner(serf, settings.join, clock, logger);
@@ -115,7 +119,9 @@ export class LocalNode {
     if (!inMemory && dataDir === defaultDataDir)
       logger.warn(
         { id },
-        `the log is kept in ${dataDir}, the default of --data-dir: temporary folders are emptied by a restart of the machine or after some time, and this node then loses its data; set --data-dir to a permanent folder`,
+        `the log is kept in ${dataDir}, the default of ${settingName('data-dir')}: temporary folders are emptied ` +
+          'by a restart of the machine or after some time, and this node then loses its data; set ' +
+          `${settingName('data-dir')} to a permanent folder`,
       );
     const fsync = settings.isForOneBoot ? 'no' : settings.fsync;
     this.#log =

@@ -1,4 +1,4 @@
-import { pause } from '@dcache/base';
+import { pause, settingName } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
 import type { NodeBasis } from '../node/node-basis.js';
@@ -35,7 +35,10 @@ export async function applyMaxBytes(
     if (!mayApply(maxBytes, before, serf.members().filter(isMember))) return;
     try {
       await group.router.write({ type: CommandType.configure, only: 'maxBytes', maxBytes, eviction });
-      logger.info({ id, maxBytes, before }, 'has set the memory limit of the cluster to its --max-bytes');
+      logger.info(
+        { id, maxBytes, before },
+        `has set the memory limit of the cluster to its ${settingName('max-bytes')}`,
+      );
       return;
     } catch (error) {
       logger.warn({ id, err: error }, 'the memory limit of the cluster could not be set; the node tries again');

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, type Clock, type Logger } from '@dcache/base';
+import { ByteReader, ByteWriter, type Clock, type Logger, settingName } from '@dcache/base';
 import { CommandType, encodeLogEntry } from '@dcache/protocol/commands';
 import type { Directory } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
@@ -31,7 +31,9 @@ export interface RecoveryOptions {
 export function whyNotRenew(settings: { readonly lostMajority: string; readonly backup?: string }): string | undefined {
   if (settings.lostMajority !== 'renew') return '--lost-majority=wait keeps the old data until an operator decides';
   // The backup may have more than the survivors: see `fate.ts`.
-  return settings.backup && 'it fails over to its backup, once that has been silent for --backup-takeover';
+  return (
+    settings.backup && `it fails over to its backup, once that has been silent for ${settingName('backup-takeover')}`
+  );
 }
 
 /** How long the report of another node is valid, in milliseconds. */

@@ -1,6 +1,6 @@
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
-import { formatAddress } from '@dcache/base';
+import { formatAddress, settingName } from '@dcache/base';
 import { listenAddresses } from '@dcache/serf';
 import { type OwnPort, ownPorts, type PortSettings, type ResolvedOptions } from '../settings/options.js';
 
@@ -18,7 +18,7 @@ export async function describeTakenPorts(
   const ports = ownPorts(settings).filter(({ flag }) => flag !== 'addr' || settings.engine === undefined);
   const taken: string[] = [];
   for (const port of ports)
-    if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (--${port.flag})`);
+    if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (${settingName(port.flag)})`);
   // The other process may have ended meanwhile.
   if (taken.length === 0) return error;
   const [are, others] = taken.length === 1 ? ['is', 'another port'] : ['are', 'other ports'];

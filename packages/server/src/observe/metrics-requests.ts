@@ -1,8 +1,12 @@
-import type { Logger } from '@dcache/base';
+import { type Logger, settingAdvice } from '@dcache/base';
 import type { DcacheError, ErrorCode } from '@dcache/protocol';
 import { KeyFrequencies } from './key-frequencies.js';
 import { printableKey, type SlowLog } from './slow-log.js';
 import type { TraceHeaders, Tracing } from './tracing.js';
+
+/** The errors for a value or a command above the size limit. */
+const aboutValueLimit =
+  /max-value-bytes|proto-max-bulk-len|the (value|write|command) (has|takes) (more than )?\d+ bytes/;
 
 /** Upper bounds of the buckets in seconds. A local read takes 20 µs, and a durable write some milliseconds. */
 export const requestBoundsSeconds: readonly number[] = [
@@ -185,10 +189,13 @@ export class RequestMetrics {
 
   /** Logs the first refusal of a large value, because caches often ignore the errors of their writes. */
   noteError(protocol: string, message: string): void {
-    if (!this.#logger || !/--max-value-bytes|proto-max-bulk-len/.test(message)) return;
+    if (!this.#logger || !aboutValueLimit.test(message)) return;
     this.#logger.warn(
       { protocol, error: message.slice(0, 200) },
-      'refused a value above --max-value-bytes, which its client may not report; raise the limit on all nodes, up to 32mb. Further cases are not logged',
+      `refused a value above ${settingAdvice('max-value-bytes', (name) => name, '32 MiB')}, ` +
+        'which its client may not report; ' +
+        settingAdvice('max-value-bytes', () => 'raise the limit on all nodes, up to 32mb', 'store smaller values') +
+        '. Further cases are not logged',
     );
     this.#logger = undefined;
   }

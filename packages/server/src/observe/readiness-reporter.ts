@@ -1,10 +1,11 @@
-import { type Clock, type Logger, parseAddress } from '@dcache/base';
+import { type Clock, type Logger, parseAddress, settingName } from '@dcache/base';
 import type { Member, Serf } from '@dcache/serf';
 import type { Group } from '../group/group.js';
 import type { LocalLog } from '../log/local-log.js';
 import type { Joiner } from '../members/joiner.js';
 import { memberTags } from '../members/member-tags.js';
 import type { QuorumWatch } from '../members/quorum-watch.js';
+import { bootstrapName } from '../settings/names.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 export interface ReadinessReporterOptions {
@@ -53,10 +54,13 @@ export class ReadinessReporter {
     this.#readyMs = clock.monotonicMs();
     this.#cancel = clock.every(lookMs, () => this.#look());
     if (bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined) return;
-    const none = inMemory ? 'neither' : `no cluster is known in --data-dir ${dataDir}, and neither`;
+    const none = inMemory ? 'neither' : `no cluster is known in ${settingName('data-dir')} ${dataDir}, and neither`;
     logger.warn(
       { id },
-      `${none} --bootstrap nor --join was given: this node waits until a member of a cluster joins it at ${serf.address}, and refuses requests until then. To create a cluster start it with --bootstrap, to join one with --join HOST:PORT, the --serf-addr of any member`,
+      `${none} ${bootstrapName()} nor ${settingName('join')} was given: this node waits until a member of a ` +
+        `cluster joins it at ${serf.address}, and refuses requests until then. To create a cluster start it with ` +
+        `${bootstrapName()}, to join one with ${settingName('join')} HOST:PORT, the ${settingName('serf-addr')} of ` +
+        'any member',
     );
   }
 
@@ -91,7 +95,7 @@ export class ReadinessReporter {
     if (fault !== undefined) return `${fault}${this.#lastResort()}`;
     const survivors = this.#survivors(own);
     if (survivors.length > 0)
-      return `cluster ${own} cannot take it in, because half of its members or more were started again without their data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them with its --data-dir. Where it is gone: save what ${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in docs/operations.md`;
+      return `cluster ${own} cannot take it in, because half of its members or more were started again without their data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them with its ${settingName('data-dir')}. Where it is gone: save what ${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in docs/operations.md`;
     if (group.isMember)
       return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}${this.#lastResort()}`;
     return `no leader has taken it into cluster ${own}; ${this.#seen()}. The logs here and there say why: often one cannot reach the other, or its certificate or key is another`;
@@ -137,10 +141,11 @@ export class ReadinessReporter {
   #advice(): string {
     const { joiner } = this.#options.localNode;
     const others = this.#others().filter(({ status }) => status === 'alive');
-    if (others.length === 0) return joiner.addresses.length > 0 ? '' : '; give --bootstrap or --join';
+    if (others.length === 0)
+      return joiner.addresses.length > 0 ? '' : `; give ${bootstrapName()} or ${settingName('join')}`;
     const clusters = new Set(others.map(({ tags }) => tags.get(memberTags.cluster)).filter((one) => one));
     if (clusters.size === 0 && !this.#options.settings.bootstrapExpect)
-      return ', and none of them has a cluster: start one of them with --bootstrap';
+      return `, and none of them has a cluster: start one of them with ${bootstrapName()}`;
     return clusters.size > 1 ? `, which belong to several clusters: ${[...clusters].sort().join(', ')}` : '';
   }
 }

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import { type Address, concatBytes } from '@dcache/base';
+import { type Address, concatBytes, settingName } from '@dcache/base';
 import type { Tls } from '../security/tls.js';
 import {
   answerHello,
@@ -165,7 +165,8 @@ async function introduce(
   const said = hello.subarray(peerPreface.length + 2);
   const { feature } = answer;
   if (keys === undefined) {
-    if (proof.length > 0) throw new Error('the peer has a Serf key and this node has none; give it --encrypt');
+    if (proof.length > 0)
+      throw new Error(`the peer has a Serf key and this node has none; give it ${settingName('encrypt')}`);
     const tokenKeys = security.tokenKeys?.();
     const exchange = { dialNonce: nonce, answerNonce: answer.nonce, said: concatBytes([said, body]) };
     const demandsToken = answer.nonce.length > 0;

@@ -1,4 +1,4 @@
-import { isLoopback } from '@dcache/base';
+import { isLoopback, settingName } from '@dcache/base';
 import type { ResolvedOptions } from '../settings/options.js';
 
 /** A port that this node binds. */
@@ -38,6 +38,6 @@ export function checkBindings(options: ResolvedOptions): void {
   for (const { flag, host, isProtected, protection, flags } of bindings)
     if (!isLoopback(host) && !isProtected && !insecure)
       throw new TypeError(
-        `--${flag} binds to ${host}, which others can reach, without ${protection}; give ${flags}, bind to 127.0.0.1, or say --insecure`,
+        `${settingName(flag)} binds to ${host}, which others can reach, without ${protection}; give ${flags}, bind to 127.0.0.1, or say --insecure`,
       );
 }

@@ -1,7 +1,8 @@
 import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
 import { Command, Option } from 'commander';
 import type { SourceValues } from './effective.js';
-import { camelCase, settingNamed, settings } from './settings.js';
+import { synonymsOf } from './names.js';
+import { camelCase, settings } from './settings.js';
 import { groups, type Setting } from './table.js';
 import { parseBoolean, type Written } from './values.js';
 
@@ -16,6 +17,17 @@ export interface CommandLine {
   readonly conf: string | undefined;
 }
 
+const overview = `A Redis-compatible cache, replicated with Raft.
+
+Commands:
+  dcache run [options] COMMAND  run an application with its own Redis
+  dcache dev [options]          start a Redis for development
+  dcache [options]              start a server node, with the options below
+  dcache config [options]       print the effective settings and their sources
+  dcache completion SHELL       print a completion script: ${completionShells.join(', ')}
+
+dcache run --help and dcache dev --help list their own options.`;
+
 const epilogue = `
 <bytes> is a number with kb, mb, gb or tb (1kb = 1024), <time> a number with ms, s, m, h, d or w; without a unit they
 are bytes and milliseconds. A flag without <...> takes --flag, --no-flag or --flag=false.
@@ -23,23 +35,24 @@ are bytes and milliseconds. A flag without <...> takes --flag, --no-flag or --fl
 Each flag can also be set in the environment, --rpc-port as DCACHE_RPC_PORT, and in the file of --conf (or DCACHE_CONF)
 as rpc-port. Flags win over the environment, the environment over the file. dcache config prints what holds and why.
 
-dcache run -- COMMAND runs an application with a Redis of its own, and dcache dev is a Redis for development. Both have --help.
+The flags --listen, --peers, --expect, --port and --stream-port of dcache run are aliases of --serf-addr, --join,
+--bootstrap-expect, --redis-port and --rpc-port.
 
 Three nodes on this machine:
-  dcache --id node1 --http --grpc --bootstrap
-  dcache --id node2 --http --grpc --serf-addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
-  dcache --id node3 --http --grpc --serf-addr 127.0.0.1:9002 --rpc-port 9202 --join 127.0.0.1:9000`;
+  dcache --id node1 --resp --http --grpc --bootstrap
+  dcache --id node2 --resp --http --grpc --serf-addr 127.0.0.1:9001 --rpc-port 9201 --join 127.0.0.1:9000
+  dcache --id node3 --resp --http --grpc --serf-addr 127.0.0.1:9002 --rpc-port 9202 --join 127.0.0.1:9000`;
 
 /**
  * Converts all accepted spellings to the form that the command-line library reads: `-id` and `--id`, aliases, and
  * booleans with a value such as `--in-memory=false`. Throws a `TypeError` for an invalid boolean.
  */
-export function normalizeArguments(args: readonly string[]): string[] {
+export function normalizeArguments(args: readonly string[], flags: readonly Setting[] = settings): string[] {
   return args.map((arg) => {
     const doubled = /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg;
     const [flag = '', name = ''] = /^--([a-z-]+)/.exec(doubled) ?? [];
-    const setting = settingNamed(name);
-    if (setting?.alias === name) return `--${setting.name}${doubled.slice(flag.length)}`;
+    const setting = flags.find((one) => synonymsOf(name).includes(one.name));
+    if (setting && setting.name !== name) return `--${setting.name}${doubled.slice(flag.length)}`;
     if (setting?.kind !== 'boolean' || doubled[flag.length] !== '=') return doubled;
     return parseBoolean(doubled.slice(flag.length + 1), name) ? flag : `--no-${name}`;
   });
@@ -48,10 +61,10 @@ export function normalizeArguments(args: readonly string[]): string[] {
 /** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
 export function parseCommandLine(args: readonly string[], version: string): CommandLine {
   const program = newProgram('dcache', epilogue)
-    .description('A distributed cache whose every node holds all data.')
+    .description(overview)
     .version(version)
-    .argument('[command]', 'config: print the effective settings and where each comes from; completion: for a shell')
-    .argument('[shell]', `of completion: ${completionShells.join(', ')}`)
+    .argument('[command]')
+    .argument('[shell]')
     .option('--conf <file>', 'a configuration file: JSON, TOML, YAML, HCL, INI, dotenv, Java properties');
   addFlags(program, settings, ({ group }) => groups[group]);
   refuseTwice(program, 'conf');

@@ -20,7 +20,7 @@ const otherNames = new Set([
 ]);
 
 function isOfOthers(variable: string): boolean {
-  return otherNames.has(variable) || /^DCACHE_(CLIENT|RUN)_/.test(variable);
+  return otherNames.has(variable) || /^DCACHE_(CLIENT_(?!MEMORY$)|RUN_)/.test(variable);
 }
 
 /**

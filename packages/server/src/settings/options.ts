@@ -1,4 +1,4 @@
-import { type Address, isUnspecified, parseAddress } from '@dcache/base';
+import { type Address, isUnspecified, parseAddress, settingName } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
 import { fitToContainer } from './container-memory.js';
@@ -201,7 +201,9 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
  */
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (!options.grpc && !options.http && !servesRedis(options))
-    throw new TypeError('a server must serve something: give --grpc, --http, --resp or several of them');
+    throw new TypeError(
+      `a server must serve something: give --grpc, ${settingName('http')}, --resp or several of them`,
+    );
   const filled = withDefaults(options);
   const serfAddress = address('addr', filled.addr);
   const serfRpc = options.serfRpc === undefined ? undefined : address('serf-rpc', options.serfRpc);
@@ -211,16 +213,18 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
   if (options.standalone && options.join?.length)
-    throw new TypeError('--standalone cannot be used with --join: such a node stays alone');
+    throw new TypeError(`--standalone cannot be used with ${settingName('join')}: such a node stays alone`);
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
   if ((filled.backupRequired || filled.backupMaxAgeMs > 0) && !filled.backup)
     throw new TypeError(
-      `--backup-${filled.backupRequired ? 'required' : 'max-age'} needs --backup: the place of the backup`,
+      `${settingName(filled.backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
+        `${settingName('backup')}: the place of the backup`,
     );
   if (filled.backupMaxAgeMs > 0 && filled.backupMaxAgeMs < 100)
     throw new TypeError(
-      `--backup-max-age is ${filled.backupMaxAgeMs} ms, less than an upload needs; it takes 100 ms or more, or 0`,
+      `${settingName('backup-max-age')} is ${filled.backupMaxAgeMs} ms, less than an upload needs; it takes 100 ` +
+        'ms or more, or 0',
     );
   checkExpected(filled);
   checkIoThreads(filled.ioThreads);
@@ -259,15 +263,20 @@ function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledO
   if (bootstrapExpect <= 1) return;
   if (bootstrap || standalone)
     throw new TypeError(
-      `--bootstrap-expect and --${bootstrap ? 'bootstrap' : 'standalone'} exclude each other: the second one founds a cluster without waiting for other nodes`,
+      `${settingName('bootstrap-expect')} and --${bootstrap ? 'bootstrap' : 'standalone'} exclude each other: ` +
+        'the second one founds a cluster without waiting for other nodes',
     );
-  if (join.length === 0) throw new TypeError('--bootstrap-expect needs --join: the addresses at which the nodes meet');
+  if (join.length === 0)
+    throw new TypeError(
+      `${settingName('bootstrap-expect')} needs ${settingName('join')}: the addresses at which the nodes meet`,
+    );
 }
 
 function entryName(text: string): string {
   if (/^[1-9]\d{0,15}-[0-9a-f]{8}$/.test(text)) return text;
   throw new TypeError(
-    `--skip-entry takes an index and a checksum from the error of a node, such as 1234-0a1b2c3d; got ${text}`,
+    `${settingName('skip-entry')} takes an index and a checksum from the error of a node, such as 1234-0a1b2c3d; ` +
+      `got ${text}`,
   );
 }
 
@@ -279,7 +288,7 @@ function address(option: string, text: string): Address {
   const takes = isBareV6
     ? 'an IPv6 address takes brackets, such as [::1]:9000'
     : 'it takes host:port, such as 127.0.0.1:9000';
-  throw new TypeError(`--${option} is ${JSON.stringify(text)}; ${takes}`);
+  throw new TypeError(`${settingName(option)} is ${JSON.stringify(text)}; ${takes}`);
 }
 
 /** A port that the node binds, and the flag that changes it. */
@@ -310,7 +319,9 @@ function checkPorts(ports: readonly OwnPort[]): void {
     for (const other of ports.slice(i + 1)) {
       const meet = host === other.host || isUnspecified(host) || isUnspecified(other.host);
       if (port !== 0 && port === other.port && meet)
-        throw new TypeError(`--${flag} and --${other.flag} are both ${port}; give each a port of its own`);
+        throw new TypeError(
+          `${settingName(flag)} and ${settingName(other.flag)} are both ${port}; give each a port of its own`,
+        );
     }
 }
 
@@ -375,7 +386,9 @@ function zone(text: string): string {
 
 function events(text: string): string {
   if (!/^[Ag$lshzxeKEtmdn]*$/.test(text))
-    throw new TypeError(`--notify-keyspace-events is ${JSON.stringify(text)}; it takes letters of Ag$lshzxeKEtmdn`);
+    throw new TypeError(
+      `${settingName('notify-keyspace-events')} is ${JSON.stringify(text)}; it takes letters of Ag$lshzxeKEtmdn`,
+    );
   return text;
 }
 
@@ -398,6 +411,6 @@ function advertised(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
   const whole =
     parseAddress(text) ?? parseAddress(text.includes(':') && !text.startsWith('[') ? `[${text}]:0` : `${text}:0`);
-  if (!whole) throw new TypeError(`--advertise is ${JSON.stringify(text)}; it takes host or host:port`);
+  if (!whole) throw new TypeError(`${settingName('advertise')} is ${JSON.stringify(text)}; it takes host or host:port`);
   return { host: whole.host, port: whole.port === 0 ? undefined : whole.port };
 }

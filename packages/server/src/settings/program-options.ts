@@ -1,5 +1,5 @@
 import { hostname } from 'node:os';
-import { isLoopback, parseAddress, show } from '@dcache/base';
+import { isLoopback, parseAddress, settingName, show } from '@dcache/base';
 import type { ServerOptions } from './options.js';
 import { optionName, settingNamed, settings } from './settings.js';
 import { defaultAddr } from './table.js';
@@ -20,7 +20,7 @@ export function fromProgram(written: WrittenOptions): ServerOptions {
     if (value === undefined || value === null || setting.kind === 'text' || setting.kind === 'boolean') continue;
     if (typeof value === 'string') parsed[optionName(setting)] = parseSetting(setting, value);
     else if (setting.kind === 'list' && !Array.isArray(value))
-      throw new TypeError(`--${setting.name} is ${show(value)}; it takes an array of strings`);
+      throw new TypeError(`${settingName(setting.name)} is ${show(value)}; it takes an array of strings`);
   }
   const options = parsed as ServerOptions;
   return options.id === undefined && mayShareHost(options) ? { ...options, id: idAt(options.addr!) } : options;
@@ -48,13 +48,12 @@ export function unusedDataDir({ dataDir, inMemory }: ServerOptions): string | un
   return `dataDir ${dataDir} has no effect: the log is kept in memory, and all data is lost when all nodes stop; give inMemory: false to keep it on disk, or inMemory: true to confirm this`;
 }
 
-/** Replaces the flags in a message by the options of a program. `renamed` has other names for some of these. */
-export function inOptionNames(message: string, renamed: Readonly<Record<string, string>> = {}): string {
+/** For the errors of `new Server`, which shares its thread with other code and so cannot call `useSettingNames`. */
+export function inOptionNames(message: string): string {
   return message.replace(/(?<![\w/-])--([a-z][a-z-]*)(=(?=true|false))?/g, (flag, name: string, equals?: string) => {
     const setting = settingNamed(name);
     if (!setting) return flag;
-    const option = optionName(setting);
-    return `${renamed[option] ?? option}${equals ? ': ' : ''}`;
+    return `${optionName(setting)}${equals ? ': ' : ''}`;
   });
 }
 

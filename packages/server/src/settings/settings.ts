@@ -1,3 +1,5 @@
+import type { SettingNames } from '@dcache/base';
+import { synonymsOf } from './names.js';
 import { type groups, type Row, type Setting, table } from './table.js';
 
 /** All settings of `dcache`, in the order of the help. The environment and the files use them, too. */
@@ -36,12 +38,10 @@ export function settingNamed(name: string): Setting | undefined {
   return settings.find((setting) => setting.name === name || setting.alias === name);
 }
 
-/** Replaces aliases in a message by the documented flags, except for aliases that the command line has. */
-export function inDocumentedFlags(message: string, args: readonly string[]): string {
-  return settings.reduce((text, { name, alias }) => {
-    if (alias === undefined || args.some((arg) => arg.replace(/^-+|=.*/g, '') === alias)) return text;
-    return text.replaceAll(new RegExp(`--${alias}\\b`, 'g'), `--${name}`);
-  }, message);
+/** Names each setting as the command line does, and otherwise by its documented flag. */
+export function flagNames(args: readonly string[]): SettingNames {
+  const given = args.filter((arg) => arg.startsWith('-')).map((arg) => arg.replace(/^-+|=.*/g, ''));
+  return (id) => `--${synonymsOf(id).find((name) => given.includes(name)) ?? settingNamed(id)?.name ?? id}`;
 }
 
 /** `rpcPort` for `rpc-port`. */

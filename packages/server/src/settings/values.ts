@@ -1,4 +1,4 @@
-import { parseSize } from '@dcache/base';
+import { parseSize, settingName } from '@dcache/base';
 import { parseDuration } from '@dcache/protocol/commands';
 import type { Setting } from './table.js';
 
@@ -15,14 +15,14 @@ export function parseSetting(setting: Setting, written: Written): unknown {
         .map((one) => one.trim())
         .filter((one) => one !== ''),
     );
-  if (typeof written !== 'string') throw new TypeError(`--${name} takes one value, got ${written.length}`);
+  if (typeof written !== 'string') throw new TypeError(`${settingName(name)} takes one value, got ${written.length}`);
   const text = written.trim();
   switch (kind) {
     case 'boolean':
       return parseBoolean(text, name);
     case 'count':
       if (!/^\d{1,15}(?:\.0+)?$/.test(text))
-        throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes a whole number`);
+        throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes a whole number`);
       return Number(text);
     case 'bytes':
       return parseBytes(text, name);
@@ -34,9 +34,11 @@ export function parseSetting(setting: Setting, written: Written): unknown {
 }
 
 function parseChoice(text: string, name: string, choices: readonly string[]): string {
-  const choice = text.toLowerCase();
+  const written = text.toLowerCase();
+  // The name in Redis.
+  const choice = written === 'noeviction' ? 'none' : written;
   if (choices.includes(choice)) return choice;
-  throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes ${choices.join(', ')}`);
+  throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes ${choices.join(', ')}`);
 }
 
 /** Reads the spellings of booleans in the flag package of Go, and yes and no. Undefined for any other text. */
@@ -47,7 +49,8 @@ export function booleanOf(text: string): boolean | undefined {
 
 export function parseBoolean(text: string, name: string): boolean {
   const value = booleanOf(text);
-  if (value === undefined) throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes true or false`);
+  if (value === undefined)
+    throw new TypeError(`${settingName(name)} is ${JSON.stringify(text)}; it takes true or false`);
   return value;
 }
 
@@ -55,14 +58,16 @@ export function parseBoolean(text: string, name: string): boolean {
 export function parseBytes(text: string, name: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined)
-    throw new TypeError(`--${name} is ${JSON.stringify(text)}; it takes bytes, such as 1048576, 64mb or 2gb`);
+    throw new TypeError(
+      `${settingName(name)} is ${JSON.stringify(text)}; it takes bytes, such as 1048576, 64mb or 2gb`,
+    );
   return bytes;
 }
 
 /** Parses a duration such as `30s` to milliseconds. */
 export function parseDurationOption(text: string, name: string): number {
   try {
-    return parseDuration(text, `--${name}`);
+    return parseDuration(text, settingName(name));
   } catch (error) {
     throw new TypeError((error as Error).message);
   }
@@ -71,9 +76,9 @@ export function parseDurationOption(text: string, name: string): number {
 /** Throws a `TypeError` for a value outside of the range or the choices of its setting. */
 export function checkedValue({ name, range, choices }: Setting, value: unknown): unknown {
   if (choices && !choices.includes(value as string))
-    throw new TypeError(`--${name} is ${value}; it takes ${choices.join(', ')}`);
+    throw new TypeError(`${settingName(name)} is ${value}; it takes ${choices.join(', ')}`);
   if (!range) return value;
   const [min, max] = range;
   if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max) return value;
-  throw new TypeError(`--${name} is ${value}; it takes an integer from ${min} to ${max}`);
+  throw new TypeError(`${settingName(name)} is ${value}; it takes an integer from ${min} to ${max}`);
 }

@@ -1,4 +1,4 @@
-import type { Share } from '@dcache/base';
+import { type Share, settingName } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -42,7 +42,9 @@ export class DebugSession {
     this.#all = all;
     this.#memory = client.server.resources.requests.open(() => {
       client.push(
-        new RespError('BUSY the debugger was ended, because other clients need the memory (--client-memory)'),
+        new RespError(
+          `BUSY the debugger was ended, because other clients need the memory (${settingName('client-memory')})`,
+        ),
       );
       client.end();
     });
@@ -153,7 +155,9 @@ export class DebugSession {
     recording.line = replay.line;
     recording.checkRoom(0);
     if (recording.bytes > this.#memory.bytes && !this.#memory.take(recording.bytes - this.#memory.bytes))
-      throw new RespError('BUSY other clients need the memory of the debugger (--client-memory); nothing was done');
+      throw new RespError(
+        `BUSY other clients need the memory of the debugger (${settingName('client-memory')}); nothing was done`,
+      );
     for (const report of replay.reports) report();
     return result;
   }

@@ -1,5 +1,6 @@
 import { GrpcServer, type GrpcServerOptions } from '@dcache/grpc';
 import { keepByteOrderMarks } from '@dcache/protocol';
+import { valueLimitName } from '@dcache/protocol/commands';
 import { changesNothing, checkTokens } from '../access.js';
 import type { ApiOptions } from '../api-options.js';
 import { nameFailure } from './failure.js';
@@ -21,7 +22,7 @@ export function grpcServer(
     ...(authorize ? { authorize: checkTokens(authorize) } : {}),
     onFailure: (error, path) => {
       if (error.fault === 'too-large' && error.details?.startsWith('a message'))
-        metrics?.noteError('grpc', `${error.details} (--max-value-bytes)`);
+        metrics?.noteError('grpc', `${error.details}${valueLimitName()}`);
       return nameFailure(error, path);
     },
     isRepeatable: changesNothing,

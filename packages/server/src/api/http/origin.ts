@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { isLoopback } from '@dcache/base';
+import { isLoopback, settingAdvice, settingName } from '@dcache/base';
 import { DcacheError, type HttpHeaders } from '@dcache/protocol/commands';
 import type { ClientSecurity } from '../../security/client-security.js';
 import type { ResolvedOptions } from '../../settings/options.js';
@@ -21,7 +21,8 @@ export function hostCheck(advertised: readonly string[]): (host: string | undefi
     if (name !== '' && name !== 'localhost' && !name.endsWith('.localhost') && isIP(name) === 0 && !names.has(name))
       throw new DcacheError(
         'forbidden',
-        `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an IP address or its --advertise name (--insecure allows any)`,
+        `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an ` +
+          `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
       );
     lastGood = host;
   };
@@ -36,6 +37,10 @@ export function checkHostOf(
 ): ReturnType<typeof hostCheck> | undefined {
   const isOpenToPages = isLoopback(serfAddress.host) && !tokens && !tls && !insecure;
   return isOpenToPages ? hostCheck(advertise ? [advertise.host] : []) : undefined;
+}
+
+function insecureAdvice(): string {
+  return settingAdvice('insecure', (name) => ` (${name} allows any)`);
 }
 
 function nameOf(host: string): string {
@@ -54,7 +59,7 @@ export function checkFetchSite(headers: HttpHeaders): void {
   if (mode === 'navigate' && target === 'document') return;
   throw new DcacheError(
     'forbidden',
-    'a web page of another address may not use this server without a token (--insecure allows any)',
+    `a web page of another address may not use this server without a token${insecureAdvice()}`,
   );
 }
 

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
-import { DcacheError, type Limits } from '@dcache/protocol/commands';
+import { settingName } from '@dcache/base';
+import { DcacheError, type Limits, orRaiseValueLimit } from '@dcache/protocol/commands';
 import type { Words } from '@dcache/redis';
 import {
   EventFormat,
@@ -78,7 +79,7 @@ export class RestApi {
       return Buffer.from(buffer, byteOffset, length);
     } catch (error) {
       if (!(error instanceof DcacheError) || error.code !== 'too-large') throw error;
-      const advice = 'nothing was done: divide it, or raise --max-value-bytes';
+      const advice = `nothing was done: divide it${orRaiseValueLimit()}`;
       throw new DcacheError('too-large', `the request has more than ${this.maxBodyBytes} bytes; ${advice}`);
     }
   }
@@ -101,7 +102,8 @@ export class RestApi {
       if (!answer.end())
         throw new DcacheError(
           'unknown-outcome',
-          'this request was ended before all commands had their replies, by a stop of the node, CLIENT KILL or a lack of memory (--client-memory); some commands may have run',
+          'this request was ended before all commands had their replies, by a stop of the node, CLIENT KILL or a ' +
+            `lack of memory (${settingName('client-memory')}); some commands may have run`,
         );
     } finally {
       stopWatching();

@@ -1,0 +1,38 @@
+/**
+ * How messages refer to settings. The same setting is `--join` for the server, `--peers` for `dcache run`, and `peers`
+ * for `embedRedis`. A message gives its id, which is the flag without dashes. The naming belongs to the thread, because
+ * an embedded node has its own thread. (ADR 185)
+ */
+
+/** Returns what users call a setting, or undefined if their entry point lacks it. */
+export type SettingNames = (id: string) => string | undefined;
+
+const asFlag = (id: string): string => `--${id}`;
+let names: SettingNames = asFlag;
+
+/** Sets the naming of this thread. Call it before loading modules that keep messages in constants. */
+export function useSettingNames(next: SettingNames): void {
+  names = next;
+}
+
+/** Sets the naming while `run` runs, in a thread that is shared with other code. */
+export function withSettingNames<Result>(next: SettingNames, run: () => Result): Result {
+  const before = names;
+  names = next;
+  try {
+    return run();
+  } finally {
+    names = before;
+  }
+}
+
+/** The name of a setting that every entry point has. */
+export function settingName(id: string): string {
+  return names(id) ?? asFlag(id);
+}
+
+/** Advice about a setting that only some entry points have. The others get `otherwise`. */
+export function settingAdvice(id: string, advise: (name: string) => string, otherwise = ''): string {
+  const name = names(id);
+  return name === undefined ? otherwise : advise(name);
+}

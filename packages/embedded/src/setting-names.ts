@@ -1,0 +1,20 @@
+import type { SettingNames } from '@dcache/base';
+import { embeddedNames } from 'dcache/embedding/application';
+import { type EntryPoint, known } from './resolved-options.js';
+
+/** `backup-interval` for `backupIntervalMs`. */
+export function settingIdOf(option: string): string {
+  return option.replace(/Ms$/, '').replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+const optionsById = new Map(Object.keys(known).map((option) => [settingIdOf(option), option]));
+
+export function settingNamesOf(entryPoint: EntryPoint): SettingNames {
+  return (serverId) => {
+    // The gossip key is derived from the secret.
+    const id = serverId === 'encrypt' ? 'secret' : (embeddedNames.get(serverId) ?? serverId);
+    const option = optionsById.get(id);
+    if (option === undefined || entryPoint === 'embedRedis') return option;
+    return id === 'secret' ? 'secret (DCACHE_SECRET or --secret-file)' : `--${id}`;
+  };
+}
