@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { link, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { inheritOwnership } from '@dcache/base/data-directory';
 import { BackupError } from './errors.js';
 import type { Content, ObjectStorage } from './storage.js';
 
@@ -61,6 +62,7 @@ export class FolderStorage implements ObjectStorage {
       await this.#tidy(dirname(temporary));
       try {
         await writeFile(temporary, chunks, { flag: 'wx', mode: 0o600 });
+        await inheritOwnership(temporary);
         await sync(temporary, 'r+');
         await publish(temporary, path);
       } catch (error) {
@@ -78,6 +80,8 @@ export class FolderStorage implements ObjectStorage {
     if (this.#isTidy) return;
     this.#isTidy = true;
     for (const name of await readdir(folder)) {
+      // The directory may also have files of the user.
+      if (!/^[\da-f]{16}$/.test(name)) continue;
       const found = await this.#unlessMissing(stat(join(folder, name)));
       if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(folder, name), { force: true });
     }
@@ -111,6 +115,7 @@ export class FolderStorage implements ObjectStorage {
 async function makeFolder(path: string): Promise<void> {
   try {
     await mkdir(path, { mode: 0o700 });
+    await inheritOwnership(path);
     await syncFolder(dirname(path));
   } catch (error) {
     if (codeOf(error) !== 'EEXIST') throw error;

@@ -11,6 +11,8 @@ import type { ConditionOptions } from './write-options.js';
 /** The options of every command. */
 export interface Connection extends TlsFiles {
   readonly addresses: readonly string[];
+  /** The data directory of an embedded node on this machine. It replaces `addresses`. */
+  readonly dataDir?: string;
   readonly timeoutMs: number;
   readonly isJson: boolean;
   readonly token: string | undefined;
@@ -37,6 +39,7 @@ export type Action =
   | BackupAction
   | { readonly kind: 'servers' }
   | { readonly kind: 'status' }
+  | { readonly kind: 'ui' }
   | { readonly kind: 'transfer-leadership'; readonly to: string | undefined }
   | { readonly kind: 'leave'; readonly id: string }
   | { readonly kind: 'snapshot-save'; readonly file: string; readonly level: SaveLevel }
@@ -90,6 +93,7 @@ Long flags also work with one dash, such as -addr. A time without a unit is in m
 Environment variables. Flags have priority:
   DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
   DCACHE_TOKEN        same as --token
+  DCACHE_SECRET       with --data-dir: the secret of the node, if there is no token
   DCACHE_SOURCE_PASSWORD  the password for import, if its URL has none
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL  for a backup in s3://
 
@@ -128,6 +132,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
         .default('localhost:9200')
         .env('DCACHE_CLIENT_ADDR'),
     )
+    .option('--data-dir <directory>', 'connect to the embedded node that is running in this directory')
     .addOption(
       durationOption('--timeout <time>', 'maximum time for a call, such as 500ms or 10s').default(10_000, '10s'),
     )
@@ -208,6 +213,11 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     });
   addKeyCommands(command, (asked) => {
     action = asked;
+  });
+  command('ui', 'enable the web UI of the embedded node in --data-dir, and print its URL').action(() => {
+    if (!program.getOptionValue('dataDir'))
+      program.error('error: ui needs --data-dir; a server with --http has its web UI at /-/');
+    action = { kind: 'ui' };
   });
   command('servers', 'print all servers of the cluster, one per line').action(() => {
     action = { kind: 'servers' };
@@ -314,12 +324,18 @@ function toConnection(program: Command): Connection {
   const isTokenInEnvironment = program.getOptionValueSource('token') === 'env';
   if (token !== undefined && tokenFile !== undefined && !isTokenInEnvironment)
     program.error('error: give --token or --token-file, not both');
+  const dataDir = options['dataDir'];
+  if (dataDir !== undefined && program.getOptionValueSource('addr') === 'cli')
+    program.error('error: give --addr or --data-dir, not both');
+  // During a rotation, the variable has several secrets.
+  const secret = dataDir === undefined ? undefined : process.env['DCACHE_SECRET']?.match(/\S+/)?.[0];
   return {
+    ...(dataDir !== undefined && { dataDir }),
     addresses: (options['addr'] ?? '').split(',').filter((part) => part !== ''),
     timeoutMs: options.timeout,
     isJson: options.json ?? false,
     // Scripts often set a variable to an empty string if there is no value.
-    token: isTokenInEnvironment && token === '' ? undefined : token,
+    token: isTokenInEnvironment && token === '' ? secret : (token ?? secret),
     tokenFile,
     isTls:
       (options.tls ?? false) || tlsCaFile !== undefined || tlsCertFile !== undefined || tlsServerName !== undefined,

@@ -7,6 +7,7 @@ import { explain } from './cli/advice.js';
 import { EndSignals } from './cli/end-signals.js';
 import { reportError } from './cli/error-report.js';
 import { FileError, isOfDisk } from './cli/file-error.js';
+import { localAddress } from './cli/local-node.js';
 import { run } from './cli/run.js';
 import { Client } from './client.js';
 import type { ImportAction, TlsFiles } from './command-import.js';
@@ -42,8 +43,13 @@ export async function main(args: readonly string[]): Promise<number> {
   };
   try {
     await checkEncoding(args);
-    const { connection, action } = parseCommandLine(args, version);
-    ({ isJson, timeoutMs } = connection);
+    const { connection: given, action } = parseCommandLine(args, version);
+    ({ isJson, timeoutMs } = given);
+    const local =
+      given.dataDir === undefined
+        ? undefined
+        : await localAddress(given.dataDir, action.kind === 'ui' ? 'ui' : 'clients');
+    const connection = local === undefined ? given : { ...given, addresses: [local] };
     const { signal } = endings;
     // The signal is the usual end of an import that follows a server.
     isImport = action.kind === 'import';
@@ -95,7 +101,9 @@ async function connect(connection: Connection): Promise<Client> {
   const { addresses, timeoutMs } = connection;
   const { token, tls } = await readSecrets(connection);
   const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
-  return withFlags(connection, 'tls', () => new Client(options));
+  // The local node forwards requests itself, so that the secret need not leave the machine.
+  const discover = connection.dataDir === undefined;
+  return withFlags(connection, 'tls', () => new Client({ ...options, discover }));
 }
 
 async function importSettings(

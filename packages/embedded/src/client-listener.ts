@@ -26,6 +26,8 @@ export class ClientListener {
   readonly #sockets = new Set<Socket>();
   readonly #waiting = new Set<Socket>();
   #serve: ((socket: Socket) => void) | undefined;
+  /** Tried once in place of port 0. */
+  preferredPort = 0;
   #ownPort: number | undefined;
   /** Aborted by `close`, so that a port that is still being opened does not stay open. */
   #closing = new AbortController();
@@ -56,9 +58,13 @@ export class ClientListener {
       signal.throwIfAborted();
       const server = createServer(options, (socket) => this.#accept(socket));
       try {
-        await once(server.listen({ host, port, exclusive: true }), 'listening');
+        await once(server.listen({ host, port: port || this.preferredPort, exclusive: true }), 'listening');
         this.#servers.set(address, server);
       } catch (error) {
+        if (port === 0 && this.preferredPort !== 0) {
+          this.preferredPort = 0;
+          continue;
+        }
         const { code, message } = error as NodeJS.ErrnoException;
         if (code === 'EADDRNOTAVAIL')
           throw new Error(`${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`);

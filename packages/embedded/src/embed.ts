@@ -53,6 +53,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   #logger: Logger = silentLogger;
   #credentials: EmbeddedOptions['backupCredentials'];
   #isStopping = false;
+  #hasLostWrites = false;
 
   constructor(plan: ResolvedOptions) {
     super();
@@ -85,6 +86,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
         if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
         else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
           this.emit(report.kind);
+        else if (report.kind === 'writes-lost') this.#hasLostWrites = true;
         else if (report.kind === 'backup') this.emit('backup', report.status);
         else if (report.kind === 'needs-credentials')
           void answerCredentials(this.#credentials).then((answer) => thread.postMessage(answer));
@@ -112,6 +114,11 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
 
   get isStopping(): boolean {
     return this.#isStopping;
+  }
+
+  /** Whether writes that the node has acknowledged during this run may be lost. */
+  get hasLostWrites(): boolean {
+    return this.#hasLostWrites;
   }
 
   get ended(): Promise<unknown> {
@@ -221,7 +228,7 @@ export async function embedWith(
   options: EmbeddedOptions,
   entryPoint: EntryPoint,
   site?: CallSite,
-): Promise<EmbeddedRedis> {
+): Promise<EmbeddedRedis & { readonly hasLostWrites: boolean }> {
   const { signal } = options;
   signal?.throwIfAborted();
   const plan = withSettingNames(settingNamesOf(entryPoint), () =>

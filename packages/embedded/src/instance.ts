@@ -7,9 +7,12 @@ import { type Logger, pause, settingName, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
 import { idAt, Server, SupersededError, type WrittenOptions } from 'dcache/embedding/worker';
 import { ClientListener } from './client-listener.js';
-import { agreeWith, backupIdOf, linkTo } from './owner-link.js';
-import { type Answerer, answerSiblings, answersOf, askOwner } from './questions.js';
-import type { FromWorker, Question, ResolvedOptions } from './resolved-options.js';
+import { HostedNode } from './hosted-node.js';
+import { EventFeed, followEvents } from './node-events.js';
+import { backupIdOf, nodeOptionsOf } from './node-options.js';
+import { agreeWith, linkTo } from './owner-link.js';
+import { type Answerer, answersOf, askOwner } from './questions.js';
+import type { FromWorker, NodeEvent, Question, ResolvedOptions } from './resolved-options.js';
 import { SharedFolder } from './shared-folder.js';
 import { checkNotSuperseded, markSuperseded } from './superseded-folder.js';
 
@@ -17,7 +20,7 @@ import { checkNotSuperseded, markSuperseded } from './superseded-folder.js';
 const readyMs = 10;
 const ownerMs = 100;
 /** After this time, a process logs that it waits for another one, in milliseconds. */
-const sayAfterMs = 10_000;
+const sayAfterMs = 5_000;
 
 /** What one process contributes: it runs the node, or leads its clients to the process that does, and takes over from that one. */
 export class Instance {
@@ -29,6 +32,11 @@ export class Instance {
   readonly #clientListener = new ClientListener();
   readonly #ending = new AbortController();
   readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
+  readonly #events = new EventFeed();
+  readonly #startedAtMs = Date.now();
+  /** The key of the owner whose events this process receives. */
+  #followedKey: string | undefined;
+  #waitWarning: NodeJS.Timeout | undefined;
   #failure: Error | undefined;
   #hasServed = false;
   /** The application can only listen to that event after the start. */
@@ -90,17 +98,41 @@ export class Instance {
 
   async #share(folder: SharedFolder): Promise<void> {
     const { signal } = this.#ending;
-    for (let waitedMs = 0; !signal.aborted; waitedMs += ownerMs) {
+    this.#clientListener.preferredPort = await folder.rememberedPort();
+    while (!signal.aborted) {
+      // A timer, because a process that is frozen makes each attempt take seconds.
+      this.#waitWarning ??= setTimeout(() => this.#warnOfWait(folder), sayAfterMs);
       const release = await folder.lock();
-      if (release) return this.#runNode(folder).finally(release);
-      if (await this.#followOwner(folder)) waitedMs = 0;
-      else await pause(systemClock, ownerMs, signal);
-      if (waitedMs === sayAfterMs)
-        this.#logger.warn(
-          {},
-          `waits for the process that has the lock of ${folder.path}; processes with the same ${settingName('data-dir')} are one instance`,
-        );
+      if (release) {
+        this.#endWait();
+        return this.#runNode(folder).finally(release);
+      }
+      if (!(await this.#followOwner(folder))) await pause(systemClock, ownerMs, signal);
     }
+  }
+
+  #warnOfWait({ path }: SharedFolder): void {
+    this.#logger.warn(
+      {},
+      `waits for the process that has the lock of ${path}, which is starting, stopping or suspended; ` +
+        `processes with the same ${settingName('data-dir')} share one node`,
+    );
+  }
+
+  #endWait(): void {
+    clearTimeout(this.#waitWarning);
+    this.#waitWarning = undefined;
+  }
+
+  /** Tells this process and the others of its data directory. */
+  #emit(event: NodeEvent): void {
+    this.#report(event);
+    this.#events.publish(event);
+  }
+
+  #onWritesLost(): void {
+    this.#emit({ kind: 'writes-lost' });
+    this.#emit({ kind: 'data-lost' });
   }
 
   /** Returns false if no other process serves. */
@@ -113,8 +145,20 @@ export class Instance {
       link.close();
       return false;
     }
-    folder.noteSibling();
-    await this.#serve(port || (await this.#clientListener.open(0)), link.relay, askOwner(owner.questions), link.closed);
+    await folder.noteSibling();
+    this.#endWait();
+    const { questions } = owner;
+    const serving = this.#serve(
+      port || (await this.#clientListener.open(0)),
+      link.relay,
+      askOwner(questions),
+      link.closed,
+    );
+    // The subscription outlasts the link, which a node closes when it enters or leaves standby.
+    if (owner.options && questions && questions.key !== this.#followedKey)
+      followEvents(questions, this.#startedAtMs, this.#report);
+    this.#followedKey = questions?.key;
+    await serving;
     link.close();
     return true;
   }
@@ -133,20 +177,23 @@ export class Instance {
       logger: this.#logger,
       application: this.#application,
       namesFlags: true,
+      loadsOnDemand: true,
       defaultEviction: 'none',
       isForOneBoot: folder?.isForOneBoot ?? false,
       yieldsToOlderCluster: true,
       ...(secret === undefined
         ? {}
         : { token: secret, otherTokens: otherSecrets, otherKeys: otherSecrets.map(gossipKey) }),
-      onDataLost: () => this.#hasServed && this.#report({ kind: 'data-lost' }),
+      onDataLost: () => this.#hasServed && this.#onWritesLost(),
       backup: {
         credentials: this.#credentials,
-        onStatus: (status) => this.#report({ kind: 'backup', status }),
-        onHandedOver: () => this.#hasServed && this.#report({ kind: 'handed-over' }),
-        onResumed: () => this.#hasServed && this.#report({ kind: 'resumed' }),
+        onStatus: (status) => this.#emit({ kind: 'backup', status }),
+        onHandedOver: () => this.#hasServed && this.#emit({ kind: 'handed-over' }),
+        onResumed: () => this.#hasServed && this.#emit({ kind: 'resumed' }),
+        // A data directory still has the writes, and the next start uploads them.
+        onFinalUploadFailed: () => this.#plan.dataDir === undefined && this.#report({ kind: 'writes-lost' }),
         onWritesLost: () => {
-          if (this.#hasServed) this.#report({ kind: 'data-lost' });
+          if (this.#hasServed) this.#onWritesLost();
           else this.#hasLostWrites = true;
         },
       },
@@ -154,6 +201,7 @@ export class Instance {
       onLeft: () => fail(new Error('the node has left its cluster at the request of a client')),
     });
     this.#server = server;
+    const hosted = new HostedNode(server, this.#clientListener, this.#events);
     if (this.#isStopping) server.prepareStop();
     else if (this.#expectsEnd) server.hurryBackup();
     let leaving: Promise<void> | undefined;
@@ -168,21 +216,29 @@ export class Instance {
       await server.start();
       while (!server.isReady && !signal.aborted) await pause(systemClock, readyMs);
       if (signal.aborted) return;
-      const answer = answersOf(server);
       if (folder) {
-        const { at: questions, close } = await answerSiblings(answer, this.#clientListener);
-        void this.#ended.then(close);
-        const options = { listen, port: this.#plan.port, backupId: backupIdOf(this.#plan) };
-        await folder.announce({ pid: process.pid, address: server.rpcAddr, ...options, questions });
+        if (this.#plan.port === 0) await folder.rememberPort(port);
+        await folder.announce({
+          ...(await hosted.open()),
+          pid: process.pid,
+          listen,
+          port: this.#plan.port,
+          backupId: backupIdOf(this.#plan),
+          options: nodeOptionsOf(this.#plan),
+        });
       }
-      await this.#serve(port, (socket) => server.acceptRedisClient(socket), answer, this.#ended);
+      await this.#serve(port, hosted.accept, answersOf(server), this.#ended);
+      hosted.close();
       await folder?.withdraw();
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
       if (folder && this.#failure instanceof SupersededError) await markSuperseded(folder.path, this.#failure);
       // The next owner of the folder needs a fixed port.
-      await end().finally(() => this.#clientListener.close());
+      await end().finally(() => {
+        this.#clientListener.close();
+        hosted.destroy();
+      });
     }
   }
 
@@ -190,7 +246,7 @@ export class Instance {
     this.#clientListener.leadTo(accept);
     this.#answer = answer;
     if (!this.#hasServed) this.#report({ kind: 'ready', port });
-    if (!this.#hasServed && this.#hasLostWrites) this.#report({ kind: 'data-lost' });
+    if (!this.#hasServed && this.#hasLostWrites) this.#emit({ kind: 'data-lost' });
     this.#hasServed = true;
     await Promise.race([until, this.#ended]);
     this.#clientListener.leadTo(undefined);
@@ -203,8 +259,6 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
   return {
     resp: true,
     http: plan.http ?? false,
-    // For `dcache-client`. Loading it takes time and memory, so only a node that is meant to be reached has it.
-    grpc: plan.port !== 0,
     id: folder ? await folder.id(hostname().slice(0, 64)) : idAt(addr),
     addr,
     rpcPort: streamPort,

@@ -25,7 +25,7 @@ export interface EmbeddedOptions {
   readonly backupRequired?: boolean | undefined;
   /** Returns the credentials for S3. Called again every five minutes. Default: they come from the variables `AWS_*`. */
   readonly backupCredentials?: CredentialsProvider | undefined;
-  /** Port for clients on `127.0.0.1`. A fixed one also serves `dcache-client`. Default 0: a free port. */
+  /** Port for clients on `127.0.0.1`. Default 0: a free port, which a `dataDir` remembers. */
   readonly port?: number | undefined;
   /**
    * Also opens `port` at this address, such as `'0.0.0.0'`, for workers on other machines of a private network. Needs `secret`. The

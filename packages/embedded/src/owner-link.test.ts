@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
+import type { Owner } from '@dcache/base/data-directory';
 import { linkTo } from './owner-link.js';
-import type { Owner } from './shared-folder.js';
 
 test('a process uses the node of its host also while that has no leader, but not while it starts', async () => {
   for (const [answer, isLinked] of [

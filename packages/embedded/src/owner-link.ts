@@ -1,9 +1,9 @@
-import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { type Logger, parseAddress, settingName } from '@dcache/base';
+import { type Address, isUnspecified, type Logger, parseAddress, settingName } from '@dcache/base';
+import type { Owner } from '@dcache/base/data-directory';
+import { differingOptions } from './node-options.js';
 import { askOwner } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
-import type { Owner } from './shared-folder.js';
 
 /** The way to the node that another process of this host runs. */
 export interface OwnerLink {
@@ -19,8 +19,7 @@ const answerMs = 5_000;
 
 /** Undefined if the node does not answer. Rejects if it has another secret. */
 export async function linkTo(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
-  const dial = (allowHalfOpen: boolean): Socket =>
-    connect({ ...parseAddress(owner.address)!, noDelay: true, allowHalfOpen });
+  const dial = (allowHalfOpen: boolean): Socket => connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
   const watch = dial(false).on('error', () => {});
   const closed = new Promise<void>((resolve) => watch.once('close', () => resolve()));
   const words = secret === undefined ? ['PING'] : ['AUTH', secret];
@@ -37,8 +36,11 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   return undefined;
 }
 
-export function backupIdOf({ backup = '' }: ResolvedOptions): string {
-  return createHash('sha256').update(backup).digest('hex');
+/** Up to version 0.5.0, an owner announces its advertised address, which may lead to another machine. */
+function localAddressOf({ address, listen = '', options }: Owner): Address {
+  const { port } = parseAddress(address)!;
+  const bound = options ? undefined : parseAddress(listen)?.host;
+  return { host: bound === undefined || isUnspecified(bound) ? '127.0.0.1' : bound, port };
 }
 
 /**
@@ -56,11 +58,15 @@ export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: strin
     if (port === 0 || (owner.port === port && host === undefined)) return true;
     throw new Error(`${uses} with an earlier version, which cannot open port ${port} for this process; stop it first`);
   }
-  if (owner.backupId !== backupIdOf(plan))
+  const differing = differingOptions(owner, plan);
+  if (differing.length > 0)
     logger.warn(
       {},
-      `${uses} with another value of backup; only that of the process that runs the node counts, so give all the same`,
+      `${uses} with another value of ${differing.join(', ')}. The process that hosts the node decides, and any ` +
+        'process can become that host, so give all of them the same options',
     );
+  if (plan.http && owner.options && (await askOwner(owner.questions)('http').catch(() => undefined)) === undefined)
+    return false;
   if (port === 0) return true;
   const fault = await askOwner(owner.questions)(`open ${port} ${host ?? ''}`).catch(() => undefined);
   if (fault) throw new Error(fault);

@@ -40,6 +40,11 @@ export type ToWorker =
 
 export type Question = 'status' | 'metrics';
 
+/** Unlike `data-lost`, `writes-lost` never concerns the writes of an earlier run. It sets the exit code of `dcache run`. */
+export type NodeEvent =
+  | { readonly kind: 'data-lost' | 'writes-lost' | 'handed-over' | 'resumed' }
+  | { readonly kind: 'backup'; readonly status: BackupStatus };
+
 /** What the worker thread tells the application. */
 export type FromWorker =
   | { readonly kind: 'ready'; readonly port: number }
@@ -50,8 +55,8 @@ export type FromWorker =
       readonly message: string;
       readonly error?: PackedError | undefined;
     }
-  | { readonly kind: 'data-lost' | 'handed-over' | 'resumed' | 'needs-credentials' }
-  | { readonly kind: 'backup'; readonly status: BackupStatus }
+  | NodeEvent
+  | { readonly kind: 'needs-credentials' }
   | { readonly kind: 'answer'; readonly id: number; readonly text: string | undefined }
   | { readonly kind: 'ended'; readonly error: PackedError };
 

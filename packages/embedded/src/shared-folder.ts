@@ -6,32 +6,20 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseAddress, settingName } from '@dcache/base';
+import { inheritOwnership, type Owner, ownerFiles, ownerOf, readOwnerFile } from '@dcache/base/data-directory';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from 'dcache/embedding/worker';
 import { limitToThisBoot } from './boot-mark.js';
-import type { QuestionPort } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
-/** Where the process that runs the node serves the others. */
-export interface Owner {
-  readonly pid: number;
-  readonly address: string;
-  readonly listen?: string | undefined;
-  /** The fixed port for clients, or 0. Missing for version 0.3.0, like `questions`. */
-  readonly port?: number;
-  /** A hash of the option `backup`, which also exists without one. Missing up to version 0.4.0, which opens no port for others. */
-  readonly backupId?: string;
-  readonly questions?: QuestionPort;
-  /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
-  readonly hasSocketLock?: boolean;
-}
+/** Remembers the port for clients. It is not JSON, because nodemon restarts an application when such a file changes. */
+const portFile = 'dcache.port';
 
-/** Version 0.3.0 uses the second name. Tools such as nodemon restart an application when a JSON file changes. */
-const ownerFiles = ['owner', 'owner.json'] as const;
+/** A node writes these only after `dcache.json`. Without that file, they belong to the user. */
+const reservedNames = ['bootstrapping', 'superseded', 'replaced', 'serf.snapshot'];
 
 /** The names that a node creates in its folder. */
-const ownNames =
-  /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|owner|dcache\.json|serf\.snapshot)(\..*)?)$/;
+const ownNames = /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|owner|dcache|serf\.snapshot)(\..*)?)$/;
 
 /**
  * The folder of a node, which all processes of a host may use. The one that has its lock runs the node, and writes its address into
@@ -53,7 +41,7 @@ export class SharedFolder {
   static async of({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedFolder | undefined> {
     if (dataDir === undefined && !hasSiblings) return undefined;
     const path = dataDir === undefined ? await temporaryFolder(listen) : resolve(dataDir);
-    await mkdir(path, { recursive: true, mode: 0o700 }).catch((error: Error) => {
+    await nodeFileSystem.makeDirectory(path).catch((error: Error) => {
       throw new Error(`${settingName('data-dir')} ${path} cannot be used: ${error.message}`, { cause: error });
     });
     return new SharedFolder(path, dataDir === undefined);
@@ -64,6 +52,7 @@ export class SharedFolder {
     const owner = await this.owner();
     if (owner && !owner.hasSocketLock && (await isReachable(owner.address))) return undefined;
     try {
+      await this.#checkNames();
       const release = await nodeFileSystem.lock(this.path);
       await this.withdraw();
       await this.#hideFromGit();
@@ -82,40 +71,59 @@ export class SharedFolder {
     return (await storedName(this.path)) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
   }
 
+  /** Call it with the lock, which has removed the files of earlier owners. */
   async announce(owner: Owner): Promise<void> {
-    const file = join(this.path, ownerFiles[this.#hasOldSibling ? 1 : 0]);
-    await writeFile(`${file}.part`, JSON.stringify({ ...owner, hasSocketLock: true }), { mode: 0o600 });
-    await nodeFileSystem.rename(`${file}.part`, file);
+    const files = ownerFiles.slice(this.#hasOldSibling ? 0 : 1).map((name) => join(this.path, name));
+    const draft = 'dcache.owner.part';
+    await rm(join(this.path, draft), { force: true });
+    await this.#create(draft, JSON.stringify({ ...owner, hasSocketLock: true }));
+    await nodeFileSystem.rename(join(this.path, draft), files.find((file) => !existsSync(file)) ?? files.at(-1)!);
   }
 
+  /** Leaves files of the user that have the same names. */
   async withdraw(): Promise<void> {
-    for (const name of ownerFiles) await rm(join(this.path, name), { force: true, maxRetries: 5 });
+    for (const file of ownerFiles.map((name) => join(this.path, name)))
+      if (await readOwnerFile(file)) await rm(file, { force: true, maxRetries: 5 });
   }
 
-  /** This process follows a running one. If that one uses the file of version 0.3.0, such processes may follow this one later. */
-  noteSibling(): void {
-    this.#hasOldSibling = existsSync(join(this.path, ownerFiles[1]));
+  /** If the owner uses the file of version 0.3.0, processes of that version may follow this process later. */
+  async noteSibling(): Promise<void> {
+    this.#hasOldSibling = (await readOwnerFile(join(this.path, ownerFiles[0]))) !== undefined;
   }
 
-  /** The last process that has served. Undefined if it has stopped in order. */
-  async owner(): Promise<Owner | undefined> {
-    // A process of version 0.3.0 does not remove the file of a killed one of this version.
-    for (const name of ownerFiles.toReversed()) {
-      try {
-        const owner = JSON.parse(await readFile(join(this.path, name), 'utf8')) as Owner;
-        if (parseAddress(owner.address)) return owner;
-      } catch {
-        // It is missing or incomplete.
-      }
-    }
-    return undefined;
+  owner(): Promise<Owner | undefined> {
+    return ownerOf(this.path);
+  }
+
+  /** The port that the system chose at the first start, or 0. Some applications store it during their setup. */
+  async rememberedPort(): Promise<number> {
+    const port = Number(await readFile(join(this.path, portFile), 'utf8').catch(() => ''));
+    return Number.isInteger(port) && port > 0 && port <= 65_535 ? port : 0;
+  }
+
+  /** The first port stays, also if it is in use today. The node does not need the file, so errors are ignored. */
+  async rememberPort(port: number): Promise<void> {
+    if ((await this.rememberedPort()) !== 0) return;
+    await rm(join(this.path, portFile), { force: true })
+      .then(() => this.#create(portFile, `${port}\n`))
+      .catch(() => {});
+  }
+
+  async #create(name: string, text: string): Promise<void> {
+    await writeFile(join(this.path, name), text, { flag: 'wx', mode: name === '.gitignore' ? 0o644 : 0o600 });
+    await inheritOwnership(join(this.path, name));
+  }
+
+  async #checkNames(): Promise<void> {
+    const taken = (await readdir(this.path)).find((name) => reservedNames.includes(name));
+    if (taken !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
+      throw new Error(`it contains ${taken}, and the node needs that name; move it away, or use a subdirectory`);
   }
 
   /** Not in a folder that also has files of the user, or a `.gitignore`. The node does not need the file, so errors are ignored. */
   async #hideFromGit(): Promise<void> {
     const names = await readdir(this.path).catch(() => undefined);
-    if (names?.every((name) => ownNames.test(name)))
-      await writeFile(join(this.path, '.gitignore'), '*\n', { flag: 'wx' }).catch(() => {});
+    if (names?.every((name) => ownNames.test(name))) await this.#create('.gitignore', '*\n').catch(() => {});
   }
 }
 

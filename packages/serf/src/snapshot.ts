@@ -1,5 +1,6 @@
 import { type FileHandle, open, readFile, rename } from 'node:fs/promises';
 import type { Clock, Logger } from '@dcache/base';
+import { inheritOwnership } from '@dcache/base/data-directory';
 import type { Member } from './core/roster.js';
 import type { ClockTimes } from './core/serf.js';
 import { SerfError } from './errors.js';
@@ -67,6 +68,7 @@ export class Snapshot {
         throw error;
       });
       const file = await open(path, 'a', 0o600);
+      await inheritOwnership(path);
       return new Snapshot(path, logger, file, Buffer.byteLength(text), replay(text, rejoinAfterLeave));
     } catch (cause) {
       throw new SerfError('io', `the snapshot ${path} cannot be used: ${(cause as Error).message}`, { cause });
@@ -169,6 +171,7 @@ export class Snapshot {
     const draft = await open(`${this.#path}.compact`, 'w', 0o600);
     try {
       await draft.appendFile(text);
+      await inheritOwnership(`${this.#path}.compact`);
       await draft.sync();
     } finally {
       await draft.close();

@@ -60,6 +60,12 @@ export async function run(
       else for (const server of servers) line(formatServer(server));
       return ExitCode.ok;
     }
+    case 'ui': {
+      const url = `http://${surroundings.addresses[0]}/-/`;
+      if (isJson) json({ url });
+      else line(url);
+      return ExitCode.ok;
+    }
     case 'status':
       return status(client, surroundings);
     case 'transfer-leadership': {

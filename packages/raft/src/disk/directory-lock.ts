@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, fstatSync, openSync } from 'node:fs';
 import { link, open, unlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { inheritOwnership } from '@dcache/base/data-directory';
 import { RaftError } from '../errors.js';
 import { fileOf, type LockMark, lossOf } from './lock-mark.js';
 import { isAlive, type Owner, ownerWith, readOwner } from './lock-owner.js';
@@ -99,6 +100,7 @@ async function writeWhole(path: string, text: string): Promise<void> {
   const file = await open(path, 'wx', 0o600);
   try {
     await file.writeFile(text);
+    await inheritOwnership(path);
   } finally {
     await file.close();
   }

@@ -3,6 +3,7 @@ import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'nod
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { noBytes } from '@dcache/base';
+import { inheritOwnership } from '@dcache/base/data-directory';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
@@ -95,7 +96,9 @@ export const nodeFileSystem: FileSystem = {
   async open(path, mode) {
     const flags = { create: 'wx+', read: readFlags, write: 'r+' }[mode];
     if (mode !== 'read') await checkLock(path);
-    return new NodeFile(await reserve.open(() => open(path, flags, 0o600)), markOf(dirname(path)));
+    const handle = await reserve.open(() => open(path, flags, 0o600));
+    if (mode === 'create') await inheritOwnership(path);
+    return new NodeFile(handle, markOf(dirname(path)));
   },
   async rename(from, to) {
     await checkLock(to);
@@ -151,8 +154,12 @@ async function makeDirectory(path: string): Promise<void> {
     }
     if (code !== 'ENOENT' || dirname(path) === path) throw error;
     await makeDirectory(dirname(path));
-    await mkdir(path, { mode: 0o700 });
+    await mkdir(path, { mode: 0o700 }).catch((second: NodeJS.ErrnoException) => {
+      // Another process may have created it meanwhile.
+      if (second.code !== 'EEXIST') throw second;
+    });
   }
+  await inheritOwnership(path);
 }
 
 class NodeFile implements DiskFile {

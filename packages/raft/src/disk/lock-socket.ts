@@ -7,6 +7,7 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { chmod, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { resolve } from 'node:path';
+import { inheritOwnership } from '@dcache/base/data-directory';
 
 /** The longest address of a socket on macOS, in bytes. Linux has four more. Node.js cuts a longer one without an error. */
 const maxAddressBytes = 103;
@@ -30,6 +31,7 @@ export async function listenIn(directory: string, token: string): Promise<(() =>
     // The lock must not end the process if a connection cannot be accepted.
     server.on('error', () => {});
     if (process.platform !== 'win32') await chmod(address.path, 0o600);
+    await inheritOwnership(resolve(directory, nameOf(token)));
     return close;
   } catch {
     await close();

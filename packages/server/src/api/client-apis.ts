@@ -37,9 +37,10 @@ export interface ProtocolContext {
 export class ClientApis {
   readonly resources: ClientResources;
   readonly resp: RespApi | undefined;
-  readonly http: HttpApi | undefined;
-  readonly grpc: GrpcApi | undefined;
+  http: HttpApi | undefined;
+  grpc: GrpcApi | undefined;
   readonly #shared: SharedContext;
+  #isLeaving = false;
 
   private constructor(shared: SharedContext, resp?: RespApi, http?: HttpApi, grpc?: GrpcApi) {
     this.#shared = shared;
@@ -52,7 +53,7 @@ export class ClientApis {
   static async open(shared: SharedContext, protocols: ProtocolContext): Promise<ClientApis> {
     const resp = protocols.resp && (await openResp(shared, protocols.resp));
     const http = protocols.http && (await openHttp(shared, protocols.http, resp));
-    const grpc = protocols.grpc && new (await import('./grpc/grpc.js')).GrpcApi({ ...shared, ...protocols.grpc });
+    const grpc = protocols.grpc && (await openGrpc(shared, protocols.grpc));
     return new ClientApis(shared, resp, http, grpc);
   }
 
@@ -67,12 +68,36 @@ export class ClientApis {
     };
   }
 
+  /** As `protocols`, but HTTP and gRPC are loaded by their first client if `open` has not loaded them. */
+  protocolsOnDemand(http: Own<HttpApiOptions>, grpc: NonNullable<ProtocolContext['grpc']>): ClientProtocols {
+    return {
+      ...this.protocols,
+      http: this.#onDemand(async () => (this.http ??= await openHttp(this.#shared, http, this.resp))),
+      grpc: this.#onDemand(async () => (this.grpc ??= await openGrpc(this.#shared, grpc))),
+    };
+  }
+
+  #onDemand(load: () => Promise<HttpApi | GrpcApi>): (socket: Socket) => void {
+    let loading: ReturnType<typeof load> | undefined;
+    return (socket) => {
+      socket.on('error', () => socket.destroy());
+      loading ??= load();
+      loading
+        .then((api) => (this.#isLeaving || socket.destroyed ? socket.destroy() : api.accept(socket)))
+        .catch((error: unknown) => {
+          this.#shared.logger.error({ err: error }, 'a protocol could not accept a connection');
+          socket.destroy();
+        });
+    };
+  }
+
   get connections(): number {
     return (this.resp?.connections ?? 0) + (this.http?.connections ?? 0) + (this.grpc?.connections ?? 0);
   }
 
   /** Asks clients to reconnect elsewhere: gRPC clients by GOAWAY, HTTP clients by `Connection: close` in the next response. */
   leave(): void {
+    this.#isLeaving = true;
     this.#shared.watches.leave();
     this.http?.leave();
     this.grpc?.leave();
@@ -86,6 +111,7 @@ export class ClientApis {
 
   /** Ends the requests that are still open. */
   close(): void {
+    this.#isLeaving = true;
     this.#shared.watches.leave();
     this.grpc?.close(0);
     this.http?.close();
@@ -98,6 +124,11 @@ export async function openResp(shared: SharedContext, own: NonNullable<ProtocolC
   const { authorize, hold, ...rest } = shared;
   shared.metrics.addRedisCommands(definitions);
   return new RespApi({ ...rest, ...(authorize && { authorize }), ...(hold && { hold }), version, ...own });
+}
+
+async function openGrpc(shared: SharedContext, own: NonNullable<ProtocolContext['grpc']>): Promise<GrpcApi> {
+  const { GrpcApi } = await import('./grpc/grpc.js');
+  return new GrpcApi({ ...shared, ...own });
 }
 
 /** With `resp`, HTTP also takes Redis commands. */

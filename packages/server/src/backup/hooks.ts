@@ -22,4 +22,6 @@ export interface BackupHooks {
   readonly onResumed?: () => void;
   /** Called when the data goes on from a state that may lack acknowledged writes. Also during the start. */
   readonly onWritesLost?: () => void;
+  /** Called during a shutdown if the final upload has failed, so that the backup lacks acknowledged writes. */
+  readonly onFinalUploadFailed?: () => void;
 }

@@ -131,7 +131,10 @@ export class NodeBackup implements RespBackup {
       if (error instanceof ForeignBackupError && this.succession.standByIfReplaced()) return;
       if (uploader.head?.position.revision === machine.revision && !chain.missing)
         logger.warn({}, `the last upload has failed, but all writes were uploaded to the backup before: ${message}`);
-      else logger.error({}, `the backup lacks the last writes: ${message}`);
+      else {
+        logger.error({}, `the backup lacks the last writes: ${message}`);
+        this.#basis.hooks.onFinalUploadFailed?.();
+      }
     }
   }
 

@@ -1,5 +1,6 @@
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { inheritOwnership } from '@dcache/base/data-directory';
 import { nodeFileSystem } from '@dcache/raft';
 
 /**
@@ -10,7 +11,9 @@ export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: num
   const folder = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);
   if (isSaved) await rm(join(folder, 'raft'), { recursive: true, force: true });
   await mkdir(folder, { recursive: true, mode: 0o700 });
+  await inheritOwnership(folder);
   await copyFile(join(dataDir, 'dcache.json'), join(folder, 'dcache.json'));
+  await inheritOwnership(join(folder, 'dcache.json'));
   // One rename, so that a crash leaves the whole log or none of it.
   await nodeFileSystem.rename(join(dataDir, 'raft'), join(folder, 'raft'));
   for (const changed of [folder, dataDir]) await nodeFileSystem.syncDirectory(changed);

@@ -4,3 +4,5 @@ export { storedName } from '../log/local-log.js';
 export { SupersededError } from '../members/seniority.js';
 export { Server } from '../node/server.js';
 export { idAt, type WrittenOptions } from '../settings/program-options.js';
+export { settingNamed } from '../settings/settings.js';
+export { parseSetting } from '../settings/values.js';

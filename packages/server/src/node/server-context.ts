@@ -36,6 +36,11 @@ export interface ServerContext {
   readonly backup?: BackupHooks;
   /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */
   readonly application?: MessagePort;
+  /**
+   * Serves gRPC without the option `grpc`, and HTTP to `acceptRedisClient` with `withHttp`. Each protocol takes no memory
+   * before its first client. Not with `ioThreads`. Default false.
+   */
+  readonly loadsOnDemand?: boolean;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
   readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */

@@ -119,6 +119,7 @@ export class ServerNode {
       time,
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
+      loadsOnDemand: context.loadsOnDemand,
       canServe: () => group.hasLeader,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,

@@ -114,9 +114,9 @@ export class Server implements CommandHandler {
   }
 
   /** Serves a Redis client whose connection the program has accepted. Needs `resp`, and a node that has started. */
-  acceptRedisClient(socket: Socket): void {
-    if (this.#starting) void this.#starting.then(() => this.acceptRedisClient(socket));
-    else if (!socket.destroyed) this.#node.apiServer.acceptRedisClient(socket);
+  acceptRedisClient(socket: Socket, withHttp = false): void {
+    if (this.#starting) void this.#starting.then(() => this.acceptRedisClient(socket, withHttp));
+    else if (!socket.destroyed) this.#node.apiServer.acceptRedisClient(socket, withHttp);
   }
 
   /** Reloads certificates and tokens. Invalid ones are logged, and the old ones stay in use. */

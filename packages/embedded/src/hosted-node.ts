@@ -1,0 +1,96 @@
+import { randomUUID } from 'node:crypto';
+import type { Socket } from 'node:net';
+import type { Owner } from '@dcache/base/data-directory';
+import type { Server } from 'dcache/embedding/worker';
+import type { ClientListener } from './client-listener.js';
+import { type LocalPort, openLocalPort } from './local-port.js';
+import type { EventFeed } from './node-events.js';
+import { answersOf } from './questions.js';
+
+/** Time limit for a connection that asks nothing, in milliseconds. */
+const idleMs = 5_000;
+
+/**
+ * The node of this process, as other processes and `dcache-client` reach it through the data directory. (ADR 187)
+ *
+ * One loopback port takes their clients. Another one reads a line `KEY QUESTION` from each connection:
+ *
+ * - `status`, `metrics`: answered with their text
+ * - `open PORT HOST`: opens the fixed port of another process; the answer is an error or empty
+ * - `http`: the client ports serve HTTP from now on
+ * - `ui`: answered with a loopback address that serves HTTP
+ * - `events SINCE`: stays open, see `EventFeed`
+ */
+export class HostedNode {
+  readonly #server: Server;
+  readonly #listener: ClientListener;
+  readonly #events: EventFeed;
+  readonly #key = randomUUID();
+  readonly #ports: LocalPort[] = [];
+  #uiPort: Promise<LocalPort> | undefined;
+  #servesHttp = false;
+
+  constructor(server: Server, listener: ClientListener, events: EventFeed) {
+    this.#server = server;
+    this.#listener = listener;
+    this.#events = events;
+  }
+
+  readonly accept = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
+
+  async open(): Promise<Pick<Owner, 'address' | 'questions'>> {
+    const { address } = await this.#openPort(this.accept);
+    const { port } = await this.#openPort((socket) => this.#readQuestion(socket));
+    return { address, questions: { port, key: this.#key } };
+  }
+
+  /** Accepts no more connections. */
+  close(): void {
+    for (const port of this.#ports) port.close();
+  }
+
+  destroy(): void {
+    for (const port of this.#ports) port.destroy();
+  }
+
+  async #openPort(accept: (socket: Socket) => void): Promise<LocalPort> {
+    const port = await openLocalPort(accept);
+    this.#ports.push(port);
+    return port;
+  }
+
+  #readQuestion(socket: Socket): void {
+    socket.setTimeout(idleMs, () => socket.destroy()).resume();
+    socket.once('data', (line) => {
+      const [key, question, ...args] = String(line).trimEnd().split(' ');
+      if (key !== this.#key) socket.destroy();
+      else if (question === 'events') this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
+      else
+        this.#answer(question, args).then(
+          (body) => socket.end(JSON.stringify(body)),
+          () => socket.destroy(),
+        );
+    });
+  }
+
+  async #answer(question: string | undefined, [port, host]: readonly string[]): Promise<string> {
+    switch (question) {
+      case 'status':
+      case 'metrics':
+        return answersOf(this.#server)(question);
+      case 'open':
+        return this.#listener.open(Number(port), host).then(
+          () => '',
+          (error: Error) => error.message,
+        );
+      case 'http':
+        this.#servesHttp = true;
+        return '';
+      case 'ui':
+        this.#uiPort ??= this.#openPort((socket) => this.#server.acceptRedisClient(socket, true));
+        return (await this.#uiPort).address;
+      default:
+        throw new Error('the question is from a later version');
+    }
+  }
+}

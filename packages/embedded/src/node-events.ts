@@ -1,0 +1,43 @@
+import { connect, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import type { QuestionPort } from '@dcache/base/data-directory';
+import type { NodeEvent } from './resolved-options.js';
+
+/** A subscriber with this many unread bytes misses the periodic `backup` events. The other events are rare. */
+const maxUnreadBytes = 65_536;
+
+/** Sends the events of a node to the other processes of its data directory, one line of JSON each. */
+export class EventFeed {
+  /** The latest event of each kind, oldest first, for processes that were still connecting. */
+  readonly #latest = new Map<NodeEvent['kind'], { readonly atMs: number; readonly line: string }>();
+  readonly #subscribers = new Set<Socket>();
+
+  publish(event: NodeEvent): void {
+    const line = `${JSON.stringify(event)}\n`;
+    this.#latest.delete(event.kind);
+    this.#latest.set(event.kind, { atMs: Date.now(), line });
+    for (const socket of this.#subscribers)
+      if (event.kind !== 'backup' || socket.writableLength < maxUnreadBytes) socket.write(line);
+  }
+
+  subscribe(socket: Socket, sinceMs: number): void {
+    this.#subscribers.add(socket);
+    socket.once('end', () => socket.destroy()).once('close', () => this.#subscribers.delete(socket));
+    for (const { atMs, line } of this.#latest.values()) if (atMs >= sinceMs) socket.write(line);
+  }
+}
+
+/** Receives the events that the owner's node has had since `sinceMs`, until that node stops. */
+export function followEvents({ port, key }: QuestionPort, sinceMs: number, onEvent: (event: NodeEvent) => void): void {
+  const socket = connect(port, '127.0.0.1').on('error', () => {});
+  socket.write(`${key} events ${sinceMs}\n`);
+  createInterface({ input: socket })
+    .on('error', () => {})
+    .on('line', (line) => {
+      try {
+        onEvent(JSON.parse(line) as NodeEvent);
+      } catch {
+        // The owner has died in the middle of a line.
+      }
+    });
+}

@@ -1,0 +1,141 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { chownSync, lstatSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { silentLogger } from '@dcache/base';
+import { nodeFileSystem } from '@dcache/raft';
+import { eventually } from '@dcache/testing';
+import { Redis } from 'ioredis';
+import { embedRedis } from '#test/embedded.js';
+import type { EmbeddedOptions } from './index.js';
+
+const secret = 'the-secret-of-the-application';
+const headers = { authorization: `Bearer ${secret}` };
+const parent = mkdtempSync(join(tmpdir(), 'dcache-shared-'));
+process.on('exit', () => rmSync(parent, { recursive: true, force: true }));
+const newDirectory = (): string => mkdtempSync(join(parent, 'data-'));
+
+async function start(t: TestContext, options: EmbeddedOptions, warnings: string[] = []) {
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  const redis = await embedRedis({ logger, drainMs: 0, ...options });
+  const client = new Redis(redis.url, { maxRetriesPerRequest: null }).on('error', () => {});
+  const stop = (): Promise<void> => {
+    client.disconnect();
+    return redis.stop();
+  };
+  t.after(stop);
+  return { redis, client, stop, warnings };
+}
+
+test('files of the user stay unchanged, also if they have the names of our files', async (t) => {
+  const dataDir = newDirectory();
+  const names = ['owner', 'owner.json', 'owner.part', 'lock.json'];
+  const text = '{"address":"shop:80"}';
+  for (const name of [...names, 'bootstrapping']) writeFileSync(join(dataDir, name), text);
+  await assert.rejects(embedRedis({ dataDir }), /it contains bootstrapping/);
+  rmSync(join(dataDir, 'bootstrapping'));
+  const processes = [await start(t, { dataDir }), await start(t, { dataDir })];
+  for (const [index, { client, stop }] of processes.entries()) {
+    assert.equal(await client.incr('count'), index + 1);
+    await stop();
+  }
+  for (const name of names) assert.equal(readFileSync(join(dataDir, name), 'utf8'), text);
+});
+
+test('a data directory keeps its port while that port is free', async (t) => {
+  const dataDir = newDirectory();
+  const portOfRun = async (): Promise<number> => {
+    const { redis, stop } = await start(t, { dataDir });
+    await stop();
+    return redis.port;
+  };
+  const port = await portOfRun();
+  const other = createServer().listen(port, '127.0.0.1').unref();
+  await once(other, 'listening');
+  assert.notEqual(await portOfRun(), port);
+  await once(other.close(), 'close');
+  assert.equal(await portOfRun(), port);
+});
+
+test('http is merged, other differences are reported, and the connection is local', async (t) => {
+  // Nothing listens at the advertised address.
+  const common = { dataDir: newDirectory(), secret, listen: '127.0.0.1:0', advertise: '127.0.0.2' };
+  await start(t, { ...common, maxBytes: '64mb', fsync: 'everysec' });
+  const web = await start(t, {
+    ...common,
+    maxBytes: 2 ** 26,
+    eviction: 'none',
+    http: true,
+    notifyKeyspaceEvents: 'Ex',
+  });
+  assert.match(web.warnings.join(), /another value of fsync, notifyKeyspaceEvents\./);
+  assert.equal((await fetch(`http://127.0.0.1:${web.redis.port}/-/status`, { headers })).status, 200);
+});
+
+test('a process that does not host the node gets its events', async (t) => {
+  const remote = { backup: pathToFileURL(newDirectory()).href, backupIntervalMs: 100 };
+  const options = { ...remote, dataDir: newDirectory() };
+  await start(t, options);
+  const { redis, client } = await start(t, options);
+  const events: string[] = [];
+  for (const name of ['backup', 'handed-over', 'resumed'] as const) redis.on(name, () => events.push(name));
+  await client.set('job', '1');
+  await eventually('the upload is reported', () => events.includes('backup'));
+  const successor = await start(t, remote);
+  await eventually('the handover is reported', () => events.includes('handed-over'));
+  await successor.stop();
+  await eventually('the promotion is reported', () => events.includes('resumed'));
+  assert.deepEqual(
+    events.filter((name) => name !== 'backup'),
+    ['handed-over', 'resumed'],
+  );
+});
+
+test('an empty secret and a wait for another process cause warnings', async (t) => {
+  const dataDir = newDirectory();
+  const release = await nodeFileSystem.lock(dataDir);
+  const warnings: string[] = [];
+  const starting = start(t, { dataDir, secret: undefined }, warnings);
+  await eventually('it reports the wait', () => warnings.length === 2).finally(release);
+  await starting;
+  assert.match(warnings.join(), /^secret is empty.*waits for the process/);
+});
+
+test('dcache-client and the web UI reach a node by its data directory, with the secret only', async (t) => {
+  const dataDir = newDirectory();
+  const bin = fileURLToPath(new URL('../../client/bin/dcache-client.js', import.meta.url));
+  const run = async (line: string, DCACHE_SECRET = secret): Promise<string> => {
+    const args = [bin, '--data-dir', dataDir, ...line.split(' ')];
+    return (await promisify(execFile)(process.execPath, args, { env: { DCACHE_SECRET } })).stdout.trim();
+  };
+  await assert.rejects(run('status'), { code: 5, stderr: /no embedded node is running/ });
+  const { redis, client } = await start(t, { dataDir, secret });
+  await client.set('job', 'waiting');
+  assert.equal(await run('get job'), 'waiting');
+  await assert.rejects(run('get job', ''), { stderr: /token/ });
+  const url = await run('ui');
+  assert.match(await (await fetch(url)).text(), /<html/);
+  assert.equal((await fetch(`${url}redis/get/job`)).status, 401);
+  assert.deepEqual(await (await fetch(`${url}redis/get/job`, { headers })).json(), { result: 'waiting' });
+  await assert.rejects(fetch(`http://127.0.0.1:${redis.port}/-/`));
+});
+
+if (process.getuid?.() === 0)
+  test('the files of a run as root belong to the owner of the directory, even before the shutdown', async (t) => {
+    const home = newDirectory();
+    chownSync(home, 4321, 4321);
+    const { client } = await start(t, {
+      dataDir: join(home, 'data'),
+      backup: pathToFileURL(join(home, 'backup')).href,
+    });
+    await client.set('job', '1');
+    const isOfRoot = (name: unknown): boolean =>
+      lstatSync(join(home, String(name)), { throwIfNoEntry: false })?.uid === 0;
+    await eventually('root owns no file', () => !readdirSync(home, { recursive: true }).some(isOfRoot));
+  });
