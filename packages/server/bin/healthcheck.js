@@ -6,4 +6,8 @@ const own = process.argv.slice(2);
 const first = own.length > 0 ? [] : readFileSync('/proc/1/cmdline', 'utf8').split('\0').slice(0, -1);
 // Before the flags, there can be an init program, Node.js and the path of the program.
 const args = own.length > 0 ? own : first.slice(first.findLastIndex((word) => /(^|\/)dcache(\.js)?$/.test(word)) + 1);
-process.exit((await isLive(args, process.env)) ? 0 : 1);
+const isHealthy =
+  args[0] === 'run'
+    ? await (await import('@dcache/embedded/run')).isLive(args.slice(1), process.env)
+    : await isLive(args, process.env);
+process.exit(isHealthy ? 0 : 1);

@@ -1,10 +1,11 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import spawn from 'cross-spawn';
 import { repeatedSignalMs } from 'dcache/embedding/application';
 import type { RunLine } from './command-line.js';
 import { GroupWatcher } from './group-watcher.js';
+import { say } from './output.js';
+import { namesOf, ProcessTree } from './process-tree.js';
 
 /** An exit code, or the signal that has ended a process. */
 export type Ending = number | NodeJS.Signals;
@@ -46,35 +47,50 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** Runs the command with the input, output and signals of this process. `stop` ends it. Rejects with a `CommandError`. */
+/**
+ * Runs the command with the input, output and signals of this process. Resolves when it needs its Redis no longer.
+ * `stop` ends it. Rejects with a `CommandError`.
+ */
 export async function runChild(
   [file, ...args]: RunLine['command'],
   env: NodeJS.ProcessEnv,
   stop: AbortSignal,
 ): Promise<Ending> {
+  const tree = new ProcessTree();
   const pending = new Set<NodeJS.Signals>();
   const passOn = async (signal: NodeJS.Signals): Promise<void> => {
     if (!watcher || pending.has(signal)) return;
     pending.add(signal);
-    if (!(await watcher.hasReachedCommand(signal))) child.kill(signal);
+    tree.deliver(signal, await watcher.wasSentToGroup(signal));
     pending.delete(signal);
   };
-  // The listeners outlast the command, so that a repeated signal changes neither the stop of the node nor the exit code.
+  // The listeners outlast the command, so that a repeated signal changes neither the shutdown nor the exit code.
   for (const signal of passedOn) process.on(signal, passOn);
-  const child = spawn(file, args, { stdio: 'inherit', env });
-  const watcher = child.pid === undefined ? undefined : new GroupWatcher(child.pid, passedOn);
+  const DCACHE_RUN_ID = [env['DCACHE_RUN_ID'] ?? [], tree.mark].flat().join();
+  const child = spawn(file, args, { stdio: 'inherit', env: { ...env, DCACHE_RUN_ID } });
+  tree.root = child.pid;
+  let watcher = child.pid === undefined ? undefined : new GroupWatcher(child.pid, tree.mark, passedOn);
   stop.addEventListener('abort', () => {
-    child.kill('SIGTERM');
-    setTimeout(() => child.kill('SIGKILL'), graceMs).unref();
+    // Windows has no signals, and ending `cmd.exe` would leave the application running.
+    if (process.platform !== 'win32') tree.deliver('SIGTERM', false);
+    else if (tree.root !== undefined) spawn.sync('taskkill', ['/f', '/t', '/pid', String(tree.root)]);
+    setTimeout(() => tree.kill(), graceMs).unref();
   });
-  await once(child, 'spawn').catch((error: NodeJS.ErrnoException) => {
-    throw new CommandError(file, error.code === 'ENOENT');
+  const ending = await new Promise<Ending>((resolve, reject) => {
+    child.once('error', (error: NodeJS.ErrnoException) => reject(new CommandError(file, error.code === 'ENOENT')));
+    child.once('exit', (code, signal) => resolve(signal ?? code!));
   });
-  // A command that has changed its user may refuse a signal. It still needs its node.
-  child.on('error', (error) => console.error(`dcache: ${file} cannot be signalled: ${error.message}`));
-  const ending = await new Promise<Ending>((resolve) => child.once('exit', (code, signal) => resolve(signal ?? code!)));
+  tree.root = undefined;
+  watcher?.forgetCommand();
+  const remaining = await tree.settle();
+  if (remaining.length > 0)
+    say(
+      `${file} has ended, so Redis stops, but it has left processes in the background: ${namesOf(remaining)}. ` +
+        'If they need Redis, run them in the foreground and not as a daemon, such as pm2-runtime instead of pm2 start',
+    );
   watcher?.stop();
-  // A person can still cut a long stop short.
+  watcher = undefined;
+  // A person can still cut a long shutdown short.
   setTimeout(() => process.off('SIGINT', passOn), repeatedSignalMs).unref();
   return ending;
 }

@@ -23,7 +23,9 @@ test('flags win over variables, and the arguments of the command stay as they ar
 });
 
 test('a mistake is an error that names its place', () => {
-  assert.throws(() => parse('node --watch x.js'), /must follow --/);
+  assert.throws(() => parse('--data-dir data'), /the command is missing/);
+  assert.throws(() => parse('--http true -- x'), /--http=true/);
+  assert.throws(() => parse('--env-file no-such-file x'), /--env-file cannot be read/);
   assert.throws(() => parse('--secret=abc -- x'), /DCACHE_SECRET or --secret-file$/);
   assert.throws(() => parse('--secret-file no-such-file -- x'), /--secret-file cannot be used/);
   assert.throws(() => parse('--env REDIS={uri} -- x'), /--env takes/);
@@ -36,4 +38,23 @@ test("the server's names of the flags are aliases", () => {
     parse('--serf-addr a:1 --join=b --bootstrap-expect 3 --redis-port 2 --rpc-port 4 --eviction noeviction -- x'),
     parse('--listen a:1 --peers=b --expect 3 --port 2 --stream-port 4 --eviction none -- x'),
   );
+});
+
+test('the two dashes before the command are optional', () => {
+  const { options, command } = parse('--join a --http npm start -- --port 3000');
+  assert.deepEqual(options, { peers: ['a'], http: true, secret: [] });
+  assert.deepEqual(command, ['npm', 'start', '--', '--port', '3000']);
+});
+
+test('DCACHE_ENV is split before names in any case, but not within a connection string', () => {
+  const { variables } = parse('x', { DCACHE_ENV: 'Cache={host},password={password},redis__host={host},port={port}' });
+  assert.deepEqual(Object.entries(variables).slice(4), [
+    ['Cache', '{host},password={password}'],
+    ['redis__host', '{host}'],
+    ['port', '{port}'],
+  ]);
+});
+
+test('an empty secret causes a warning', () => {
+  assert.match(parse('x', { DCACHE_SECRET: '' }).warnings.join(), /DCACHE_SECRET is empty/);
 });

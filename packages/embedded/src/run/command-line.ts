@@ -8,7 +8,8 @@ import {
   parseSetting,
   readEnvironment,
 } from 'dcache/embedding/command-line';
-import type { EmbeddedOptions, EmbeddedRedis } from '../options.js';
+import type { EmbeddedOptions } from '../options.js';
+import { loadFiles, overriddenVariables, parseVariables, usualVariables, variablesInDotenv } from './environment.js';
 import { flags, nodeFlags } from './flags.js';
 
 export interface RunLine {
@@ -17,44 +18,49 @@ export interface RunLine {
   readonly command: readonly [string, ...string[]];
   /** The variables for the command, with placeholders. */
   readonly variables: Readonly<Record<string, string>>;
+  /** The variables of `--env-file`. */
+  readonly loaded: Readonly<Record<string, string>>;
+  readonly isQuiet: boolean;
   readonly warnings: readonly string[];
 }
 
-const usual = { REDIS_URL: '{url}', REDIS_HOST: '{host}', REDIS_PORT: '{port}', REDIS_PASSWORD: '{password}' };
-const placeholders = /\{(url|host|port|password)\}/g;
-
 const epilogue = `
-The command gets ${Object.keys(usual).join(', ')}. DCACHE_SECRET sets the password.
-Each flag is also a variable, --data-dir as DCACHE_DATA_DIR. Flags win.
-The exit code is that of the command; 125 if the node fails, 126 if the command cannot run, 127 if it is missing.
+The command gets ${Object.keys(usualVariables).join(', ')}. DCACHE_SECRET sets the password.
+Each flag is also an environment variable, --data-dir as DCACHE_DATA_DIR. Flags win.
+The exit code is that of the command; 125 if the node fails or loses writes,
+126 if the command cannot run, 127 if it is missing.
 
   dcache run --data-dir ./data -- node server.js
   dcache run --backup s3://bucket/app --env 'QUEUE_BULL_REDIS_PORT={port}' -- n8n start`;
 
 /** Throws a `TypeError`, or a `CommanderError` after it has printed the help or an error. */
-export function parseRunLine(args: readonly string[], environment: NodeJS.ProcessEnv): RunLine {
-  const end = args.includes('--') ? args.indexOf('--') : args.length;
-  const [own, [file, ...rest]] = [args.slice(0, end), args.slice(end + 1)];
+export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessEnv): RunLine {
+  const { own, command } = splitArguments(args);
+  const [file, ...rest] = command;
   if (own.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
     throw new TypeError(
       'every user of the machine can read arguments; give the secret in DCACHE_SECRET or --secret-file',
     );
   const program = newProgram('dcache run', epilogue)
     .description('Starts a Redis, and runs a command that uses it.')
-    .usage('[options] -- command [arguments]')
+    .usage('[options] [--] command [arguments]')
     .allowExcessArguments()
     .passThroughOptions();
   addFlags(program, flags, () => 'Options:');
-  program.parse(normalizeArguments(own, flags), { from: 'user' });
+  program.parse(own, { from: 'user' });
   if (!file || program.args.length > 0)
-    throw new TypeError('the command must follow --, as in: dcache run --data-dir ./data -- node server.js');
+    throw new TypeError(
+      'the command is missing; give it after the options, as in: dcache run --data-dir ./data -- node server.js',
+    );
 
+  const given = flagValues(program, flags);
+  const loaded = loadFiles([given.get('env-file') ?? (inherited['DCACHE_ENV_FILE'] || [])].flat(), inherited);
+  const environment = { ...inherited, ...loaded };
   // An empty variable counts as not set.
   const { DCACHE_SECRET: secret, ...others } = Object.fromEntries(
     Object.entries(environment).filter(([, text]) => text),
   );
   const variables = readEnvironment(others, 'the environment', { name: 'dcache run', settings: flags });
-  const given = flagValues(program, flags);
   const values = new Map([...variables.values, ...given]);
   const options: Record<string, unknown> = { secret: secretsOf(secret, values.get('secret-file')?.toString()) };
   for (const flag of nodeFlags) {
@@ -66,26 +72,50 @@ export function parseRunLine(args: readonly string[], environment: NodeJS.Proces
         : new TypeError(`${(error as Error).message} (${variables.placeOf(flag.name)})`);
     }
   }
-  const named = [values.get('env') ?? []].flat().flatMap((text) => text.split(/,(?=[A-Z_][A-Z\d_]*=)/));
+  const named = [values.get('env') ?? []].flat().flatMap(parseVariables);
+  const quiet = flags.find(({ name }) => name === 'quiet')!;
   return {
     options,
     command: [file, ...rest],
-    variables: { ...usual, ...Object.fromEntries(named.map(variableOf)) },
-    warnings: variables.warnings,
+    variables: { ...usualVariables, ...Object.fromEntries(named) },
+    loaded,
+    isQuiet: parseSetting(quiet, values.get('quiet') ?? 'false') === true,
+    warnings: [...variables.warnings, ...environmentWarnings(environment, given)],
   };
 }
 
-/** Without a secret, the password is empty, so that the command does not inherit that of another Redis. */
-export function fillVariables({ variables }: RunLine, redis: EmbeddedRedis): Record<string, string> {
-  const part = (_: string, name: 'url' | 'host' | 'port' | 'password'): string => String(redis[name] ?? '');
-  return Object.fromEntries(Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, part)]));
+/** The command begins after `--`, or at the first word that is neither a flag nor its value. PowerShell removes `--`. */
+function splitArguments(args: readonly string[]): { own: string[]; command: string[] } {
+  const own: string[] = [];
+  const command = [...args];
+  while (command[0]?.startsWith('-')) {
+    const [flag = ''] = normalizeArguments(command.splice(0, 1), flags);
+    if (flag === '--') break;
+    const takesValue = flags.some(({ name, kind }) => flag === `--${name}` && kind !== 'boolean');
+    own.push(flag, ...command.splice(0, takesValue && command[0] !== '--' ? 1 : 0));
+    if (/^(true|false)$/.test(command[0] ?? '') && command.includes('--'))
+      throw new TypeError(`${command[0]} follows a space; a flag takes it after =, as in --http=${command[0]}`);
+  }
+  return { own, command };
 }
 
-function variableOf(written: string): [name: string, text: string] {
-  const [, name, text = ''] = /^([\w.:-]+)=(.*)$/s.exec(written) ?? [];
-  if (!name || /\{\w+\}/.test(text.replace(placeholders, '')))
-    throw new TypeError("--env takes NAME=text with {url}, {host}, {port} or {password}, such as 'REDIS={url}'");
-  return [name, text];
+function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<string, unknown>): string[] {
+  const hasFlag = (variable: string): boolean => {
+    const name = variable.slice('DCACHE_'.length).toLowerCase().replaceAll('_', '-');
+    return given.has(name) || given.has(`${name}-file`);
+  };
+  const unused = variablesInDotenv().filter((name) => !environment[name] && !hasFlag(name));
+  const overridden = overriddenVariables(environment);
+  const warnings: string[] = [];
+  if (unused.length > 0)
+    warnings.push(`.env is not loaded, so the node ignores ${unused.join(', ')}; add --env-file .env`);
+  if (overridden.length > 0)
+    warnings.push(`the command uses this Redis, and does not inherit your ${overridden.join(', ')}`);
+  if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
+    warnings.push(
+      'DCACHE_SECRET is empty, so every user of this machine can read and change the data; set or unset it',
+    );
+  return warnings;
 }
 
 /** White space separates several secrets while one replaces another. */

@@ -14,20 +14,24 @@ type Name = Exclude<keyof EmbeddedOptions, (typeof withoutFlag)[number]>;
  */
 const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
   Partial<Record<Name, Partial<Setting>>> = {
-  dataDir: { description: 'folder for the data; commands with the same folder share one node', byDefault: undefined },
+  dataDir: {
+    description: 'data directory; commands with the same directory share one node',
+    placeholder: 'directory',
+    byDefault: undefined,
+  },
   port: { kind: 'count', placeholder: 'port', description: 'port for clients on 127.0.0.1', otherwise: 'a free one' },
   host: {
     kind: 'text',
     placeholder: 'address',
     description: 'also open --port at this address, such as 0.0.0.0; needs a secret',
   },
-  listen: { kind: 'text', placeholder: 'host:port', description: 'address at which several instances meet' },
+  listen: { kind: 'text', placeholder: 'host:port', description: 'address at which instances discover each other' },
   advertise: { description: 'address at which the other instances reach this one', otherwise: 'that of --listen' },
   peers: { kind: 'list', placeholder: 'addresses', description: 'the other instances, or a DNS name of all' },
   expect: {
     kind: 'count',
     placeholder: 'count',
-    description: 'instances that must meet for a new cluster; 0 only joins',
+    description: 'instances needed to bootstrap a new cluster; 0 only joins',
   },
   streamPort: { kind: 'count', placeholder: 'port', description: 'port for replication', otherwise: 'a free one' },
   eviction: { description: 'which keys are evicted at --max-bytes: none, volatile or sieve', byDefault: 'none' },
@@ -56,6 +60,14 @@ export const flags: readonly Setting[] = [
     description: 'a file with the secret, in place of DCACHE_SECRET',
     group: 'security',
   },
+  {
+    name: 'env-file',
+    kind: 'list',
+    placeholder: 'file',
+    description: 'load environment variables for the node and the command, such as .env; existing variables win',
+    group: 'cluster',
+  },
+  { name: 'quiet', kind: 'boolean', byDefault: 'false', description: 'omit the startup line', group: 'log' },
   {
     name: 'env',
     kind: 'list',

@@ -1,8 +1,8 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { isatty } from 'node:tty';
 import { inTime, pause, systemClock } from '@dcache/base';
+import { hasOwnProc } from './process-table.js';
 
 /** systemd and Heroku signal one process after the other, and npm repeats a signal. All that happens within this time, in milliseconds. */
 const spreadMs = 100;
@@ -10,13 +10,20 @@ const spreadMs = 100;
 const answerMs = 1_000;
 
 /**
- * Prints the name of each signal, and answers each line with an empty one. Its input ends only if the wrapper was killed. A signal can
- * also make `read` fail, which `got` tells apart.
+ * Prints the name of each signal, and answers each empty line with an empty line. Any other line says that the command
+ * has ended. The input ends only if the wrapper was killed; a signal can also make `read` fail, which `got` tells
+ * apart. It then kills the command, and the marked processes of its group, such as an application behind npm.
  */
-const script = `pid=$1; shift
+const script = `pid=$1 mark=$2; shift 2
 for name; do trap "got=1; echo SIG$name" $name; done
-while got=; if read -r line; then echo; else [ "$got" ]; fi; do :; done
-kill -KILL $pid`;
+while got=; if read -r line; then [ "$line" ] && pid= || echo; else [ "$got" ]; fi; do :; done
+[ "$pid" ] && kill -KILL $pid
+[ "$mark" ] || exit
+group() { read -r stat < /proc/$1/stat && set -- \${stat##*) } && echo $3; }
+own=$(group $$)
+for pid in $(grep -ls "$mark" /proc/[0-9]*/environ | cut -d/ -f3); do
+  [ "$(group $pid)" = "$own" ] && kill -KILL $pid
+done`;
 
 /**
  * Tells whether the command has received a signal itself. It is in the process group of the wrapper, because it would otherwise lose the
@@ -24,17 +31,22 @@ kill -KILL $pid`;
  * shell in the same group shows the difference. It also passes on a SIGKILL, which the wrapper cannot. (ADR 168)
  */
 export class GroupWatcher {
-  readonly #pid: number;
   /** When the shell last reported each signal. */
   readonly #seenMs = new Map<string, number>();
   readonly #waiting: (() => void)[] = [];
   /** Undefined if the system has none, or it has ended. */
   #shell: ChildProcessByStdio<Writable, Readable, null> | undefined;
 
-  /** `pid` is that of the command. */
-  constructor(pid: number, signals: readonly NodeJS.Signals[]) {
-    this.#pid = pid;
-    const args = ['-c', script, 'dcache-signals', String(pid), ...signals.map((name) => name.slice(3))];
+  /** `pid` is that of the command, and `mark` that of its `ProcessTree`. */
+  constructor(pid: number, mark: string, signals: readonly NodeJS.Signals[]) {
+    const args = [
+      '-c',
+      script,
+      'dcache-signals',
+      String(pid),
+      hasOwnProc() ? mark : '',
+      ...signals.map((name) => name.slice(3)),
+    ];
     const shell = spawn('/bin/sh', args, { stdio: ['pipe', 'pipe', 'ignore'], env: {} }).on('error', () => {});
     if (shell.pid === undefined) return;
     this.#shell = shell;
@@ -53,7 +65,7 @@ export class GroupWatcher {
   }
 
   /** Call it when the wrapper receives the signal. */
-  async hasReachedCommand(signal: NodeJS.Signals): Promise<boolean> {
+  async wasSentToGroup(signal: NodeJS.Signals): Promise<boolean> {
     const sinceMs = systemClock.monotonicMs() - spreadMs;
     await pause(systemClock, spreadMs);
     const shell = this.#shell;
@@ -63,12 +75,15 @@ export class GroupWatcher {
       shell.stdin.write('\n');
       await inTime(systemClock, answerMs, answered, () => new Error('late')).catch(() => {});
     }
-    if (hasOwnGroup(this.#pid)) return false;
     if ((this.#seenMs.get(signal) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
     return !shell && isLikelyOfTerminal(signal);
   }
 
   /** Call it as soon as the command has ended, because another process can get its id. */
+  forgetCommand(): void {
+    this.#shell?.stdin.write('ended\n');
+  }
+
   stop(): void {
     this.#shell?.kill('SIGKILL');
   }
@@ -77,14 +92,4 @@ export class GroupWatcher {
 /** On Windows, signals come only from the console, which sends them to all of its processes. */
 function isLikelyOfTerminal(signal: NodeJS.Signals): boolean {
   return process.platform === 'win32' || (['SIGINT', 'SIGQUIT', 'SIGWINCH'].includes(signal) && [0, 1, 2].some(isatty));
-}
-
-/** Programs such as `timeout` leave the group. Only Linux shows this. */
-function hasOwnGroup(pid: number): boolean {
-  try {
-    const [, , group] = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ');
-    return Number(group) === pid;
-  } catch {
-    return false;
-  }
 }

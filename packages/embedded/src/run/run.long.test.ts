@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, type TestContext, test } from 'node:test';
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { dcacheBin, eventually, freePort } from '@dcache/testing';
 
 const cwd = mkdtempSync(join(tmpdir(), 'dcache-run-'));
@@ -19,8 +20,8 @@ function node(code: string): string[] {
 }
 
 /** Starts `dcache run` in a process group of its own. `ended` also waits for all processes that share its output. */
-function run(t: TestContext, args: readonly string[], env = {}) {
-  const options = { cwd, env: { PATH: process.env['PATH'], ...env }, detached: true };
+function run(t: TestContext, args: readonly string[], env = {}, directory = cwd) {
+  const options = { cwd: directory, env: { PATH: process.env['PATH'], ...env }, detached: true };
   const child = spawn(process.execPath, [dcacheBin, 'run', ...args], options);
   t.after(() => child.kill('SIGKILL'));
   const ended = new Promise((resolve) => child.once('close', (code, signal) => resolve(signal ?? code)));
@@ -44,7 +45,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
       one.out,
       `input 127.0.0.1 ${port} ${secret} redis://:${encodeURIComponent(secret)}@127.0.0.1:${port}/1\n`,
     );
-    assert.match(one.err, /^dcache: the data is only in memory.*\n$/);
+    assert.equal(one.err, `dcache: Redis at 127.0.0.1:${port}, data only in memory, password required, no backup\n`);
   });
 
   test('a signal reaches the command once, whether it is sent to the group or to the wrapper', async (t) => {
@@ -115,6 +116,55 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
       assert.match(one.err, message);
     }
     assert.equal(existsSync(join(cwd, 'unused')), false);
+  });
+
+  test('.env is loaded with a flag and reported without it, and variables of another Redis are removed', async (t) => {
+    const directory = mkdtempSync(join(cwd, 'dotenv-'));
+    writeFileSync(
+      join(directory, '.env'),
+      'DCACHE_SECRET="a-secret-from-the#file"\nA=file\nB=file\nREDIS_USERNAME=old\n',
+    );
+    const command = ['--quiet', 'sh', '-c', 'echo $REDIS_PASSWORD $A $B $REDIS_USERNAME'];
+    const loaded = run(t, ['--env-file', '.env', ...command], { B: 'environment' }, directory);
+    assert.deepEqual([await loaded.ended, loaded.out], [0, 'a-secret-from-the#file file environment\n']);
+    assert.match(loaded.err, /^dcache: .* does not inherit your REDIS_USERNAME\n$/);
+    const ignored = run(t, command, {}, directory);
+    await ignored.ended;
+    assert.match(
+      ignored.err,
+      /^dcache: \.env is not loaded, so the node ignores DCACHE_SECRET; add --env-file \.env\n$/,
+    );
+  });
+
+  test('a failed final upload gives exit code 125, also if standard error is closed', async (t) => {
+    const mount = mkdtempSync(join(cwd, 'mount-'));
+    const code = `(await import('node:fs')).renameSync('${mount}', '${mount}-gone');
+      console.log(await redis.set('job', '1')); redis.quit();`;
+    const one = run(t, ['--backup', pathToFileURL(join(mount, 'backup')).href, ...node(code)]);
+    one.child.stderr.destroy();
+    assert.deepEqual([await one.ended, one.out], [125, 'OK\n']);
+  });
+
+  test('a nested run does not take the backup from its parent', async (t) => {
+    const DCACHE_BACKUP = pathToFileURL(join(cwd, 'nested')).href;
+    const one = run(t, [process.execPath, dcacheBin, 'run', 'echo', 'started'], { DCACHE_BACKUP });
+    assert.deepEqual([await one.ended, one.out], [125, '']);
+    assert.match(one.err, /already runs under a dcache run/);
+  });
+
+  test('a command that daemonizes gets a message', async (t) => {
+    const one = run(t, ['sh', '-c', 'sleep 300 >/dev/null 2>&1 & echo $!']);
+    assert.equal(await one.ended, 0);
+    const pid = Number.parseInt(one.out, 10);
+    process.kill(pid);
+    assert.ok(one.err.includes(`in the background: sleep (pid ${pid})`), one.err);
+  });
+
+  test('the health check of the image passes only while the node runs', async (t) => {
+    const file = fileURLToPath(new URL('../../../server/bin/healthcheck.js', import.meta.url));
+    const check = [file, 'run', '--data-dir', 'checked', 'x'];
+    assert.equal(await run(t, ['--data-dir', 'checked', process.execPath, ...check]).ended, 0);
+    assert.deepEqual(await once(spawn(process.execPath, check, { cwd }), 'exit'), [1, null]);
   });
 
   test('a preloaded module does not run in the threads of the node', async (t) => {

@@ -1,29 +1,37 @@
 /**
  * `dcache run`: an embedded node for a program that cannot call `embedRedis` itself. (ADR 168)
  *
- * Read next: `flags.ts`, `command-line.ts`, `child.ts`, `group-watcher.ts`.
+ * Read next: `flags.ts`, `command-line.ts`, `child.ts`, `process-tree.ts`, `group-watcher.ts`.
  */
+
+import cluster from 'node:cluster';
 import { constants } from 'node:os';
-import { withoutSecrets } from '@dcache/base';
+import { askAt, ownerOf } from '@dcache/base/data-directory';
 import { embedWith } from '../embed.js';
 import { CommandError, checkCommand, type Ending, runChild } from './child.js';
-import { fillVariables, parseRunLine, type RunLine } from './command-line.js';
+import { parseRunLine, type RunLine } from './command-line.js';
+import { checkNotNested, commandEnvironment } from './environment.js';
+import { outerLauncher } from './launchers.js';
+import { say, startupLine } from './output.js';
 
 /** The exit code for a fault of the wrapper, as with `env`, `timeout` and `docker run`. */
 const ownFault = 125;
+const parentCheckMs = 200;
 const endingSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 /** The wrapper ends by these signals if its command did. Most others would write a core file over that of the command. */
 const mirrored = new Set<string>([...endingSignals, 'SIGKILL', 'SIGUSR1', 'SIGUSR2', 'SIGALRM']);
 
-/** Standard output belongs to the command. */
-const say = (text: string): void => console.error(`dcache: ${withoutSecrets(text)}`);
-
 /** Runs `dcache run` with the arguments after `run`. Returns the exit code, unless it ends the process by the signal of the command. */
 export async function run(args: readonly string[]): Promise<number> {
+  // A log collector that has closed its pipe must not end the node.
+  process.stderr.on('error', () => {});
   try {
     const line = parseRunLine(args, process.env);
+    Object.assign(process.env, line.loaded);
+    checkNotNested(line.options, process.env);
     for (const warning of line.warnings) say(warning);
     checkCommand(line.command[0], line.variables['PATH'] ?? process.env['PATH']);
+    checkLauncher(line);
     const ending = await runWithNode(line);
     if (typeof ending === 'number') return ending;
     // A shell ends its script only if the signal itself has ended the program. Process 1 survives this, and uses the code.
@@ -49,20 +57,53 @@ async function runWithNode(line: RunLine): Promise<Ending> {
     if (!signal.aborted) throw error;
   });
   if (!redis) return signal.reason as NodeJS.Signals;
-  if (!options.dataDir && !options.backup) say('the data is only in memory; --data-dir or --backup keeps it');
+  if (!line.isQuiet) say(startupLine(options, redis));
 
   const failure = new AbortController();
   redis.on('error', (error) => {
     say(`stops ${command[0]}, because its Redis has failed: ${error.message}`);
     failure.abort();
   });
-  try {
-    const ended = runChild(command, { ...process.env, ...fillVariables(line, redis) }, failure.signal);
-    // Only now, so that no signal finds the process without a listener.
-    for (const one of endingSignals) process.off(one, interrupt);
-    const ending = await ended;
-    return failure.signal.aborted ? ownFault : ending;
-  } finally {
-    await redis.stop();
-  }
+  const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
+  // Only now, so that no signal finds the process without a listener.
+  for (const one of endingSignals) process.off(one, interrupt);
+  const ending = await ended.finally(() => redis.stop());
+  if (redis.hasLostWrites) say(`acknowledged writes of ${command[0]} may be lost; see the messages above`);
+  return failure.signal.aborted || redis.hasLostWrites ? ownFault : ending;
+}
+
+/** Reports launchers in front of this process with which it cannot work properly. */
+function checkLauncher({ options }: RunLine): void {
+  if (cluster.isWorker)
+    say(
+      "PM2's cluster mode and node:cluster cannot share a port with the command; put dcache run outside, as in: " +
+        'dcache run --data-dir ./data -- pm2-runtime start server.js -i 4',
+    );
+  const launcher = outerLauncher();
+  if (launcher && (options.backup || (options.listen && !options.dataDir)))
+    say(
+      `started by ${launcher.name}, which does not forward SIGTERM, so a shutdown can lose the last writes; ` +
+        'in production, start it directly: exec node_modules/.bin/dcache run [options] -- COMMAND',
+    );
+  if (launcher?.waitsForUs) stopWithParent();
+}
+
+/** The shell of npm dies from a SIGTERM that was meant for this process, which would otherwise run on. */
+function stopWithParent(): void {
+  const parent = process.ppid;
+  let missedChecks = 0;
+  const timer = setInterval(() => {
+    // The second check leaves time for a signal that was sent to this process, too.
+    if (process.ppid !== parent && ++missedChecks === 2) process.kill(process.pid, 'SIGTERM');
+  }, parentCheckMs).unref();
+  for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => clearInterval(timer));
+}
+
+/** For the health check of the image: whether the node of a `dcache run` with these arguments answers. */
+export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
+  const { dataDir } = parseRunLine(args, environment).options;
+  // Such a node cannot be found, but `dcache run` ends when its node fails.
+  if (!dataDir) return true;
+  const questions = (await ownerOf(dataDir))?.questions;
+  return questions !== undefined && askAt(questions, 'status').then(Boolean, () => false);
 }

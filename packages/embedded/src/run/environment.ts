@@ -1,0 +1,91 @@
+/** The environment variables that `dcache run` loads from files, and those that it gives to the command. */
+import { createHash } from 'node:crypto';
+import { readFileSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { parse } from 'dotenv';
+import type { EmbeddedOptions, EmbeddedRedis } from '../options.js';
+
+type Variables = Readonly<Record<string, string>>;
+
+export const usualVariables: Variables = {
+  REDIS_URL: '{url}',
+  REDIS_HOST: '{host}',
+  REDIS_PORT: '{port}',
+  REDIS_PASSWORD: '{password}',
+};
+/** Left from another Redis, these would send the application there, or make its login fail. */
+const conflicting = ['REDIS_USERNAME', 'REDIS_USER', 'REDIS_TLS_URL', 'REDIS_TLS', 'REDIS_SSL'];
+const placeholders = /\{(url|host|port|password)\}/g;
+
+/** The variables of these files that the environment lacks, or has empty. Later files win. Throws a `TypeError`. */
+export function loadFiles(files: readonly string[], environment: NodeJS.ProcessEnv): Variables {
+  try {
+    const entries = files.flatMap((file) => Object.entries(parse(readFileSync(file))));
+    return Object.fromEntries(entries.filter(([name]) => !environment[name]));
+  } catch (error) {
+    throw new TypeError(`--env-file cannot be read: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/** The `DCACHE_` variables that `./.env` sets. */
+export function variablesInDotenv(): string[] {
+  try {
+    // Password managers serve this file through a named pipe, which would block.
+    const entries = statSync('.env').isFile() ? Object.entries(parse(readFileSync('.env'))) : [];
+    return entries.flatMap(([name, text]) => (text && name.startsWith('DCACHE_') ? name : []));
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Parses `NAME=text,NAME=text`. Connection strings contain commas too, as in `Cache={host},password={password}`. So
+ * after a name with capitals, a plain word such as `password` continues the text.
+ */
+export function parseVariables(list: string): [name: string, text: string][] {
+  const variables: [name: string, text: string][] = [];
+  for (const part of list.split(/,(?=[\w.:-]+=)/)) {
+    const [, name, text = ''] = /^([\w.:-]+)=(.*)$/s.exec(part) ?? [];
+    if (!name || /\{\w+\}/.test(text.replace(placeholders, '')))
+      throw new TypeError("--env takes NAME=text with {url}, {host}, {port} or {password}, such as 'REDIS={url}'");
+    const last = variables.at(-1);
+    if (last && /[A-Z]/.test(last[0]) && /^[A-Z]?[a-z][A-Za-z]*$/.test(name)) last[1] += `,${part}`;
+    else variables.push([name, text]);
+  }
+  return variables;
+}
+
+/** The variables that point to another Redis, and that the command does not inherit. */
+export function overriddenVariables(environment: NodeJS.ProcessEnv): string[] {
+  return [...Object.keys(usualVariables), ...conflicting].filter((name) => environment[name]);
+}
+
+/** Without a secret, the password is empty, so that the command does not inherit that of another Redis. */
+export function commandEnvironment(
+  variables: Variables,
+  options: EmbeddedOptions,
+  redis: EmbeddedRedis,
+): NodeJS.ProcessEnv {
+  const part = (_: string, name: 'url' | 'host' | 'port' | 'password'): string => String(redis[name] ?? '');
+  return Object.fromEntries([
+    ...Object.entries(process.env).filter(([name]) => !conflicting.includes(name)),
+    ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, part)]),
+    ...(options.backup ? [['DCACHE_RUN_BACKUP', backupMark(options).join(' ')]] : []),
+  ]);
+}
+
+/** Throws if this node would take the backup over from a `dcache run` above it. With one directory, they share a node. */
+export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.ProcessEnv): void {
+  const [outerBackup, outerDirectory] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
+  const [backup, directory] = backupMark(options);
+  if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
+  throw new TypeError(
+    'this command already runs under a dcache run with the same backup, and would take the data away from it; ' +
+      'remove the inner dcache run, or give both the same --data-dir',
+  );
+}
+
+function backupMark({ backup = '', dataDir = '' }: EmbeddedOptions): string[] {
+  const locations = [backup.replace(/\/*(\?.*)?$/, ''), dataDir && resolve(dataDir)];
+  return locations.map((text) => createHash('sha256').update(text).digest('hex').slice(0, 16));
+}

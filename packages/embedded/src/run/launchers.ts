@@ -1,0 +1,45 @@
+/** Package managers and shells start an application, but do not reliably forward signals to it. (ADR 186) */
+import { hasSignal, type ProcessInfo, processWithId } from './process-table.js';
+
+export function isPackageManager({ command }: ProcessInfo): boolean {
+  const program = /^(\S*node )?(\S*\/)?(npm|npx|pnpm|pnpx|yarn|yarnpkg|corepack)(-cli|-[\d.]+)?(\.[cm]?js)?( |$)/;
+  return program.test(command) || /^\S*node --run\b/.test(command);
+}
+
+/** A script that traps the signal handles it itself. Where traps are unknown, only `sh -c` counts. */
+export function isPlainShell({ command, caught }: ProcessInfo, signal: NodeJS.Signals): boolean {
+  if (!/^(\S*\/)?(ba|da|a|k|z)?sh( |$)/.test(command)) return false;
+  if (caught === undefined) return / -c (?!.*\btrap )/.test(command);
+  // Shells catch SIGINT without a trap.
+  return !hasSignal(caught, signal === 'SIGINT' ? 'SIGTERM' : signal);
+}
+
+/** The first processes at or below `root` that are not launchers. A launcher without children counts as one of them. */
+export function applicationsBelow(
+  root: ProcessInfo,
+  all: readonly ProcessInfo[],
+  signal: NodeJS.Signals,
+): ProcessInfo[] {
+  const children = all.filter(({ parent }) => parent === root.pid);
+  const isLauncher = children.length > 0 && (isPackageManager(root) || isPlainShell(root, signal));
+  return isLauncher ? children.flatMap((child) => applicationsBelow(child, all, signal)) : [root];
+}
+
+export interface OuterLauncher {
+  readonly name: string;
+  /** Whether the parent of this process ends only if it is signalled. */
+  readonly waitsForUs: boolean;
+}
+
+/** What has started this process, if that swallows the SIGTERM of a supervisor or a container runtime. */
+export function outerLauncher(): OuterLauncher | undefined {
+  const shell = processWithId(process.ppid);
+  if (!shell || !isPlainShell(shell, 'SIGTERM') || hasSignal(shell.ignored ?? 0, 'SIGTERM')) return undefined;
+  const above = processWithId(shell.parent);
+  const hasBackgroundJob = /(?<![&>])&(?![&>])/.test(shell.command.replace(/'[^']*'|"[^"]*"/g, ''));
+  if (above && isPackageManager(above))
+    return { name: 'npm, npx, pnpm or yarn', waitsForUs: / -c /.test(shell.command) && !hasBackgroundJob };
+  // The entry point of a container, or the main process of a service.
+  const isMain = shell.pid === 1 || shell.parent === 1;
+  return isMain || process.env['npm_lifecycle_event'] ? { name: 'a shell', waitsForUs: false } : undefined;
+}

@@ -1,0 +1,90 @@
+/** The processes of the machine. Libraries for this lack process groups, signal handlers and the environment. */
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { constants } from 'node:os';
+
+export interface ProcessInfo {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  /** The program and its arguments, or the title that the process has given itself. */
+  readonly command: string;
+  /** Whether its environment has the mark that was asked for. */
+  readonly isMarked: boolean;
+  /** Signal masks. Undefined if the system does not tell. */
+  readonly caught?: number;
+  readonly ignored?: number;
+}
+
+/** The living processes. Empty on Windows, and where they cannot be listed. */
+export function listProcesses(mark: string): ProcessInfo[] {
+  if (process.platform !== 'linux') return listWithPs(mark);
+  if (!hasOwnProc()) return [];
+  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcess(Number(name), mark) ?? []) : []));
+}
+
+/** Undefined if the process has ended, and on other systems than Linux. */
+export function processWithId(pid: number): ProcessInfo | undefined {
+  return hasOwnProc() ? readProcess(pid) : undefined;
+}
+
+export function hasSignal(mask: number, signal: NodeJS.Signals): boolean {
+  return (mask & (1 << (constants.signals[signal] - 1))) !== 0;
+}
+
+/** A `/proc` of another namespace has other process ids. */
+export function hasOwnProc(): boolean {
+  try {
+    return readlinkSync('/proc/self') === String(process.pid);
+  } catch {
+    return false;
+  }
+}
+
+function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
+  const read = (file: string): string => {
+    try {
+      return readFileSync(`/proc/${pid}/${file}`, 'utf8');
+    } catch {
+      return '';
+    }
+  };
+  // The fields of proc(5) from the third on. The second is a name, which can contain any character.
+  const fields = read('stat').split(') ').at(-1)!.split(' ');
+  const [state, parent, group] = fields;
+  if (!state || 'ZX'.includes(state)) return undefined;
+  return {
+    pid,
+    parent: Number(parent),
+    group: Number(group),
+    command: read('cmdline').replaceAll('\0', ' ').trim(),
+    isMarked: mark !== undefined && read('environ').includes(mark),
+    ignored: Number(fields[30]),
+    caught: Number(fields[31]),
+  };
+}
+
+export function listWithPs(mark: string): ProcessInfo[] {
+  if (process.platform === 'win32') return [];
+  // This appends the environment to the command.
+  const withEnvironment = process.platform === 'darwin' ? 'axwwE' : 'axwwe';
+  const columns = ['pid', 'ppid', 'pgid', 'state', 'command'].flatMap((name) => ['-o', `${name}=`]);
+  try {
+    const text = execFileSync('/bin/ps', [withEnvironment, ...columns], {
+      stdio: 'pipe',
+      maxBuffer: 2 ** 26,
+      timeout: 5_000,
+    });
+    return [...String(text).matchAll(/^ *(\d+) +(\d+) +(\d+) +[^Z ]\S* +(.*)/gm)].map(
+      ([, pid, parent, group, command = '']) => ({
+        pid: Number(pid),
+        parent: Number(parent),
+        group: Number(group),
+        command,
+        isMarked: command.split(' ').some((word) => word.includes('=') && word.includes(mark)),
+      }),
+    );
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,145 @@
+import { randomUUID } from 'node:crypto';
+import { basename } from 'node:path';
+import { pause, systemClock } from '@dcache/base';
+import { applicationsBelow, isPackageManager, isPlainShell } from './launchers.js';
+import { say } from './output.js';
+import { hasSignal, listProcesses, type ProcessInfo } from './process-table.js';
+
+const pollMs = 100;
+/** Time in which launchers and helper processes end by themselves after their application, in milliseconds. */
+const settleMs = 1_000;
+/** A longer wait for remaining processes is reported. In milliseconds. */
+const reportAfterMs = 5_000;
+
+const shutdownSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
+
+/**
+ * The command and all processes that it has started. An orphan is recognized by a mark in its environment, or because
+ * it was seen before its parent ended. (ADR 186)
+ */
+export class ProcessTree {
+  readonly mark: string = randomUUID();
+  /** The process of the command, while it runs. */
+  root: number | undefined;
+  /** The processes at the last look, and its time. Ids are reused, so they are only trusted for a moment. */
+  #seen = new Set<number>();
+  #seenAtMs = 0;
+  /** The processes that have received a forwarded shutdown signal. */
+  readonly #signalled = new Set<number>();
+  /** The process groups of the wrapper and the command. Processes in other groups have detached themselves. */
+  readonly #groups = new Set<number>();
+  #shutdown: { readonly signal: NodeJS.Signals; readonly isForwarded: boolean } | undefined;
+
+  /** Delivers a signal of the wrapper, unless it was sent to the whole process group. */
+  deliver(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
+    const all = this.#list();
+    const root = all.find(({ pid }) => pid === this.root);
+    // Programs such as `timeout` leave the group.
+    const isForwarded = !wasSentToGroup || (root !== undefined && root.group === root.pid);
+    // SIGHUP is also a request to reload, so it counts only if it has ended the command.
+    const isShutdown = shutdownSignals.includes(signal) || (signal === 'SIGHUP' && this.root === undefined);
+    if (isShutdown) this.#shutdown = { signal, isForwarded };
+    if (!isForwarded) return;
+    if (this.root !== undefined && !root) {
+      send(this.root, signal);
+      return;
+    }
+    const targets = (root ? [root] : this.#orphans(all)).flatMap((one) => applicationsBelow(one, all, signal));
+    for (const { pid } of targets) {
+      send(pid, signal);
+      if (isShutdown) this.#signalled.add(pid);
+    }
+    if (isShutdown && root) void this.#stopScripts(targets, signal);
+  }
+
+  kill(): void {
+    for (const { pid, group } of this.#list()) if (this.#groups.has(group)) send(pid, 'SIGKILL');
+    if (this.root !== undefined) send(this.root, 'SIGKILL');
+  }
+
+  /**
+   * Call it when the command has ended. During a shutdown, waits for the processes that it has left, because a
+   * launcher can end before its application. Otherwise resolves with those that stay in the background.
+   */
+  async settle(): Promise<ProcessInfo[]> {
+    for (let waitedMs = 0; ; waitedMs += pollMs) {
+      const all = this.#list();
+      const awaited = this.#awaited(all);
+      if (all.length === 0 || (awaited.length === 0 && waitedMs >= settleMs)) return all;
+      if (waitedMs === reportAfterMs) say(`Redis keeps running until these processes have ended: ${namesOf(awaited)}`);
+      await pause(systemClock, pollMs);
+    }
+  }
+
+  /** The orphans that are shutting down. Signals those whose launcher has ended without doing so. */
+  #awaited(all: readonly ProcessInfo[]): ProcessInfo[] {
+    if (!this.#shutdown) return [];
+    const { signal, isForwarded } = this.#shutdown;
+    // The background jobs of a script ignore Ctrl-C, and would never end.
+    const orphans = this.#orphans(all).filter(({ ignored = 0 }) => signal === 'SIGTERM' || !hasSignal(ignored, signal));
+    if (isForwarded)
+      this.#signalOnce(
+        orphans.flatMap((one) => applicationsBelow(one, all, signal)),
+        signal,
+      );
+    return orphans;
+  }
+
+  /** Launchers get no signal, so that they return the exit code of the application. But a script must not go on. */
+  async #stopScripts(targets: readonly ProcessInfo[], signal: NodeJS.Signals): Promise<void> {
+    const isTarget = ({ pid }: ProcessInfo): boolean => targets.some((target) => target.pid === pid);
+    while (this.#list().some(isTarget)) await pause(systemClock, pollMs);
+    while (this.root !== undefined) {
+      await pause(systemClock, settleMs);
+      const all = this.#list();
+      const root = all.find(({ pid }) => pid === this.root);
+      const next = root ? applicationsBelow(root, all, signal).filter((one) => !isPackageManager(one)) : [];
+      const shells = all.filter((one) => isPlainShell(one, signal) && next.some(({ parent }) => parent === one.pid));
+      // A shell survives SIGINT if its child handles it.
+      this.#signalOnce(shells, 'SIGTERM');
+      this.#signalOnce(next, signal);
+    }
+  }
+
+  #signalOnce(targets: readonly ProcessInfo[], signal: NodeJS.Signals): void {
+    for (const { pid } of targets) {
+      if (!this.#signalled.has(pid)) send(pid, signal);
+      this.#signalled.add(pid);
+    }
+  }
+
+  #orphans(all: readonly ProcessInfo[]): ProcessInfo[] {
+    const isAttached = ({ pid, group }: ProcessInfo): boolean => this.#groups.has(group) || this.#signalled.has(pid);
+    return all.filter((one) => isAttached(one) && !all.some(({ pid }) => pid === one.parent));
+  }
+
+  #list(): ProcessInfo[] {
+    if (systemClock.monotonicMs() - this.#seenAtMs > 2 * settleMs) this.#seen.clear();
+    const table = listProcesses(this.mark);
+    for (const { pid, group } of table) if (pid === process.pid || pid === this.root) this.#groups.add(group);
+    const own = new Set(table.filter(({ pid, isMarked }) => isMarked || pid === this.root || this.#seen.has(pid)));
+    // The iteration also visits the children that it adds.
+    for (const { pid } of own) for (const one of table) if (one.parent === pid) own.add(one);
+    this.#seen = new Set([...own].map(({ pid }) => pid));
+    this.#seenAtMs = systemClock.monotonicMs();
+    return [...own];
+  }
+}
+
+/** Without their arguments, which can contain secrets. */
+export function namesOf(processes: readonly ProcessInfo[]): string {
+  return processes
+    .slice(0, 5)
+    .map(({ pid, command }) => `${basename(command.split(' ')[0]!)} (pid ${pid})`)
+    .join(', ');
+}
+
+function send(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch (error) {
+    // A process that has changed its user may refuse the signal. It still needs its node.
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code !== 'ESRCH') say(`cannot send ${signal} to process ${pid}: ${message}`);
+  }
+}
