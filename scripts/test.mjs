@@ -50,7 +50,7 @@ const computing = [
   'sim/nodes/mutations.long.test.ts',
   'sim/nodes/run.long.test.ts',
   'sim/raft/run.long.test.ts',
-  'sim/succession/run.long.test.ts',
+  'sim/failover/run.long.test.ts',
 ];
 
 /** Long tests that mostly wait for timeouts: `time` shows at most a third of a processor. One of them runs beside the others. */

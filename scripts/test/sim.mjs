@@ -31,7 +31,7 @@ const {
   simulate,
   simulateDeployment,
   simulateDriver,
-  simulateSuccession,
+  simulateFailover,
   stallRuns,
 } = await import('../../packages/sim/dist/index.js').catch((error) => {
   if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
@@ -99,7 +99,7 @@ const { seeds, from, mutation, driver, size, losses, pipelines, stalls, deployme
 const ofPipelines = pipelines ? pipelineRuns : {};
 const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
 const runDriver = (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines, ...(stalls && stallRuns) });
-const run = backups ? simulateSuccession : deployments ? simulateDeployment : driver ? runDriver : simulate;
+const run = backups ? simulateFailover : deployments ? simulateDeployment : driver ? runDriver : simulate;
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };
 /** How often each fault and each event happened. */
 const counts = new Map();

@@ -3,9 +3,7 @@
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
-const { pipelineRuns, simulate, simulateDriver, simulateSuccession, stallRuns } = await import(
-  pathToFileURL(file).href
-);
+const { pipelineRuns, simulate, simulateDriver, simulateFailover, stallRuns } = await import(pathToFileURL(file).href);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 /** Three nodes with right clocks, which elect leaders in unusual ways. */
@@ -35,7 +33,7 @@ const tell = (message) => new Promise((resolve) => process.send(message, resolve
 
 for (let seed = Number(from); seed < Number(from) + Number(count); seed++) {
   await tell({ seed });
-  const run = { core: simulate, backups: simulateSuccession }[simulation] ?? simulateDriver;
+  const run = { core: simulate, backups: simulateFailover }[simulation] ?? simulateDriver;
   const { violation } = await run({ ...runs[simulation], seed });
   if (violation === undefined) continue;
   await tell({ seed, check: violation.check, message: violation.message });

@@ -214,7 +214,7 @@ test('without a disk, overlapping deployments lose no job or session, and kill -
   await web.end(2, 'SIGKILL');
   web.takeoverMs = 100;
   await web.start(0, true);
-  assert.match(web.log, /restored the state of \S+ from file:.*has not stopped in order/);
+  assert.match(web.log, /restored the state of \S+ from file:.*did not shut down cleanly/);
   for (const [cookie, name] of sessions) assert.equal((await web.ask(0, 'GET', '/me', cookie))?.body, name);
   await web.until('all jobs have run', async () => {
     const sent = new Set((await web.ask(0, 'GET', '/sent'))?.body);

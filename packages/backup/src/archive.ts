@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { equalBytes, fromUtf8, utf8 } from '@dcache/base';
-import { BackupError, isDamage } from './errors.js';
+import { BackupError, isDamage, NewerFormatError } from './errors.js';
 import { type Decoded, decodeObject, encodeObject, hashOf, type RecordHeader, type Snapshot, turn } from './record.js';
 import { type ObjectStorage, sizeOf } from './storage.js';
 
@@ -40,6 +40,7 @@ export interface Head extends RecordHeader {
 /** What a writer decides about its next record. */
 export interface Addition
   extends Pick<RecordHeader, 'cluster' | 'term' | 'leader' | 'takeoverMs' | 'timeMs' | 'position' | 'snapshot'> {
+  readonly addresses?: RecordHeader['addresses'];
   readonly entries?: readonly Uint8Array[];
   readonly isReleased?: boolean;
   /** A snapshot of the state after this record will follow. */
@@ -131,14 +132,17 @@ export class Archive {
     const earlier = head?.predecessors ?? [];
     const revisions = head?.revisions ?? [];
     // A follower adds records in the name of the last leader.
-    const { term, leader, takeoverMs } = isSame && head.term > addition.term ? head : addition;
+    const { term, leader, takeoverMs, addresses } = isSame && head.term > addition.term ? head : addition;
     const header: RecordHeader = {
       sequence: (head?.sequence ?? 0) + 1,
       previous: head?.hash ?? '',
       cluster,
       predecessors: isSame || !head ? earlier : [head.cluster, ...earlier].slice(0, maxPredecessors),
       revisions: isSame || !head ? revisions : [head.position.revision, ...revisions].slice(0, maxPredecessors),
-      ...{ term, leader, takeoverMs },
+      term,
+      leader,
+      takeoverMs,
+      addresses,
       timeMs: addition.setsTimeBack ? addition.timeMs : Math.max(addition.timeMs, head?.timeMs ?? 0),
       position,
       weight: snapshot || addition.isCheckpoint ? 0 : (head?.weight ?? 0) + sizeOf(entries) + requestWeight,
@@ -193,6 +197,7 @@ export class Archive {
     } catch (error) {
       // A cluster that still waits asks again.
       if (isDamage(error)) return undefined;
+      if (error instanceof NewerFormatError) return 'of a newer version';
       throw error;
     }
   }
@@ -213,6 +218,13 @@ export class Archive {
 
   renew(name: Signal): Promise<void> {
     return this.storage.put(name, { chunks: [utf8(randomBytes(8).toString('hex'))] });
+  }
+
+  /** Rejects unless this process can write to the object store now. */
+  async testWrite(): Promise<void> {
+    const name = `probe-${randomBytes(8).toString('hex')}`;
+    await this.storage.put(name, { chunks: [utf8('test')] });
+    await this.storage.delete(name);
   }
 
   /** Refuses a storage that ignores the condition of a write. Asks it once. */
@@ -252,7 +264,8 @@ async function* joinedToParts(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint
     bytes += chunk.length;
     if (bytes < sliceBytes) continue;
     part.push(Buffer.concat(slice));
-    [slice, bytes] = [[], 0];
+    slice = [];
+    bytes = 0;
     await turn();
     if (sizeOf(part) < partBytes) continue;
     yield part;

@@ -74,12 +74,32 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
  * The claim of a standby, which has already found that the writer of the record with this hash is gone. It asks nobody: otherwise two
  * instances would take the backup from each other for ever. Returns undefined if another record has followed meanwhile.
  */
-export async function claimAfter(archive: Archive, hash: string, options: Claim): Promise<Head | undefined> {
+export async function claimAfter(
+  archive: Archive,
+  hash: string | undefined,
+  options: Claim,
+): Promise<Head | undefined> {
   const head = await options.follow();
   const own = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
   // Replaces the request of an instance that has died. If that stays, it costs one pause of the writes, and no data.
   if (own) await archive.request(options.cluster).catch(() => {});
   return own;
+}
+
+/**
+ * Undoes the claim of a cluster whose start has failed or was interrupted, so that the old writer need not wait for a
+ * timeout. If the cluster has only added its first record after a release, it releases the backup again.
+ */
+export async function abandonClaim(archive: Archive, cluster: string): Promise<void> {
+  const [requester, head] = await Promise.all([archive.requester(), archive.head()]);
+  if (head?.cluster !== cluster) {
+    if (requester === cluster) await archive.withdrawRequest();
+    return;
+  }
+  if (head.term > 0 || head.isReleased) return;
+  // After a crash, a release would hide the loss from the next instance.
+  if (head.sequence > 1 && !(await archive.record(head.sequence - 1)).header.isReleased) return;
+  await archive.append(head, { ...head, snapshot: undefined, isReleased: true });
 }
 
 /** Whether the object `handover` asks the writer to give way. It stays after a claim, so it can name a past or the present writer. */

@@ -25,3 +25,10 @@ export function isDamage(error: unknown): error is BackupError {
 export function isFull(error: unknown): boolean {
   return error instanceof BackupError && /ENOSPC|EDQUOT|answers 507|QuotaExceeded/.test(error.message);
 }
+
+/** An intact object has a format that only a newer version can read. */
+export class NewerFormatError extends BackupError {
+  constructor(message: string) {
+    super('unsupported', message);
+  }
+}

@@ -12,9 +12,9 @@
  */
 export { type Addition, Archive, type Checkpoint, type Head } from './archive.js';
 export { audit } from './audit.js';
-export { type Claim, claim, claimAfter, isRequest } from './claim.js';
+export { abandonClaim, type Claim, claim, claimAfter, isRequest } from './claim.js';
 export { EntryBuffer } from './entry-buffer.js';
-export { BackupError, type BackupErrorCode, isDamage, isFull } from './errors.js';
+export { BackupError, type BackupErrorCode, isDamage, isFull, NewerFormatError } from './errors.js';
 export { hedged } from './hedged-storage.js';
 export { listBackup, type Rebuilt, rebuild, type SavedState, verifyObjects } from './inspect.js';
 export { openStorage, type StorageOptions } from './open-storage.js';

@@ -1,7 +1,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { ByteReader, ByteWriter, equalBytes, fromUtf8, utf8 } from '@dcache/base';
 import { stampOfEntry } from '@dcache/protocol/commands';
-import { BackupError } from './errors.js';
+import { BackupError, NewerFormatError } from './errors.js';
 import type { Content } from './storage.js';
 
 /*
@@ -63,6 +63,8 @@ export interface RecordHeader {
   readonly leader?: string | undefined;
   /** The time within which the writer answers a standby, in milliseconds. Version 0.4.0 does not answer. */
   readonly takeoverMs?: number | undefined;
+  /** Gossip addresses at which new instances can join the writer. Only with discovery. */
+  readonly addresses?: readonly string[] | undefined;
   /** The record has all writes that the writer knew at this time. Only lower than that of the record before if a clock was wrong. */
   readonly timeMs: number;
   /** The state after this record. Without entries, a higher revision than before means that revisions are skipped. */
@@ -101,8 +103,7 @@ export async function decodeObject<Header>(bytes: Uint8Array, where: string): Pr
   const reader = new ByteReader(content, magic.length);
   const found = reader.u32();
   if (found !== version)
-    throw new BackupError(
-      'unsupported',
+    throw new NewerFormatError(
       `${where} has format ${found}; this version reads format ${version}, so a newer version wrote it: start that version`,
     );
   const header = JSON.parse(fromUtf8(reader.raw(reader.u32()))) as Header;

@@ -190,7 +190,13 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     return text;
   }
 
+  /** Call it before the shutdown if the application ends with an error. */
+  noteCrash(): void {
+    this.#thread.postMessage({ kind: 'crashed' } satisfies ToWorker);
+  }
+
   abandon(): void {
+    if (process.exitCode) this.noteCrash();
     this.#isStopping = true;
     this.#thread.postMessage({ kind: 'leave-now' } satisfies ToWorker);
   }
@@ -228,7 +234,7 @@ export async function embedWith(
   options: EmbeddedOptions,
   entryPoint: EntryPoint,
   site?: CallSite,
-): Promise<EmbeddedRedis & { readonly hasLostWrites: boolean }> {
+): Promise<EmbeddedRedis & { readonly hasLostWrites: boolean; noteCrash(): void }> {
   const { signal } = options;
   signal?.throwIfAborted();
   const plan = withSettingNames(settingNamesOf(entryPoint), () =>

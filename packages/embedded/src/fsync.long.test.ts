@@ -58,7 +58,7 @@ test(`with everysec, ${kills} kills under load lose no acknowledged write`, asyn
   }
 });
 
-test('a node reports how it syncs, and changes to always when a second instance joins', async (t) => {
+test('a node reports how it syncs, and uses always while it has a second instance', async (t) => {
   const inMemory = new Application(t, { fsync: 'everysec' });
   assert.deepEqual(await persistenceOf(inMemory), ['no', 'no', '0']);
   assert.match(inMemory.output, /fsync has no effect.*set dataDir/);
@@ -80,8 +80,13 @@ test('a node reports how it syncs, and changes to always when a second instance 
   assert.equal(await second.call('GET', 'key'), 'v');
   for (const one of [first, second]) {
     assert.deepEqual(await persistenceOf(one), ['yes', 'always', '1']);
-    await eventually('it says so once', () => one.output.match(/syncs each write from now on/g)?.length === 1);
+    await eventually(
+      'it says so once',
+      () => one.output.match(/syncs each write until it is alone again/g)?.length === 1,
+    );
   }
+  await first.stop();
+  await eventually('the survivor uses everysec', async () => (await persistenceOf(second))[1] === 'everysec');
 });
 
 test("with everysec, writes are synced while the application occupies all threads of Node's pool", async (t) => {

@@ -7,6 +7,7 @@ import { type Logger, pause, settingName, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
 import { idAt, Server, SupersededError, type WrittenOptions } from 'dcache/embedding/worker';
 import { ClientListener } from './client-listener.js';
+import { defaultListen } from './discovery.js';
 import { HostedNode } from './hosted-node.js';
 import { EventFeed, followEvents } from './node-events.js';
 import { backupIdOf, nodeOptionsOf } from './node-options.js';
@@ -43,6 +44,7 @@ export class Instance {
   #hasLostWrites = false;
   #isStopping = false;
   #expectsEnd = false;
+  #hasCrashed = false;
   #server: Server | undefined;
   /** Undefined while no node serves this process. */
   #answer: Answerer | undefined;
@@ -89,6 +91,11 @@ export class Instance {
   expectEnd(): void {
     this.#expectsEnd = true;
     this.#server?.hurryBackup();
+  }
+
+  /** The application ends with an error. Unless it was asked to end, its supervisor will restart it. */
+  noteCrash(): void {
+    this.#hasCrashed = !this.#expectsEnd;
   }
 
   /** Undefined if no node answers. */
@@ -186,6 +193,9 @@ export class Instance {
         : { token: secret, otherTokens: otherSecrets, otherKeys: otherSecrets.map(gossipKey) }),
       onDataLost: () => this.#hasServed && this.#onWritesLost(),
       backup: {
+        usesDiscovery: this.#plan.discovery !== undefined,
+        holdsClients: true,
+        hasServed: this.#hasServed,
         credentials: this.#credentials,
         onStatus: (status) => this.#emit({ kind: 'backup', status }),
         onHandedOver: () => this.#hasServed && this.#emit({ kind: 'handed-over' }),
@@ -207,7 +217,7 @@ export class Instance {
     let leaving: Promise<void> | undefined;
     const end = (): Promise<void> => {
       // It asks to leave even with a folder, because it may never return. A failed node cannot ask.
-      leaving ??= this.#failure ? server.stop() : server.leave();
+      leaving ??= this.#failure || this.#keepsVote(server) ? server.stop() : server.leave();
       return leaving;
     };
     // Also ends a start that waits for other nodes.
@@ -242,6 +252,17 @@ export class Instance {
     }
   }
 
+  /**
+   * A crashed application keeps its vote, so that any majority of the disks can restart the cluster. It leaves if the
+   * others need that to continue, or if it is an additional instance, such as a failed deployment or a one-off command.
+   */
+  #keepsVote(server: Server): boolean {
+    const { dataDir, discovery, expect = 0 } = this.#plan;
+    if (!this.#hasCrashed || !dataDir || discovery) return false;
+    const voters = server.servers().filter(({ voteStatus }) => voteStatus === 'Voter').length;
+    return voters >= 3 && voters <= (Number(expect) || 3);
+  }
+
   async #serve(port: number, accept: (socket: Socket) => void, answer: Answerer, until: Promise<void>): Promise<void> {
     this.#clientListener.leadTo(accept);
     this.#answer = answer;
@@ -255,11 +276,14 @@ export class Instance {
 }
 
 async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undefined): Promise<WrittenOptions> {
-  const { listen: addr = '127.0.0.1:0', advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = plan;
+  const { advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = plan;
+  const addr = plan.listen ?? (plan.discovery ? defaultListen(advertise) : '127.0.0.1:0');
+  // Containers can share a host name and a port, so discovery uses the random name of a free port.
+  const id = idAt(plan.discovery ? '0.0.0.0:0' : addr);
   return {
     resp: true,
     http: plan.http ?? false,
-    id: folder ? await folder.id(hostname().slice(0, 64)) : idAt(addr),
+    id: folder ? await folder.id(hostname().slice(0, 64)) : id,
     addr,
     rpcPort: streamPort,
     join: peers,

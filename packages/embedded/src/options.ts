@@ -25,6 +25,11 @@ export interface EmbeddedOptions {
   readonly backupRequired?: boolean | undefined;
   /** Returns the credentials for S3. Called again every five minutes. Default: they come from the variables `AWS_*`. */
   readonly backupCredentials?: CredentialsProvider | undefined;
+  /**
+   * With `'backup'`, instances find each other through the backup, so that a new one joins the running ones instead of
+   * replacing them. Needs `backup` and `secret`. `listen` then defaults to a free port on all interfaces. Default none.
+   */
+  readonly discovery?: 'backup' | undefined;
   /** Port for clients on `127.0.0.1`. Default 0: a free port, which a `dataDir` remembers. */
   readonly port?: number | undefined;
   /**

@@ -10,6 +10,7 @@ import {
   warnOfUnknownOptions,
 } from '@dcache/base';
 import type { BackupStatus } from 'dcache/embedding/application';
+import { discoveryOf } from './discovery.js';
 import type { EmbeddedOptions } from './options.js';
 import type { PackedError } from './packed-error.js';
 
@@ -34,7 +35,7 @@ export interface ResolvedOptions
 
 /** What the application tells the worker thread. With `leave-now`, it does not wait for clients. */
 export type ToWorker =
-  | { readonly kind: 'stop' | 'leave-now' | 'expect-end' }
+  | { readonly kind: 'stop' | 'leave-now' | 'expect-end' | 'crashed' }
   | { readonly kind: 'credentials'; readonly credentials?: Credentials; readonly failure?: string }
   | { readonly kind: 'ask'; readonly id: number; readonly question: Question };
 
@@ -77,6 +78,7 @@ export const known: Known<EmbeddedOptions> = {
   backupCredentials: true,
   port: true,
   host: true,
+  discovery: true,
   listen: true,
   advertise: true,
   peers: true,
@@ -113,15 +115,16 @@ export function resolveOptions(
   });
   const [secret, ...otherSecrets] = secretsOf(options.secret);
   if (host !== undefined) checkHost(host, portOf(port), secret);
+  const discovery = discoveryOf(options, secret !== undefined);
   const address = listen === undefined ? undefined : parseAddress(listen);
   if (listen !== undefined && !address)
     throw new ArgumentError(`${settingName('listen')} is ${show(listen)}; it takes host:port, such as '0.0.0.0:7946'`);
   const peers = peersOf(options.peers ?? [], address?.port);
-  if (!address && (peers.length > 0 || advertise))
+  if (!address && !discovery && (peers.length > 0 || advertise))
     throw new ArgumentError(
       `${settingName(advertise ? 'advertise' : 'peers')} needs ${settingName('listen')}, such as '0.0.0.0:7946'`,
     );
-  if (peers.length > 0 && expect === undefined)
+  if (peers.length > 0 && expect === undefined && !discovery)
     throw new ArgumentError(
       `${settingName('peers')} needs ${settingName('expect')}: the number of instances that bootstrap ` +
         'a new cluster together, such as 3, or 0 to only join one',
@@ -153,6 +156,7 @@ export function resolveOptions(
     fsync,
     host,
     notifyKeyspaceEvents,
+    discovery,
     listen,
     advertise,
     secret,

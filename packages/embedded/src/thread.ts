@@ -42,6 +42,7 @@ parentPort!.on('message', (order: ToWorker | null) => {
   if (order?.kind === 'stop') instance.stop(plan.drainMs);
   else if (order?.kind === 'leave-now') instance.stop(0);
   else if (order?.kind === 'expect-end') instance.expectEnd();
+  else if (order?.kind === 'crashed') instance.noteCrash();
   else if (order?.kind === 'credentials') credentials.receive(order);
   else if (order?.kind === 'ask')
     void instance.answer(order.question).then((text) => report({ kind: 'answer', id: order.id, text }));

@@ -317,6 +317,7 @@ export class CoreLoop {
     this.counts.messagesSent = this.#outbox.sent;
     this.#handler.onTurnDone();
     if (this.core.hasOtherMembers) this.#options.storage.noteOtherMembers?.();
+    else if (this.core.isAlone) this.#options.storage.noteAlone?.();
     if (this.core.hasReady()) this.schedule();
   }
 

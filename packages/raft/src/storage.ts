@@ -38,6 +38,8 @@ export interface LogStorage extends LogReader {
   append(entries: readonly Entry[], hardState: HardState | undefined, isAlone?: boolean): Promise<void> | undefined;
   /** Called while the cluster has other members. Only `isAlone` decides what is safe; this lets the storage tell its user. */
   noteOtherMembers?(): void;
+  /** Called while this node leads without other members. */
+  noteAlone?(): void;
   /**
    * Replaces the log by an empty one that begins after `metadata.index`. Resolves when this and the hard state are
    * durable.

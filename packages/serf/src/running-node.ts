@@ -97,7 +97,7 @@ export async function assemble({ options, codec, tags, onEvent, query }: NodeSet
 
 async function announcedEndpoint({ bind, advertise }: ResolvedOptions, port: number): Promise<Endpoint> {
   const from = advertise ?? bind;
-  const [first] = await resolveEndpoints(`${bracketed(from.host)}:${advertise?.port ?? port}`, port);
+  const [first] = await resolveEndpoints(`${bracketed(from.host)}:${advertise?.port || port}`, port);
   if (first === undefined) throw new SerfError('address', `${from.host} has no address`);
   return isUnspecified(first.addr) ? { addr: interfaceAddress(), port: first.port } : first;
 }

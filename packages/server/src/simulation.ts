@@ -23,7 +23,7 @@ export { ClientResources } from './api/client-resources.js';
 export { nearCall, nearReads } from './api/grpc/near.js';
 export { watchCall } from './api/grpc/watch.js';
 export { withIdempotency } from './api/http/idempotency.js';
-export type { Restart } from './backup/succession.js';
+export type { Restart } from './backup/failover-state.js';
 export { toReply } from './engine/wire/reply.js';
 export { Group } from './group/group.js';
 export type { Links } from './group/group-options.js';

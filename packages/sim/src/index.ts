@@ -40,6 +40,7 @@ export { HistoryFormatError, judgeHistory, parseHistory, type RecordedHistory } 
 export { renderExplanation } from './checker/render.js';
 export { SearchLimitError, type SearchOptions } from './checker/search.js';
 export { type Effect, findStaleRead, type StaleRead } from './checker/stale.js';
+export { simulateFailover } from './failover/run.js';
 export { HistoryRecorder, type Operation } from './history.js';
 export { applicationEvents } from './nodes/applications.js';
 export { simulateDeployment } from './nodes/deployment.js';
@@ -53,5 +54,4 @@ export { renderPlayer } from './player-page.js';
 export { type Mutation, mutations } from './raft/mutation.js';
 export { type RunOptions, type RunResult, type RunSummary, simulate } from './raft/run.js';
 export { Recording } from './recording.js';
-export { simulateSuccession } from './succession/run.js';
 export { type Check, Violation } from './violation.js';

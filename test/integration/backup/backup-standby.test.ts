@@ -76,7 +76,10 @@ describe('a node with a backup', { concurrency: 3 }, () => {
 
   test('warns of an empty place, or refuses it', async (t) => {
     const site = await Site.open(t);
-    await assert.rejects(site.start('strict', { backupRequired: true }), /is empty; check the place.*backupRequired/);
+    await assert.rejects(
+      site.start('strict', { backupRequired: true }),
+      /no backup found at .*; check the URL.*backupRequired/,
+    );
     await assert.rejects(site.start('unset', { backupRequired: true, backup: '' }), /backupRequired needs/);
     assert.equal(site.s3.objects.size, 0);
     assert.match((await site.start('first')).log, /which is empty; if it should have data/);

@@ -53,7 +53,7 @@ test('a node does not start if the storage refuses, ignores conditions or is dam
   await old.redis.set('k', 'v');
   await old.saved();
   site.cutOff('refused');
-  await assert.rejects(site.start('refused'), /does not start without its backup: .*403/);
+  await assert.rejects(site.start('refused'), /cannot start from the backup: .*403/);
   site.s3.ignoresConditions = true;
   await assert.rejects(site.start('careless'), /ignores the condition/);
   site.s3.ignoresConditions = false;
@@ -117,7 +117,7 @@ test('a node that does not answer is replaced, can no longer upload, and finds o
   await eventually('uploads fail', async () => (await old.redis.incr('n')) && old.statuses.at(-1)?.error);
   await old.redis.set('lost', 'v');
   const next = await site.start('next', { backupTakeoverMs: 100 });
-  assert.match(next.log, /has not stopped in order/);
+  assert.match(next.log, /did not shut down cleanly/);
   assert.ok(next.server.status().revision > old.server.status().revision);
   site.cutOff();
   await eventually('the old node gives way', () => old.isHandedOver);
@@ -188,7 +188,7 @@ test('the data of a disk gets into a new backup, is never replaced, and a restor
   await again.redis.set('later', 'v');
   await again.stop();
   const copy = await site.start('a', disk('copy'));
-  assert.match(copy.log, /has a later history.*is now in \S+copy.replaced-/s);
+  assert.match(copy.log, /has a diverged timeline.*is now in \S+copy.replaced-/s);
   assert.equal(await copy.redis.get('later'), 'v');
   await copy.stop();
 

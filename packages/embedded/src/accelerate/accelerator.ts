@@ -48,8 +48,10 @@ export class Accelerator implements Acceleration {
   }
 
   #take(message: ToApplication): void {
-    if (message.kind === 'start') this.cache = new ApplicationCache(message, this.clock, (kind) => this.#tell(kind));
-    else if (this.cache)
+    if (message.kind === 'start') {
+      this.cache?.close();
+      this.cache = new ApplicationCache(message, this.clock, (kind) => this.#tell(kind));
+    } else if (this.cache)
       this.#send({ kind: 'report', atMs: this.clock.monotonicMs(), report: this.cache.takeReport() });
   }
 

@@ -1,4 +1,4 @@
-import { receiveMessageOnPort } from 'node:worker_threads';
+import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Clock } from '@dcache/base';
 import type { RespReply } from '@dcache/protocol/commands';
 import type { ApplicationRead } from '@dcache/redis/thread';
@@ -7,6 +7,7 @@ import { SharedReader, type SharingMessage } from '@dcache/store';
 import {
   type ApplicationReport,
   type ApplicationStart,
+  collectGarbage,
   KeyFrequencies,
   LeaseView,
   logTimeMarginMs,
@@ -26,6 +27,8 @@ export const unknown: unique symbol = Symbol('the node has to answer');
 /** The cache as the thread of the application has it: the shared store, under the lease of the node. */
 export class ApplicationCache {
   readonly #reader: SharedReader;
+  readonly #storePort: MessagePort;
+  readonly #onMessage: (message: SharingMessage) => void;
   readonly #findLeased: SharedReader['entry'];
   readonly #numbers: SharedNumbers;
   readonly #frequencies: KeyFrequencies;
@@ -58,12 +61,19 @@ export class ApplicationCache {
     });
     const memory = new MemoryReturn();
     // Also without reads, because the memory that the store has dropped stays until this thread drops it, too.
-    storePort.on('message', (message: SharingMessage) => {
+    this.#onMessage = (message) => {
       this.#arrived = message;
       this.#reader.update();
       memory.dropped(this.#reader.droppedBytes / rarerCollections);
-    });
+    };
+    this.#storePort = storePort.on('message', this.#onMessage);
     storePort.unref();
+  }
+
+  /** Call it when another cache replaces this one. The listener of the port would keep the whole store alive. */
+  close(): void {
+    this.#storePort.off('message', this.#onMessage);
+    this.#storePort.once('close', collectGarbage).close();
   }
 
   /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */

@@ -25,6 +25,11 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
     placeholder: 'address',
     description: 'also open --port at this address, such as 0.0.0.0; needs a secret',
   },
+  discovery: {
+    kind: 'text',
+    placeholder: 'backup',
+    description: 'find the other instances through --backup and join them; needs a secret',
+  },
   listen: { kind: 'text', placeholder: 'host:port', description: 'address at which instances discover each other' },
   advertise: { description: 'address at which the other instances reach this one', otherwise: 'that of --listen' },
   peers: { kind: 'list', placeholder: 'addresses', description: 'the other instances, or a DNS name of all' },

@@ -67,7 +67,11 @@ async function runWithNode(line: RunLine): Promise<Ending> {
   const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
   // Only now, so that no signal finds the process without a listener.
   for (const one of endingSignals) process.off(one, interrupt);
-  const ending = await ended.finally(() => redis.stop());
+  const noteCrash = (ending: Ending): Ending => {
+    if (ending !== 0 && !endingSignals.some((one) => one === ending)) redis.noteCrash();
+    return ending;
+  };
+  const ending = await ended.then(noteCrash).finally(() => redis.stop());
   if (redis.hasLostWrites) say(`acknowledged writes of ${command[0]} may be lost; see the messages above`);
   return failure.signal.aborted || redis.hasLostWrites ? ownFault : ending;
 }

@@ -62,6 +62,7 @@ export class DiskStorage implements LogStorage {
   readonly #unlock: () => Promise<void>;
   readonly #entries: StoredEntries;
   readonly #logger: Logger;
+  readonly #chosenFsync: FsyncPolicy;
   #fsync: FsyncPolicy;
   #lockLoss: RaftError | undefined;
   #identity: Identity;
@@ -84,7 +85,8 @@ export class DiskStorage implements LogStorage {
     this.#segments = segments;
     this.#unlock = unlock;
     this.#logger = options.logger ?? silentLogger;
-    this.#fsync = options.fsync ?? 'always';
+    this.#chosenFsync = options.fsync ?? 'always';
+    this.#fsync = this.#chosenFsync;
     this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
     this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
       this.#entries.written(written, segment, position, this.#writer.firstWaiting),
@@ -167,12 +169,16 @@ export class DiskStorage implements LogStorage {
     return this.#writer.sync();
   }
 
+  noteAlone(): void {
+    this.#fsync = this.#chosenFsync;
+  }
+
   noteOtherMembers(): void {
     if (this.#fsync === 'always') return;
     this.#fsync = 'always';
     this.#logger.warn(
       {},
-      'fsync everysec only applies to a single node; this node has other members, and syncs each write from now on',
+      'fsync everysec only applies to a single node; this node has other members, and syncs each write until it is alone again',
     );
   }
 

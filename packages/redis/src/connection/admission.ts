@@ -1,5 +1,5 @@
 import { settingName } from '@dcache/base';
-import { RespError } from '@dcache/protocol/commands';
+import { DcacheError, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { refusedName, rightOf } from '../command/rights.js';
 import { cutOffError } from '../shared/cut-off.js';
@@ -28,6 +28,21 @@ function checkCount(command: RespCommand, args: Arguments): void {
 /** Clients and health checks send PING to learn whether the server can be used. */
 function needsData({ kind, group, name }: RespCommand): boolean {
   return kind !== 'session' || group === 'scripting' || name === 'ping';
+}
+
+/** Whether a command is useless on a node that is separated from the cluster that serves. */
+export function needsCluster(command: RespCommand): boolean {
+  return needsData(command) || isPublish(command) || command.name === 'exec' || command.name === 'watch';
+}
+
+const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name === 'spublish';
+
+/** For a node that is cut off. If it merely has no leader, other commands wait for one, or read at the level local. */
+function checkAvailable(command: RespCommand, { server }: RespClient): void {
+  const { reason } = server.cutOff.availability;
+  if (command.name === 'ping') throw reason === undefined ? cutOffError() : new RespError(`CLUSTERDOWN ${reason}`);
+  if (reason === undefined && isPublish(command)) throw cutOffError();
+  if (reason !== undefined && needsCluster(command)) throw new DcacheError('not-ready', reason);
 }
 
 /**
@@ -65,7 +80,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))
     throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
-  if (command.name === 'ping' && client.server.cutOff.isOn) throw cutOffError();
+  if (client.server.cutOff.isOn) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);

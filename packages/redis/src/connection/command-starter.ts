@@ -12,6 +12,7 @@ import type { StepQueue } from '../execution/step-queue.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { isUnavailable, toError } from '../syntax/errors.js';
 import { fullName, hasArity } from '../syntax/subcommands.js';
+import { needsCluster } from './admission.js';
 import type { ConnectionMemory } from './connection-memory.js';
 import { dispatch, mayFollow } from './dispatch.js';
 import type { FailedPipeline } from './failed-pipeline.js';
@@ -43,7 +44,7 @@ export interface StarterHost {
  * Starts the parsed commands of one connection: each gets the place of its reply, and runs at once or becomes a step.
  *
  * A command has these effects beside its own. A fast path must repeat each one, or leave the command to this class while it applies.
- * - Here: `CLIENT PAUSE`, `CLIENT REPLY`, planned faults, and the last command in `CLIENT LIST`.
+ * - Here: the wait for an election, `CLIENT PAUSE`, `CLIENT REPLY`, planned faults, and the last command in `CLIENT LIST`.
  * - In `dispatch`: the check of rights, `MONITOR`, and the frequencies of keys.
  * - In `runRead`: tracking, and hits and misses.
  * - At its end: the metrics and the slow log. They count it once, however often it was tried, and without its wait for data.
@@ -108,6 +109,10 @@ export class CommandStarter {
     const command = asked && hasArity(asked.arity, args) ? asked : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
     if (command && this.#host.isDropped(command)) return true;
+    if (server.cutOff.availability.kind === 'electing' && command && needsCluster(command)) {
+      server.cutOff.hold(this.#host.schedule);
+      return false;
+    }
     client.isPaused = command !== undefined && isPaused(command, args, client);
     if (client.isPaused) {
       server.pause.afterwards(this.#host.schedule);

@@ -10,6 +10,7 @@ import type { RespClient, RespServer } from '../command/command.js';
 import { JobRouter } from '../execution/job-router.js';
 import { receive } from '../execution/script-sharing.js';
 import { withAllowances } from '../node/allowance.js';
+import type { Availability } from '../node/backup.js';
 import type { RespCache, RespData } from '../node/cache.js';
 import type { RespRelay } from '../node/peers.js';
 import { isBehindWithCopy } from '../rdb/sync/commands.js';
@@ -119,7 +120,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     masters: new MasterWatch(() => server, role, clock),
     cutOff: new CutOff(options.canServe, clock, () => {
       // They would hear nothing more. Unlike an error, the end of the connection makes a client connect again and repeat its command.
-      for (const client of clients.values()) if (client.waiting || client.isSubscribed) client.end();
+      for (const client of clients.values()) if (client.waiting || client.isSubscribed || client.tracking) client.end();
     }),
     encodingLimits: { ...defaultLimits },
     accepted: 0,
@@ -196,9 +197,17 @@ export class RespApi {
 
   /** Called when this thread must see all commands from now on, for CLIENT PAUSE or MONITOR, and when it need not any more. */
   set onAttention(listener: (isOn: boolean) => void) {
-    const { monitors, pause } = this.#server;
-    pause.onChange = () => listener(pause.isOn || monitors.isOn);
+    const { monitors, pause, cutOff } = this.#server;
+    pause.onChange = () => listener(pause.isOn || monitors.isOn || cutOff.availability.kind !== 'normal');
     monitors.onChange = pause.onChange;
+  }
+
+  /** Call it when a node with a backup can no longer serve current data, or can again. */
+  setAvailability(availability: Availability): void {
+    const { cutOff, pause } = this.#server;
+    if (availability.kind === 'failing-over') for (const client of this.#clients.values()) client.end();
+    cutOff.availability = availability;
+    pause.onChange();
   }
 
   /** Adds the commands and errors of other threads to the statistics. */

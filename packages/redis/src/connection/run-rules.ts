@@ -42,7 +42,9 @@ export function isWriting(command: RespCommand, args: Arguments, { server, trans
 
 /** Whether a command is a write that gets `LOADING`. The node may be ready for the next one, and needs no data for a message. */
 export function isRefusedAtStart(command: RespCommand, args: Arguments, client: RespClient): boolean {
-  return client.server.isLoading && command.kind !== 'session' && isWriting(command, args, client);
+  const { isLoading, cutOff } = client.server;
+  const isRefused = isLoading || cutOff.availability.reason !== undefined;
+  return isRefused && command.kind !== 'session' && isWriting(command, args, client);
 }
 
 /** CLIENT REPLY SKIP applies to the next command. */

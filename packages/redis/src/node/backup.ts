@@ -9,3 +9,10 @@ export interface RespBackup {
   /** What this node knows without asking the storage. */
   stats(): { readonly savedAtMs: number | undefined; readonly error: string | undefined };
 }
+
+/** Whether a node with a backup can serve current data. */
+export type Availability =
+  /** With `electing`, commands wait at their admission, because a leader is expected in a moment. */
+  | { readonly kind: 'normal' | 'electing'; readonly reason?: undefined }
+  /** Commands fail. With `failing-over`, all clients are disconnected, so that they reconnect and queue their commands. */
+  | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };

@@ -1,5 +1,6 @@
 import type { Clock } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
+import type { Availability } from '../node/backup.js';
 
 /** Interval of the check, in milliseconds. */
 const lookMs = 1_000;
@@ -18,9 +19,13 @@ export class CutOff {
   readonly #canServe: () => boolean;
   readonly stop: () => void;
   #failedChecks = 0;
+  #availability: Availability = { kind: 'normal' };
+  readonly #dismiss: () => void;
+  readonly #held = new Set<() => void>();
 
   /** Without `canServe`, the node is never cut off. `dismiss` is called at each check while it is. */
   constructor(canServe: (() => boolean) | undefined, clock: Clock, dismiss: () => void) {
+    this.#dismiss = dismiss;
     this.#canServe = canServe ?? (() => true);
     const look = (): void => {
       this.#failedChecks = this.#canServe() ? 0 : this.#failedChecks + 1;
@@ -31,6 +36,22 @@ export class CutOff {
 
   /** False as soon as the node can serve again. */
   get isOn(): boolean {
-    return this.#failedChecks >= patience && !this.#canServe();
+    return this.#availability.reason !== undefined || (this.#failedChecks >= patience && !this.#canServe());
+  }
+
+  get availability(): Availability {
+    return this.#availability;
+  }
+
+  set availability(availability: Availability) {
+    this.#availability = availability;
+    if (this.isOn) this.#dismiss();
+    for (const retry of this.#held) retry();
+    this.#held.clear();
+  }
+
+  /** Calls `retry` once, when the availability changes. */
+  hold(retry: () => void): void {
+    this.#held.add(retry);
   }
 }

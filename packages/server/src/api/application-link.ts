@@ -36,12 +36,17 @@ export class ApplicationLink {
     context.resp.onAttention = (isOn) => {
       this.#numbers.store(Shared.needsAll, Number(isOn));
     };
-    // A standby that resumes is a new node with a new store. The lease of the old one has ended for good.
+    // A promoted standby is a new node with a new store. The lease of the old one has ended for good.
     const { port } = context;
-    if (!links.has(port)) port.on('message', (message: ToNode) => links.get(port)!.#take(message));
+    if (!links.has(port)) ApplicationLink.#listen(port);
     links.set(port, this);
     port.unref();
     if (opened.has(port)) this.#start();
+  }
+
+  /** Static, so that the listener does not keep the first link and its store alive. */
+  static #listen(port: MessagePort): void {
+    port.on('message', (message: ToNode) => links.get(port)!.#take(message));
   }
 
   #take(message: ToNode): void {

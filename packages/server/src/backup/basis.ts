@@ -1,22 +1,26 @@
 import type { Group } from '../group/group.js';
+import type { LocalNode } from '../members/local-node.js';
 import type { NodeBasis } from '../node/node-basis.js';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
+import type { Changes } from './changes.js';
 import type { BackupHooks } from './hooks.js';
 import type { Tasks } from './tasks.js';
 import type { Timing } from './timing.js';
 import type { Uploader, UploadingNode } from './uploader.js';
 import type { WriterLease } from './writer-lease.js';
 
-/** What the components of one `NodeBackup` share. */
+/** What the components of one `NodeBackup` share. Each picks the part that it needs. */
 export interface BackupBasis extends Pick<NodeBasis, 'settings' | 'clock' | 'logger'> {
   readonly timing: Timing;
   readonly hooks: BackupHooks;
   readonly group: Group;
+  readonly localNode: LocalNode;
   readonly machine: BufferingMachine;
   readonly node: UploadingNode;
   readonly chain: Chain;
   readonly uploader: Uploader;
   readonly lease: WriterLease;
   readonly tasks: Tasks;
+  readonly changes: Changes;
 }

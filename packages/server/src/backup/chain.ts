@@ -1,4 +1,4 @@
-import { type Archive, type Head, isDamage, isRequest } from '@dcache/backup';
+import { type Archive, type Head, isDamage, isRequest, NewerFormatError } from '@dcache/backup';
 
 /** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
 export class Chain {
@@ -9,9 +9,21 @@ export class Chain {
   missing: string | undefined;
   /** The content of the object `handover`. */
   requester: string | undefined;
+  /** Set while the last record has a format that this version cannot read. `head` is outdated then. */
+  newerFormat: NewerFormatError | undefined;
+  /** The number of polls that have succeeded. */
+  polls = 0;
+  #knownWriter: string | undefined;
 
   constructor(archive: Archive) {
     this.archive = archive;
+  }
+
+  /** For the cluster of this node. The result is remembered, because a record names only the last 16 writers. */
+  wasWrittenBy(cluster: string | undefined): boolean {
+    if (cluster === undefined) return false;
+    if (this.head?.cluster === cluster || this.head?.predecessors.includes(cluster)) this.#knownWriter = cluster;
+    return this.#knownWriter === cluster;
   }
 
   get isRequested(): boolean {
@@ -26,17 +38,20 @@ export class Chain {
     const { archive, head } = this;
     const next = asksNext && head !== undefined && archive.has(head.sequence + 1);
     const [requester, hasNext] = await Promise.all([archive.requester(), next]);
-    if (!head || hasNext || requester !== this.requester) await this.read();
+    if (!head || this.newerFormat || hasNext || requester !== this.requester) await this.read();
     this.requester = requester;
+    this.polls++;
   }
 
   async read(): Promise<void> {
     const known = this.head;
     const found = await this.archive.head().catch(async (error) => {
+      if (error instanceof NewerFormatError) this.newerFormat = error;
       // A damaged record after the known one may be that of a successor.
       if (!known || !isDamage(error) || (await this.archive.lastSequence()) > known.sequence) throw error;
       return undefined;
     });
+    this.newerFormat = undefined;
     if (known && (found?.sequence ?? 0) <= known.sequence && found?.hash !== known.hash) {
       const isNewChain = found && ![known.cluster, ...known.predecessors].includes(found.cluster);
       if (isNewChain) this.head = found;

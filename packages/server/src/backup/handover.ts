@@ -1,7 +1,9 @@
 import { CommandType, DcacheError } from '@dcache/protocol/commands';
 import type { BackupBasis } from './basis.js';
 
-/** A cluster that has given way takes writes again if its successor has not come after this many times `takeoverMs`. */
+type Basis = Pick<BackupBasis, 'group' | 'node' | 'chain' | 'uploader' | 'lease' | 'timing' | 'clock' | 'logger'>;
+
+/** A cluster that has released the backup takes writes again if its successor has not come after this many times `takeoverMs`. */
 const abandonedAfter = 3;
 
 /**
@@ -13,13 +15,13 @@ const abandonedAfter = 3;
  *   released  a successor may claim the backup at any moment. `reopen` leads back to open, unless one has
  */
 export class Handover {
-  readonly #basis: BackupBasis;
+  readonly #basis: Basis;
   #hasSeal = false;
   /** The term in which this leader has proposed a seal. No write may follow it. */
   #sealingTerm: number | undefined;
   #releasedMs: number | undefined;
 
-  constructor(basis: BackupBasis) {
+  constructor(basis: Basis) {
     this.#basis = basis;
   }
 
@@ -38,11 +40,13 @@ export class Handover {
     const { chain, uploader, lease, timing, clock, logger } = this.#basis;
     const { requester } = chain;
     if (!this.isSealed)
-      logger.warn({ requester }, `cluster ${requester} asks for the backup, so this cluster stops taking writes`);
+      logger.warn({ requester }, `cluster ${requester} requests a handover, so this cluster stops taking writes`);
+    // Otherwise this cluster would serve stale reads for ever if it lost the object store now.
+    lease.expectProbe();
     // The next poll finds no request, unless its instance still runs and asks again.
     if (this.#releasedMs !== undefined && clock.monotonicMs() - this.#releasedMs > abandonedAfter * timing.takeoverMs)
       return chain.archive.withdrawRequest();
-    await lease.showLife(this.seal().then(() => uploader.upload({ isReleased: true })));
+    await lease.withHeartbeats(this.seal().then(() => uploader.upload({ isReleased: true })));
     this.#releasedMs ??= clock.monotonicMs();
   }
 

@@ -14,9 +14,15 @@ export interface BackupStatus {
 export interface BackupHooks {
   /** Default: from the variables `AWS_*`. */
   readonly credentials?: CredentialsProvider | undefined;
+  /** Whether nodes find each other through the backup, and two of them have one voter. Default false. */
+  readonly usesDiscovery?: boolean;
+  /** Whether Redis clients wait during a failover, because they have no other node to go to. Default false. */
+  readonly holdsClients?: boolean;
+  /** Whether the program has used this data directory through another process, so that it is no new deployment. */
+  readonly hasServed?: boolean;
   /** Called on the leader after each upload, and at each interval while uploads fail or are late. */
   readonly onStatus?: (status: BackupStatus) => void;
-  /** Called when another cluster has taken over the backup. This node refuses all requests, and stands by. */
+  /** Called when another cluster has taken over the backup. This node refuses all requests, and enters standby. */
   readonly onHandedOver?: () => void;
   /** Called when a standby serves again, with the data of its successor or of the backup. It has closed all connections before. */
   readonly onResumed?: () => void;

@@ -1,15 +1,21 @@
-import { Archive, BackupError, hedged, type ObjectStorage, openStorage } from '@dcache/backup';
+import { Archive, abandonClaim, BackupError, hedged, type ObjectStorage, openStorage } from '@dcache/backup';
 import { inTime, pause, settingName } from '@dcache/base';
 import { type Command, CommandType, DcacheError } from '@dcache/protocol/commands';
-import type { RespBackup } from '@dcache/redis';
+import type { Availability, RespBackup } from '@dcache/redis';
+import { AvailabilityMonitor } from './availability-monitor.js';
 import type { BackupBasis } from './basis.js';
 import { Chain } from './chain.js';
+import { Changes } from './changes.js';
+import { DiskCheck } from './disk-check.js';
+import { FailoverController, type FailoverOptions } from './failover-controller.js';
+import { availabilityOf, reasons } from './failover-policy.js';
+import { hasUnsavedTail } from './failover-state.js';
 import { Handover } from './handover.js';
 import type { BackupStatus } from './hooks.js';
-import { Succession, type SuccessionOptions } from './succession.js';
+import { Maintenance } from './maintenance.js';
+import { StoreAccess } from './store-access.js';
 import { Tasks } from './tasks.js';
 import { timingOf } from './timing.js';
-import { Upkeep } from './upkeep.js';
 import { UploadSchedule } from './upload-schedule.js';
 import { ForeignBackupError, Uploader, type UploadingNode } from './uploader.js';
 import { WriterLease } from './writer-lease.js';
@@ -26,27 +32,34 @@ const optionalMs = 1_500;
 export interface BackupStats extends Omit<BackupStatus, 'ageMs'> {
   readonly ageMs: number | undefined;
   readonly failures: number;
-  /** Whether the node stands by. */
+  /** Whether the node is a standby. */
   readonly isHandedOver: boolean;
 }
 
 export interface NodeBackupOptions
-  extends SuccessionOptions,
-    Pick<BackupBasis, 'settings' | 'clock' | 'logger' | 'hooks' | 'group' | 'machine'> {
+  extends FailoverOptions,
+    Pick<BackupBasis, 'settings' | 'clock' | 'logger' | 'hooks' | 'group' | 'machine' | 'localNode'> {
+  /** Whether the node has caught up with its cluster, regardless of its availability. */
+  readonly isReady: () => boolean;
+  readonly onAvailability?: (availability: Availability) => void;
   /** For simulations. */
   readonly storage?: ObjectStorage | undefined;
 }
 
 /**
- * The backup of one node. It puts the components together, and is their interface to requests and to the stop. `Succession` and
+ * The backup of one node. It puts the components together, and is their interface to requests and to the stop. `FailoverController` and
  * `Handover` list the states. No request waits for the storage.
  */
 export class NodeBackup implements RespBackup {
-  readonly succession: Succession;
+  readonly failover: FailoverController;
   readonly #basis: BackupBasis;
   readonly #handover: Handover;
   readonly #schedule: UploadSchedule;
-  readonly #upkeep: Upkeep;
+  readonly #maintenance: Maintenance;
+  readonly #diskCheck: DiskCheck;
+  readonly #access: StoreAccess;
+  readonly #monitor: AvailabilityMonitor;
+  readonly #openStorage: (signal: AbortSignal) => ObjectStorage;
   /** Ends the requests to the storage. */
   readonly #closing = new AbortController();
   #isStarted = false;
@@ -58,29 +71,92 @@ export class NodeBackup implements RespBackup {
   constructor(options: NodeBackupOptions) {
     const { settings, clock, logger, hooks, group, machine, localNode } = options;
     const { credentials } = hooks;
-    const storage =
-      options.storage ??
-      openStorage(settings.backup!, { name: settingName('backup'), credentials, signal: this.#closing.signal });
-    const isUrgent = (): boolean => this.#schedule.isHurried || this.#handover.isSealed || lease.isNeeded;
-    const chain = new Chain(new Archive(hedged(storage, clock, isUrgent)));
     const timing = timingOf(settings);
+    this.#openStorage = (signal) =>
+      options.storage ?? openStorage(settings.backup!, { name: settingName('backup'), credentials, signal });
+    const storage = hedged(this.#openStorage(this.#closing.signal), {
+      clock,
+      stalledMs: timing.stalledMs,
+      isUrgent: (): boolean => this.#schedule.isHurried || this.#handover.isSealed || lease.isNeeded,
+      isRestoring: () => this.failover.state.name === 'claiming',
+    });
+    const chain = new Chain(new Archive(storage));
+    const changes = new Changes(clock);
+    const tasks = new Tasks(clock, logger, () => changes.notify());
     const node: UploadingNode = {
       cluster: () => localNode.openLog.cluster,
-      leaderTerm: () => (group.log.isLeader && !this.succession.standsBy ? group.log.leaderTerm : undefined),
+      leaderTerm: () => (group.log.isLeader && !this.failover.isStandby ? group.log.leaderTerm : undefined),
       catchUp: () => this.#catchUp(),
       nowMs: () => group.time.nowMs(),
+      addresses: (cluster) => localNode.discovery?.addressesOf(cluster),
       takeoverMs: timing.takeoverMs,
+      onCheckpoint: (error) => tasks.ended('snapshot', error),
+      onCompared: (unproven) => this.#diskCheck.compared(unproven),
     };
-    const [uploader, tasks] = [new Uploader(chain, machine, node, logger), new Tasks(clock, logger)];
-    uploader.onCheckpoint = (error) => tasks.ended('snapshot', error);
+    const uploader = new Uploader(chain, machine, node, logger);
     const lease = new WriterLease(chain.archive, timing, clock);
-    const basis = { settings, clock, logger, hooks, group, machine, timing, node, chain, uploader, lease, tasks };
+    const basis = {
+      settings,
+      clock,
+      logger,
+      hooks,
+      group,
+      machine,
+      timing,
+      node,
+      chain,
+      uploader,
+      lease,
+      tasks,
+      changes,
+      localNode,
+    };
     this.#basis = basis;
     this.#handover = new Handover(basis);
-    this.#upkeep = new Upkeep(basis);
-    this.#schedule = new UploadSchedule(basis, this.#handover);
-    this.#schedule.onForeign = () => this.succession.standByIfReplaced();
-    this.succession = new Succession(basis, this.#handover, options);
+    this.#maintenance = new Maintenance(basis);
+    this.#schedule = new UploadSchedule(basis, this.#handover, () => this.failover.enterStandbyIfReplaced());
+    this.#diskCheck = new DiskCheck(basis);
+    this.#access = new StoreAccess(basis, () => this.#handover.isSealed);
+    this.failover = new FailoverController(basis, this.#handover, options);
+    let wasReady = false;
+    const compute = (): Availability => {
+      wasReady ||= hooks.holdsClients === true && options.isReady();
+      return availabilityOf(this.failover.facts(), {
+        holdsClients: hooks.holdsClients === true && !this.#stopping,
+        wasReady,
+        hasLeaseExpired: this.#access.hasLeaseExpired,
+        isStoreFailing: tasks.errors.has('handover') || tasks.errors.has('restore'),
+      });
+    };
+    this.#monitor = new AvailabilityMonitor(basis, compute, (next) => options.onAvailability?.(next));
+  }
+
+  get availability(): Availability {
+    return this.#monitor.current;
+  }
+
+  /** Reads the backup, and polls it from then on. Rejects if the node has a disk that does not fit the backup. */
+  async open(): Promise<void> {
+    const { localNode, chain, node, changes, settings } = this.#basis;
+    await this.#diskCheck.readBackup();
+    this.failover.open();
+    if (localNode.openLog.hasHistory && localNode.action().kind === 'refuse') {
+      const { message } = new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
+      throw new BackupError(
+        'foreign',
+        `${message}, whose data is in ${settings.dataDir}; nothing was changed. ` +
+          `To start from the backup, move that directory away. To keep its data, give another ${settingName('backup')}`,
+      );
+    }
+    localNode.onGossip(() => changes.notify());
+    this.#monitor.start();
+  }
+
+  /** Call it if `cluster` does not start after all. It also works after `close`. Never rejects. */
+  async abandonClaim(cluster: string): Promise<void> {
+    const ending = new AbortController();
+    await this.#ifInTime(abandonClaim(new Archive(this.#openStorage(ending.signal)), cluster));
+    ending.abort();
   }
 
   /** Starts the group as `Group.start` does, and then the periodic tasks. */
@@ -89,14 +165,16 @@ export class NodeBackup implements RespBackup {
     // Only now, because the seals in a restored backup are those of earlier clusters.
     machine.onSeal = (isSealed) => this.#handover.sealed(isSealed);
     // A founder may need long to write the restored state to its disk.
-    if (isFounder) return lease.showLife(group.start(true, configure)).then(() => this.#start());
+    if (isFounder) return lease.withHeartbeats(group.start(true, configure)).then(() => this.#start());
     await group.start(false, undefined, async () => {
       const { commitIndex, lastIndex } = group.log.status();
       // Only the applied state shows whether the backup has all of the disk.
       while (group.log.status().appliedIndex < commitIndex && !this.#stopping) await pause(clock, 10, tasks.signal);
       this.#start();
-      if (lastIndex > 0) await this.succession.compared();
+      this.failover.enterStandbyIfReplaced();
+      if (lastIndex > 0) await this.#diskCheck.awaitComparison(() => this.failover.isStandby);
     });
+    this.#basis.changes.notify();
   }
 
   /** Throws a `DcacheError` for a command that may not enter the log now. */
@@ -107,7 +185,7 @@ export class NodeBackup implements RespBackup {
 
   /** The node will stop, but still serves. The host may not wait for that, so it uploads now and often. */
   prepareStop(): void {
-    this.#stopping ??= this.succession.stop();
+    this.#stopping ??= this.failover.stop();
     this.hurry(Number.POSITIVE_INFINITY);
   }
 
@@ -121,14 +199,14 @@ export class NodeBackup implements RespBackup {
   async finish(): Promise<void> {
     const { group, chain, uploader, machine, lease, tasks, clock, logger } = this.#basis;
     tasks.stop();
-    const { standsBy, hasRest } = this.succession;
-    if ((standsBy && !hasRest) || !group.isMember) return this.#ifInTime(this.#stopping);
+    const { isStandby, state } = this.failover;
+    if ((isStandby && !hasUnsavedTail(state)) || !group.isMember) return this.#ifInTime(this.#stopping);
     try {
       const late = (): Error => new BackupError('storage', `${chain.archive.url} has not taken it in ${finishMs} ms`);
-      await lease.showLife(inTime(clock, finishMs, this.#uploadRest(), late));
+      await lease.withHeartbeats(inTime(clock, finishMs, this.#uploadRest(), late));
     } catch (error) {
       const { message } = error as Error;
-      if (error instanceof ForeignBackupError && this.succession.standByIfReplaced()) return;
+      if (error instanceof ForeignBackupError && this.failover.enterStandbyIfReplaced()) return;
       if (uploader.head?.position.revision === machine.revision && !chain.missing)
         logger.warn({}, `the last upload has failed, but all writes were uploaded to the backup before: ${message}`);
       else {
@@ -147,7 +225,7 @@ export class NodeBackup implements RespBackup {
   stats(): BackupStats {
     const { node, tasks } = this.#basis;
     const { ageMs, ...status } = this.#schedule.status;
-    const isHandedOver = this.succession.standsBy;
+    const isHandedOver = this.failover.isStandby;
     return {
       ...status,
       ageMs: node.leaderTerm() === undefined ? undefined : ageMs,
@@ -192,21 +270,21 @@ export class NodeBackup implements RespBackup {
 
   #start(): void {
     this.#isStarted = true;
-    this.succession.start();
+    this.failover.start();
     this.#schedule.start();
-    this.#upkeep.start();
+    this.#maintenance.start();
+    this.#access.start();
   }
 
   #refusal(): string | undefined {
     const { lease, settings } = this.#basis;
     // Followers forward writes past the gate of this node.
-    if (this.#handover.isSealed || this.succession.standsBy)
+    if (this.#handover.isSealed || this.failover.isStandby)
       return 'this cluster hands its data over to a new one, and takes no more writes';
-    if (lease.hasEnded)
-      return 'this cluster takes no writes until it reaches its backup, because a standby may take over';
+    if (lease.hasExpired) return reasons.leaseExpired;
     const maxMs = settings.backupMaxAgeMs;
     if (maxMs === 0 || this.#schedule.ageMs < maxMs) return undefined;
-    return `writes have waited for their backup longer than its maximum age of ${maxMs} ms; see the log of the leader`;
+    return `the backup lag exceeds the maximum age of ${maxMs} ms; see the log of the leader`;
   }
 
   async #uploadRest(): Promise<void> {
@@ -216,7 +294,7 @@ export class NodeBackup implements RespBackup {
     // With other voters, the cluster may go on.
     const isReleased = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
     // The writes come first, because the process may be killed. The release comes last, because a successor starts from it at once.
-    if (!isSealed) await Promise.all([uploader.upload(), this.#ifInTime(this.#upkeep.audit())]);
+    if (!isSealed) await Promise.all([uploader.upload(), this.#ifInTime(this.#maintenance.audit())]);
     if (isSealed || log.isLeader) await uploader.upload({ isReleased });
     if (uploader.isComplete) logger.info({}, 'uploaded the rest of the backup');
     else if (!group.hasLeader) await uploader.upload({ isFailover: true });

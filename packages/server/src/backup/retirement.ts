@@ -1,24 +1,43 @@
-import { EntryType, type LogStorage } from '@dcache/raft';
+import { EntryType } from '@dcache/raft';
 import type { BackupBasis } from './basis.js';
+import { reasons } from './failover-policy.js';
+import type { RetirementCause } from './failover-state.js';
 import type { Handover } from './handover.js';
 import { ForeignBackupError } from './uploader.js';
 
-/*
- * The two ways in which a node gives its cluster up. Both stop Raft, and keep the process and its ports: if the process ended, its
- * supervisor would start it again, and it would ask for the backup as a new instance.
- */
+type Basis = Pick<BackupBasis, 'group' | 'localNode' | 'machine' | 'chain' | 'uploader' | 'node' | 'hooks' | 'logger'>;
 
-/** Another writer has the backup. Returns whether that has all writes of this node. */
-export async function giveWay(basis: BackupBasis, handover: Handover): Promise<boolean> {
-  const { group, chain, node, hooks, logger } = basis;
-  group.requests.close('another cluster has taken over the data of this one; ask that cluster');
+/**
+ * Stops Raft for good, and returns whether the backup has all writes of this node. The process and its ports stay: if
+ * the process exited, its supervisor would restart it, and it would request the backup as a new instance.
+ */
+export async function stopCluster(
+  basis: Basis,
+  handover: Handover,
+  cause: RetirementCause,
+  isNewProcess: boolean,
+): Promise<boolean> {
+  const { group, localNode } = basis;
+  group.requests.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
   group.rest();
-  // Followers poll the storage only after a seal. It also binds a later leader that cannot reach the storage.
+  if (cause === 'failed-over') return stopForFailover(basis);
+  if (cause !== 'unreachable') return stopReplaced(basis, handover, isNewProcess);
+  const isEmpty = !localNode.openLog.hasHistory;
+  await group.stop();
+  return isEmpty;
+}
+
+async function stopReplaced(basis: Basis, handover: Handover, isNewProcess: boolean): Promise<boolean> {
+  const { group, chain, node, hooks, logger } = basis;
+  // Followers poll the object store only after a seal. It also binds a later leader that cannot reach the store.
   if (group.log.isLeader) await handover.seal().catch(() => {});
   const isSaved = hasSavedAll(basis, handover.isSealed);
-  const { message } = new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
+  const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
   const lost = isSaved ? '' : '; the last writes of this cluster are not in the backup';
-  logger.warn({}, `${message}${lost}. This node refuses all requests, and stands by until the other one has ended`);
+  const next = isNewProcess
+    ? 'This node does not use the outdated data in its directory'
+    : 'This node enters standby: it refuses all requests until it can join or replace the other cluster';
+  logger.warn({}, `${message}${lost}. ${next}`);
   hooks.onHandedOver?.();
   if (!isSaved) hooks.onWritesLost?.();
   await group.stop();
@@ -26,31 +45,31 @@ export async function giveWay(basis: BackupBasis, handover: Handover): Promise<b
 }
 
 /**
- * The cluster has lost its majority. The node applies the rest of its log, as a new leader would: the old one may have acknowledged
- * entries whose commit this node has not heard of. So the survivor of two voters has every acknowledged write.
+ * The node applies the tail of its log, as a new leader would: the old leader may have acknowledged entries whose
+ * commit this node has not heard of. So the survivor of two voters has every acknowledged write.
  */
-export async function giveUp({ group, machine, node, logger }: BackupBasis, storage: LogStorage): Promise<void> {
-  group.requests.close('this cluster has lost its majority, and continues from its backup; try again in a moment');
-  group.rest();
-  logger.warn(
-    {},
-    `cluster ${node.cluster()} has no leader, and none answers through the backup; it continues from there`,
-  );
-  const [from, end] = [group.log.status().appliedIndex + 1, storage.lastIndex() + 1];
-  const rest = (from < end && storage.entries(from, end, Number.POSITIVE_INFINITY)) || [];
+async function stopForFailover({ group, localNode, machine, chain, node, logger }: Basis): Promise<boolean> {
+  const { storage, hasHistory } = localNode.openLog;
+  const { head } = chain;
+  logger.warn({}, `cluster ${node.cluster()} has no leader, and none answers through the backup; this node fails over`);
+  const from = group.log.status().appliedIndex + 1;
+  const end = storage.lastIndex() + 1;
+  const tail = (from < end && storage.entries(from, end, Number.POSITIVE_INFINITY)) || [];
   // Copies, because the log frees its memory when it stops.
-  const writes = rest
+  const writes = tail
     .filter(({ type, data }) => type === EntryType.normal && data.length > 0)
     .map(({ index, data }) => ({ index, data: new Uint8Array(data) }));
   await group.stop();
   for (const entry of writes) if (entry.index > machine.buffer.last.index) machine.apply(entry);
+  return !hasHistory || (head?.isReleased === true && head.position.revision >= machine.revision);
 }
 
 /** If in doubt, false: a needless event is better than a silent loss. */
-function hasSavedAll({ group, machine, chain, uploader, node }: BackupBasis, isSealed: boolean): boolean {
-  const { cluster, predecessors, revisions, sequence } = chain.head!;
+function hasSavedAll({ group, machine, chain, uploader, node }: Basis, isSealed: boolean): boolean {
+  if (!chain.head) return false;
+  const { cluster, predecessors, revisions, sequence } = chain.head;
   const { appliedIndex, lastIndex } = group.log.status();
-  // The place was emptied, and the other cluster has begun without any data.
+  // The backup was emptied, and the other cluster has begun without any data.
   if (cluster !== node.cluster() && sequence <= (uploader.head?.sequence ?? 0)) return false;
   const saved = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;
   return (isSealed || appliedIndex === lastIndex) && saved >= machine.revision;

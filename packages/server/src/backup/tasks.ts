@@ -3,7 +3,7 @@ import { type Clock, type Logger, pause } from '@dcache/base';
 /** A lasting fault is logged at this interval, in milliseconds. */
 const sayAgainMs = 60_000;
 
-export type Task = 'upload' | 'snapshot' | 'handover' | 'retention' | 'audit';
+export type Task = 'upload' | 'snapshot' | 'handover' | 'retention' | 'audit' | 'access' | 'restore';
 
 /** Runs the background tasks of a backup, and keeps the last error of each. No task waits for another, so a full volume is still pruned. */
 export class Tasks {
@@ -11,11 +11,14 @@ export class Tasks {
   failures = 0;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #onChange: () => void;
   readonly #stopping = new AbortController();
   readonly #wakers = new Map<Task, AbortController>();
   #saidMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock, logger: Logger) {
+  /** `onChange` is called after each run of a task, and at `stop`. */
+  constructor(clock: Clock, logger: Logger, onChange: () => void) {
+    this.#onChange = onChange;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -28,7 +31,8 @@ export class Tasks {
   async repeat(task: Task, intervalMs: () => number, run: () => Promise<void>): Promise<void> {
     const clock = this.#clock;
     while (!this.signal.aborted) {
-      const [startMs, waker] = [clock.monotonicMs(), new AbortController()];
+      const startMs = clock.monotonicMs();
+      const waker = new AbortController();
       this.#wakers.set(task, waker);
       await this.attempt(task, run);
       await pause(clock, Math.max(1, startMs + intervalMs() - clock.monotonicMs()), this.signal, waker.signal);
@@ -51,10 +55,12 @@ export class Tasks {
 
   ended(task: Task, error: Error | undefined): void {
     if (this.signal.aborted) return;
-    if (!error) {
-      if (this.errors.delete(task) && this.errors.size === 0) this.#logger.info({}, 'the backup works again');
-      return;
-    }
+    if (error) this.#failed(task, error);
+    else if (this.errors.delete(task) && this.errors.size === 0) this.#logger.info({}, 'the backup works again');
+    this.#onChange();
+  }
+
+  #failed(task: Task, error: Error): void {
     this.errors.set(task, error);
     this.failures++;
     if (this.#clock.monotonicMs() - this.#saidMs < sayAgainMs) return;
@@ -64,5 +70,6 @@ export class Tasks {
 
   stop(): void {
     this.#stopping.abort();
+    this.#onChange();
   }
 }

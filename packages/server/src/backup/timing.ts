@@ -8,10 +8,15 @@ export interface Timing {
   readonly pollMs: number;
   /** Between two reads of all else, while nothing has happened. Each read costs money. */
   readonly idlePollMs: number;
-  /** Between two calls, and between two heartbeats. One of them may fail without an effect. */
+  /** Between two probes, and between two heartbeats. One of them may fail without an effect. */
   readonly signalMs: number;
-  /** Ends before a standby finds silence, also if the speeds of their clocks differ by a tenth. */
+  /** Ends before a standby reaches the failover timeout, also if the speeds of their clocks differ by a tenth. */
   readonly leaseMs: number;
+  /** A request to the object store is sent again after this time. */
+  readonly stalledMs: number;
+  /** A leader without the object store looks for a successor after this time, well before its lease expires. */
+  readonly stepDownMs: number;
+  /** The failover timeout. */
   readonly takeoverMs: number;
 }
 
@@ -19,5 +24,14 @@ export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: t
   const uploadMs = Math.min(backupIntervalMs, backupMaxAgeMs / 2 || backupIntervalMs);
   const signalMs = takeoverMs / 4;
   const pollMs = Math.min(backupIntervalMs, signalMs, 1_000);
-  return { uploadMs, pollMs, idlePollMs: Math.min(signalMs, 2_500), signalMs, leaseMs: 0.9 * takeoverMs, takeoverMs };
+  return {
+    uploadMs,
+    pollMs,
+    idlePollMs: Math.min(signalMs, 2_500),
+    signalMs,
+    leaseMs: 0.9 * takeoverMs,
+    stalledMs: Math.max(250, Math.min(takeoverMs / 10, 1_000)),
+    stepDownMs: Math.max(1_000, Math.min(0.4 * takeoverMs, 4_000)),
+    takeoverMs,
+  };
 }

@@ -4,6 +4,11 @@ import type { Handover } from './handover.js';
 import type { BackupStatus } from './hooks.js';
 import { ForeignBackupError } from './uploader.js';
 
+type Basis = Pick<
+  BackupBasis,
+  'group' | 'machine' | 'node' | 'chain' | 'uploader' | 'tasks' | 'hooks' | 'timing' | 'clock'
+>;
+
 /** With this many waiting bytes, the leader uploads before the interval is over. */
 const earlyBytes = maxBufferBytes / 8;
 /** A follower keeps the entries of three intervals and this time, in case it becomes the leader. In milliseconds. */
@@ -11,12 +16,11 @@ const keptMs = 10_000;
 /** Interval of the uploads during a stop, in milliseconds. A host may kill the process at any moment then. */
 const stoppingMs = 50;
 
-/** Decides when the leader uploads, and knows the age of the backup. */
+/** Decides when the leader uploads, and knows the backup lag. */
 export class UploadSchedule {
-  /** Called when an upload has met the record of another writer. Returns whether that has replaced this cluster. */
-  onForeign: () => boolean = () => false;
+  readonly #onForeign: () => boolean;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
-  readonly #basis: BackupBasis;
+  readonly #basis: Basis;
   readonly #handover: Handover;
   /** The monotonic time of the oldest entry that may not be in the backup, or at which this node began to lead. */
   #waitingSinceMs: number | undefined;
@@ -24,7 +28,9 @@ export class UploadSchedule {
   #isQuiet = true;
   #revision = 0;
 
-  constructor(basis: BackupBasis, handover: Handover) {
+  /** `onForeign` is called for a record of another writer, and returns whether that has replaced this cluster. */
+  constructor(basis: Basis, handover: Handover, onForeign: () => boolean) {
+    this.#onForeign = onForeign;
     this.#basis = basis;
     this.#handover = handover;
   }
@@ -103,7 +109,7 @@ export class UploadSchedule {
       tasks.ended('upload', undefined);
       if (isAdded) this.report();
     } catch (error) {
-      if (!(error instanceof ForeignBackupError && this.onForeign())) throw error;
+      if (!(error instanceof ForeignBackupError && this.#onForeign())) throw error;
     }
   }
 }

@@ -1,11 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { type Addition, BackupError, formatTime, type Head } from '@dcache/backup';
-import type { Logger } from '@dcache/base';
+import { assert, type Logger } from '@dcache/base';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
-
-/** A snapshot is due when the records since the last one weigh this much, and twice as much as the state. In bytes. */
-const minCheckpointWeight = 16 * 1_048_576;
+import { isCheckpointDue, planUpload, type Upload, type UploaderRole } from './upload-plan.js';
 
 /** What the uploader needs to know of its node. */
 export interface UploadingNode {
@@ -16,27 +14,22 @@ export interface UploadingNode {
   catchUp(): Promise<void>;
   /** Log time. */
   nowMs(): number;
+  /** Undefined without discovery. */
+  addresses(cluster: string): readonly string[] | undefined;
   readonly takeoverMs: number;
+  /** Called when the upload of a snapshot has ended. */
+  onCheckpoint(error?: Error): void;
+  /** Called before each upload. `unproven` is a record that a snapshot replaces although it could not be compared. */
+  onCompared(unproven: Head | undefined): void;
 }
 
-export interface Upload {
-  /** The cluster takes no more writes. */
-  readonly isReleased?: boolean;
-  /** Adds a record even if nothing has changed. */
-  readonly isForced?: boolean;
-  /** Also uploads a snapshot, in the background. */
-  readonly isCheckpoint?: boolean;
-  /** No leader will follow, so even a follower may upload a snapshot in place of missing entries. */
-  readonly isFailover?: boolean;
-}
-
-/** The last record belongs to another cluster, or to another history of this one. `fateOf` decides what follows. */
+/** The last record belongs to another cluster, or to another history of this one. `decideAction` decides what follows. */
 export class ForeignBackupError extends BackupError {
   constructor(url: string, { cluster, predecessors }: Head, own: string) {
     const whose = predecessors.includes(own)
       ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${own}`
       : `${url} has the backup of cluster ${cluster}, and this is cluster ${own}`;
-    const later = `${url} has a later history of cluster ${own} than this node, whose data is a copy or lacks its end`;
+    const later = `${url} has a diverged timeline of cluster ${own}: the data of this node is a copy or was truncated`;
     super('foreign', cluster === own ? later : whose);
   }
 }
@@ -54,10 +47,6 @@ export class Uploader {
   hasDiverged = false;
   /** The snapshot that is being uploaded beside the records. Never rejects. */
   checkpoint: Promise<void> | undefined;
-  /** Called when that upload has ended. */
-  onCheckpoint: (error?: Error) => void = () => {};
-  /** Called before each upload, with the last record if a snapshot will replace it although this node cannot find it in its history. */
-  onCompared: (unproven: Head | undefined) => void = () => {};
   readonly #chain: Chain;
   readonly #machine: BufferingMachine;
   readonly #node: UploadingNode;
@@ -89,33 +78,60 @@ export class Uploader {
   }
 
   async #upload(upload: Upload): Promise<boolean> {
-    const [chain, node] = [this.#chain, this.#node];
-    for (; ; this.#headTerm = undefined) {
-      const term = node.leaderTerm();
-      // A successor may have pruned the missing object.
-      if (term === undefined || term !== this.#headTerm || chain.missing) await chain.read();
-      const { head } = chain;
-      if (head && head.cluster !== node.cluster()) throw this.#foreign(head);
-      // After the read, so that every record of this history is in the log of this node.
-      if (term === undefined ? upload.isCheckpoint : head?.hash !== this.head?.hash || head?.term !== term)
-        await node.catchUp();
-      if (node.leaderTerm() !== term) continue;
-      if (!this.#machine.isIntact) return false;
-      const entries = head && this.#entriesAfter(head);
-      const isAhead = head !== undefined && !entries && !this.#precedesBuffer(head);
-      // A follower may lag, so only a leader can tell that a record is not in its history.
-      if (head && term !== undefined && (isAhead || this.#isOfRival(head, term))) {
-        this.hasDiverged = true;
-        throw this.#foreign(head);
-      }
-      [this.head, this.#headTerm] = [head, term];
-      if (isAhead || (term === undefined && !entries && !upload.isFailover)) return false;
-      this.onCompared(entries ? undefined : head);
-      if (entries && !chain.missing) {
-        if (!this.#isNeeded(entries, upload)) return false;
-        if (await this.#extend(entries, upload)) return true;
-      } else if (await this.#replace(upload)) return true;
+    for (;;) {
+      const result = await this.#attempt(upload);
+      if (result !== 'conflict') return result === 'added';
+      this.#headTerm = undefined;
     }
+  }
+
+  /** A conflict is a record of another node, or a change of the leader. */
+  async #attempt(upload: Upload): Promise<'added' | 'skipped' | 'conflict'> {
+    const node = this.#node;
+    const term = node.leaderTerm();
+    const role = this.#roleIn(term);
+    const head = await this.#readHead(role, upload);
+    if (node.leaderTerm() !== term) return 'conflict';
+    if (!this.#machine.isIntact) return 'skipped';
+    const entries = head && this.#entriesAfter(head);
+    const view = {
+      role,
+      head,
+      entries: entries ? (entries.length > 0 ? 'some' : 'none') : 'unknown',
+      bufferStart: this.#machine.buffer.start,
+      revision: this.#machine.revision,
+      isDamaged: this.#chain.missing !== undefined,
+    } as const;
+    const plan = planUpload(view, upload);
+    if (plan === 'diverged') {
+      this.hasDiverged = true;
+      throw this.#foreign(head!);
+    }
+    this.head = head;
+    this.#headTerm = term;
+    if (plan === 'leave-to-leader') return 'skipped';
+    node.onCompared(entries ? undefined : head);
+    if (plan === 'up-to-date') return 'skipped';
+    const isAdded = await (plan === 'append-entries' ? this.#extend(entries!, upload) : this.#replace(upload));
+    return isAdded ? 'added' : 'conflict';
+  }
+
+  #roleIn(term: number | undefined): UploaderRole {
+    if (term === undefined) return { kind: 'follower' };
+    return { kind: 'leader', term, id: this.#id, addresses: this.#node.addresses(this.#node.cluster()!) };
+  }
+
+  /** Returns the last record, once this node has applied all that it needs for a comparison. */
+  async #readHead(role: UploaderRole, { isCheckpoint }: Upload): Promise<Head | undefined> {
+    const chain = this.#chain;
+    // A successor may have pruned the missing object.
+    if (role.kind === 'follower' || role.term !== this.#headTerm || chain.missing) await chain.read();
+    const { head } = chain;
+    if (head && head.cluster !== this.#node.cluster()) throw this.#foreign(head);
+    // After the read, so that every record of this timeline is in the log of this node.
+    const mayLag = role.kind === 'follower' ? isCheckpoint : head?.hash !== this.head?.hash || head?.term !== role.term;
+    if (mayLag) await this.#node.catchUp();
+    return head;
   }
 
   /** The entries that lead from a record to the state of this node. Undefined if it does not have them, or lags. */
@@ -126,31 +142,10 @@ export class Uploader {
     return hash === saved.hash && revision === saved.revision ? entries : undefined;
   }
 
-  /** Whether a record is older than all entries that this node still has. Only then may a snapshot replace its state. */
-  #precedesBuffer({ position }: Head): boolean {
-    const { start } = this.#machine.buffer;
-    return position.index < start.index && position.stampMs <= start.stampMs;
-  }
-
-  /** Raft has one leader in a term. So another one in this or a later term leads a copy of the cluster, even if no write differs yet. */
-  #isOfRival({ term, leader = this.#id }: Head, own: number): boolean {
-    return term > own || (term === own && leader !== this.#id);
-  }
-
-  #isNeeded(entries: readonly Uint8Array[], { isReleased = false, isForced }: Upload): boolean {
-    const head = this.head!;
-    // Each leader adds a record, so that an idle copy finds its rival.
-    if (isForced || head.term < (this.#headTerm ?? 0)) return true;
-    // Only a leader takes a release back.
-    if (isReleased !== head.isReleased && this.#headTerm !== undefined) return true;
-    // After the release, keys still expire. The successor does that itself.
-    return head.isReleased ? head.position.revision !== this.#machine.revision : entries.length > 0;
-  }
-
   async #extend(entries: Uint8Array[], { isReleased = false, isCheckpoint: isAsked }: Upload): Promise<boolean> {
     const machine = this.#machine;
     const { weight, position: saved } = this.head!;
-    const isDue = this.#owesCheckpoint || weight >= Math.max(minCheckpointWeight, 2 * machine.sizeBytes);
+    const isDue = this.#owesCheckpoint || isCheckpointDue(weight, machine.sizeBytes);
     const isCheckpoint = !this.checkpoint && !isReleased && (isAsked || isDue);
     const position = entries.length > 0 ? machine.position : saved;
     // Before the first `await`, so that the snapshot has exactly the state of the record.
@@ -175,31 +170,36 @@ export class Uploader {
     }
     this.#owesCheckpoint = failure !== undefined;
     this.checkpoint = undefined;
-    this.onCheckpoint(failure);
+    this.#node.onCheckpoint(failure);
   }
 
   async #replace({ isReleased = false }: Upload): Promise<boolean> {
     const { archive, missing } = this.#chain;
     const after = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
-    const why = missing ? `the backup has lost ${missing}` : (after ?? 'the place was empty');
+    const why = missing ? `the backup has lost ${missing}` : (after ?? 'the backup location was empty');
     // Each open snapshot holds memory.
     await this.checkpoint;
     await archive.probe();
     if (!this.#machine.isIntact) return false;
-    const [{ position }, timeMs, view] = [this.#machine, this.#node.nowMs(), this.#machine.snapshot()];
+    const { position } = this.#machine;
+    const timeMs = this.#node.nowMs();
+    const view = this.#machine.snapshot();
     const snapshot = await archive.upload(view.chunks(), timeMs).finally(() => view.close());
     if (!(await this.#append({ timeMs, position, snapshot, isReleased }))) return false;
     this.#logger.warn({}, `uploaded a snapshot to ${archive.url}, because ${why}`);
     await archive.announce(this.head!, snapshot);
     this.#chain.missing = undefined;
-    this.onCheckpoint();
+    this.#node.onCheckpoint();
     return true;
   }
 
   /** Returns false if another node was first. */
   async #append(addition: Omit<Addition, 'cluster' | 'term'>): Promise<boolean> {
     const { takeoverMs } = this.#node;
-    const writer = { cluster: this.#node.cluster()!, term: this.#headTerm ?? 0, leader: this.#id, takeoverMs };
+    const cluster = this.#node.cluster()!;
+    assert(!this.head || this.head.cluster === cluster, 'only a claim may follow the record of another cluster');
+    const addresses = this.#node.addresses(cluster);
+    const writer = { cluster, term: this.#headTerm ?? 0, leader: this.#id, takeoverMs, addresses };
     const added = await this.#chain.archive.append(this.head, { ...addition, ...writer });
     if (!added) return false;
     this.head = added;

@@ -53,6 +53,8 @@ export interface GroupOptions<Owner> {
   readonly guard?: InputGuard;
   /** Throws a `DcacheError` for a command that the leader must not append now. */
   readonly checkWrite?: ((command: Command) => void) | undefined;
+  /** Called when a connection to another node opens or ends. */
+  readonly onLinkChange?: () => void;
   /** Called for each key that a client reads. */
   readonly observeRead: (isHit: boolean) => void;
   readonly clock: Clock;

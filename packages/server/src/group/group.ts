@@ -206,7 +206,7 @@ export class Group {
     // Appends an entry without any change, after all earlier entries.
     const settle = (): Promise<Reply> => this.groupCommit.append({ type: CommandType.touch, keys: [] });
     const near = new NearCaches({
-      lend: () => log.lendLease(),
+      lend: () => (this.requests.isAccepting ? log.lendLease() : 0),
       isLeader: () => log.isLeader,
       settle,
       look: (asked, look) => this.requests.look(asked, look),
@@ -337,6 +337,12 @@ export class Group {
     return this.#hasState;
   }
 
+  /** Refuses all requests with this reason, also the reads of other threads, until it is called without one. */
+  suspend(reason: string | undefined): void {
+    this.requests.suspend(reason);
+    this.leaseTable.suspend(reason !== undefined);
+  }
+
   /** Stops the periodic tasks. Requests are still answered. */
   rest(): void {
     this.membership.stop();
@@ -368,6 +374,13 @@ export class Group {
     return this.log.leader() !== 0;
   }
 
+  /** Unlike `hasLeader`, it is false as soon as the connection ends. Raft needs seconds to give a leader up. */
+  get reachesLeader(): boolean {
+    if (!this.hasLeader || this.log.isLeader) return this.hasLeader;
+    const name = this.nameOf(this.log.leader());
+    return name === undefined || this.links.ensureConnected(this.log.leader(), name);
+  }
+
   /** Whether this node is in the configuration of the log. */
   get isMember(): boolean {
     return this.#isStarted && isMember(this.log.status());
@@ -397,6 +410,7 @@ export class Group {
     }
     this.relay.linkUp(id);
     this.farewells.linkUp(id);
+    this.#options.onLinkChange?.();
     this.membership.look();
   }
 
@@ -404,6 +418,7 @@ export class Group {
   linkDown(id: number): void {
     this.forwarder.linkDown(id);
     this.jobs.linkDown(id);
+    this.#options.onLinkChange?.();
     this.relay.links.onChange(id, false);
   }
 

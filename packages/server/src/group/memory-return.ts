@@ -59,7 +59,7 @@ export class MemoryReturn {
 let known: (() => void) | undefined;
 
 /** Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
-function collectGarbage(): void {
+export function collectGarbage(): void {
   emptyBufferPool();
   // All threads share the flag, so another one can reset it too early.
   for (let tries = 0; !known && tries < 3; tries++) {

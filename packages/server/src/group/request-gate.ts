@@ -48,6 +48,7 @@ export class RequestGate implements CommandHandler {
   readonly #observeRead: (isHit: boolean) => void;
   #pendingReads = 0;
   #closedFor: string | undefined;
+  #suspendedFor: string | undefined;
   #state: 'starting' | 'open' | 'closed' = 'starting';
 
   /** `observeRead` is called for each key that a client reads. */
@@ -64,6 +65,15 @@ export class RequestGate implements CommandHandler {
 
   get state(): 'starting' | 'open' | 'closed' {
     return this.#state;
+  }
+
+  get isAccepting(): boolean {
+    return this.#state === 'open' && this.#suspendedFor === undefined;
+  }
+
+  /** Refuses new requests with this reason, until it is called without one. */
+  suspend(reason: string | undefined): void {
+    this.#suspendedFor = reason;
   }
 
   /** Accepts requests from now on. */
@@ -87,8 +97,9 @@ export class RequestGate implements CommandHandler {
 
   /** Throws a `DcacheError` while requests are refused. */
   check(): void {
-    if (this.#state === 'open') return;
+    if (this.isAccepting) return;
     if (this.#state === 'closed') throw new DcacheError('stopping', this.#closedFor!);
+    if (this.#state === 'open') throw new DcacheError('not-ready', this.#suspendedFor!);
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }
 
@@ -118,7 +129,7 @@ export class RequestGate implements CommandHandler {
   }
 
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
-    if (this.#state !== 'open') return this.#refuse();
+    if (!this.isAccepting) return this.#refuse();
     this.#pendingReads++;
     return this.#target.read(key, options).then(this.#found, this.#failed);
   }

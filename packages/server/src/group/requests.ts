@@ -57,7 +57,7 @@ export class Requests extends RequestGate {
 
   /** See `RespCache.beginBarrier`. */
   beginBarrier(): Promise<void> | undefined {
-    return this.state === 'open' ? this.#router.reader.beginBarrier() : undefined;
+    return this.isAccepting ? this.#router.reader.beginBarrier() : undefined;
   }
 
   /** Finds keys without waiting. Undefined if reads of the default level must wait. */
@@ -68,7 +68,7 @@ export class Requests extends RequestGate {
 
   /** As `ReplicaReader.views`. Also undefined while requests are refused. */
   views(level?: ReadLevel): FindView | Promise<FindView> | undefined {
-    return this.state === 'open' ? this.#router.reader.views(level) : undefined;
+    return this.isAccepting ? this.#router.reader.views(level) : undefined;
   }
 
   /** Resolves when this node has applied all writes that were acknowledged before. */

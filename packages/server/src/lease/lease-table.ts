@@ -18,6 +18,7 @@ export class LeaseTable implements LeaseReader {
   readonly #times = timesIn(this.memory);
   readonly #counts = countsIn(this.memory);
   #state: 'open' | 'closed' | 'ended' = 'closed';
+  #isSuspended = false;
 
   constructor() {
     Atomics.add(this.#counts, Count.barring, 1);
@@ -48,6 +49,12 @@ export class LeaseTable implements LeaseReader {
     Atomics.add(this.#counts, Count.barring, 1);
     this.#times.store(Time.until, 0);
     this.#times.store(Time.renew, 0);
+  }
+
+  /** Bars all reads, whatever lease Raft grants meanwhile. */
+  suspend(isSuspended: boolean): void {
+    Atomics.add(this.#counts, Count.barring, Number(isSuspended) - Number(this.#isSuspended));
+    this.#isSuspended = isSuspended;
   }
 
   /** The node takes no more requests. */

@@ -2,7 +2,7 @@ import { type Clock, type Logger, settingAdvice, settingName } from '@dcache/bas
 import type { ConflictReport, Member, Serf } from '@dcache/serf';
 import type { LocalLog } from '../log/local-log.js';
 import { bootstrapName } from '../settings/names.js';
-import { type BackupView, type Fate, fateOf, isRetired } from './fate.js';
+import { type BackupView, type ClusterAction, decideAction, isRetired } from './cluster-action.js';
 import { memberTags } from './member-tags.js';
 import { isOlder, SupersededError } from './seniority.js';
 
@@ -33,7 +33,7 @@ const strangersMs = 3_000;
 export const sayAgainMs = 300_000;
 
 /**
- * Collects the view for `fateOf`, and carries out the fates that need no backup. It also reports wrong settings. (ADR 19)
+ * Collects the view for `decideAction`, and carries out the actions that need no backup. It also reports wrong settings. (ADR 19)
  *
  * Nodes of another cluster are never added, and a pool with two
  * clusters is logged repeatedly. A node that is alone with its cluster among the nodes of another one stops, but only
@@ -66,6 +66,11 @@ export class ClusterWatch {
   /** Whether this node has founded its cluster since it started. */
   get hasFounded(): boolean {
     return this.#hasFounded;
+  }
+
+  /** Whether this node has chosen a cluster to join since it started. */
+  get isAdopting(): boolean {
+    return this.#isAdopting;
   }
 
   /** Whether this node has no cluster yet, or is the only member of a cluster that it has founded since it started. */
@@ -103,9 +108,9 @@ export class ClusterWatch {
     this.#cancelLook?.();
   }
 
-  fate(): Fate {
+  action(): ClusterAction {
     const { log, isStandalone, yields = false, backup } = this.#options;
-    return fateOf({ cluster: log.cluster, others: this.#others(), isStandalone, yields, backup: backup?.() });
+    return decideAction({ cluster: log.cluster, others: this.#others(), isStandalone, yields, backup: backup?.() });
   }
 
   /** Checks the pool now, and adopts its cluster if this node has none. */
@@ -113,14 +118,14 @@ export class ClusterWatch {
     if (this.#isStopped) return;
     const { log, adopt, onFatal } = this.#options;
     const others = this.#others();
-    const fate = this.fate();
+    const action = this.action();
     const own = log.cluster;
     this.#sayStandalone(own, others);
-    if (fate.kind === 'superseded') this.#end(new SupersededError(own!, fate.cluster));
-    else if (fate.kind === 'join' && own === undefined && !this.#isAdopting) {
+    if (action.kind === 'superseded') this.#end(new SupersededError(own!, action.cluster));
+    else if (action.kind === 'join' && own === undefined && !this.#isAdopting) {
       this.#isAdopting = true;
       try {
-        await adopt(fate.cluster);
+        await adopt(action.cluster);
       } catch (error) {
         onFatal(error as Error);
       }
@@ -156,7 +161,7 @@ export class ClusterWatch {
     const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
     const backup = this.#options.backup?.();
     // Only a leader polls the backup often enough to tell a stranger from a successor.
-    if (backup && (!backup.leads || this.fate().kind === 'stand-by')) return;
+    if (backup && (!backup.leads || this.action().kind === 'enter-standby')) return;
     if (yields && !backup && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
       this.#sayYounger(foreign[0]);
       return;

@@ -92,6 +92,15 @@ export class Departure {
     if (this.#log.leader() === this.#log.id && !this.#isLastVoter()) await this.#transfer(leaveTimeoutMs);
   }
 
+  /** Makes this member the leader, and a voter first if it is none. Returns whether it has succeeded. */
+  async transferTo(id: number): Promise<boolean> {
+    if (this.#log.status().confState.learners.includes(id)) await this.#promote(id);
+    return this.#log.transferLeadership(id).then(
+      () => true,
+      () => false,
+    );
+  }
+
   /**
    * If no other voter has free disk space, transfers to a full one, so that at least reads continue. Resolves after the
    * transfer, shortly after its failure, or when the time is over.

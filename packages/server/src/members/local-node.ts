@@ -7,11 +7,12 @@ import { LocalLog } from '../log/local-log.js';
 import type { NodeBasis } from '../node/node-basis.js';
 import { type RedisPorts, tagsOfPorts } from '../settings/redis-ports.js';
 import { defaultDataDir } from '../settings/table.js';
+import { type BackupView, type ClusterAction, isRetired } from './cluster-action.js';
 import { ClusterWatch } from './cluster-watch.js';
+import { Discovery } from './discovery.js';
 import { isChosenToFound } from './expected-nodes.js';
-import { type BackupView, type Fate, isRetired } from './fate.js';
 import { takeFirstStart, whyUnsought } from './first-start.js';
-import { FounderVote } from './founder-vote.js';
+import { FounderVote, type PoolMember } from './founder-vote.js';
 import { isMet, isToFound } from './founding.js';
 import { beginFounding, isFoundingUnfinished } from './founding-file.js';
 import { makeGossip } from './gossip.js';
@@ -28,6 +29,8 @@ export interface LocalNodeOptions extends Omit<NodeBasis, 'limits' | 'tracing' |
   readonly onCluster?: ((cluster: string) => void) | undefined;
   /** Returns undefined without a backup. */
   readonly backup?: () => BackupView | undefined;
+  /** As in `BackupHooks`. */
+  readonly usesDiscovery?: boolean | undefined;
   /** For simulations. */
   readonly simulated?: { readonly serf: Serf; readonly log: LocalLog };
   /** As in `ServerContext`. */
@@ -41,6 +44,9 @@ export class LocalNode {
   readonly serf: Serf;
   readonly joiner: Joiner;
   readonly poolMerger: PoolMerger;
+  /** Undefined unless nodes find each other through the backup. */
+  readonly discovery: Discovery | undefined;
+  readonly #listeners: (() => void)[] = [];
   readonly #options: LocalNodeOptions;
   /** Undefined without `--bootstrap-expect`. */
   readonly #vote: FounderVote | undefined;
@@ -50,6 +56,7 @@ export class LocalNode {
   #redisPorts: RedisPorts = {};
   #quorumIsLost = false;
   #leads = false;
+  #storeAccess: string | undefined;
   #waitsToStop = false;
   #requiresProofs = false;
   #isStopped = false;
@@ -71,11 +78,13 @@ export class LocalNode {
     );
     this.onGossip(() => this.#look());
     this.joiner = new Joiner(serf, settings.join, clock, logger);
+    this.discovery = options.usesDiscovery ? new Discovery(serf) : undefined;
     this.poolMerger = new PoolMerger(serf, clock, logger);
   }
 
-  /** Calls `listener` whenever a member of the gossip pool joins, changes, leaves or fails. */
+  /** Calls `listener` whenever a member of the gossip pool joins, changes, leaves or fails, also this node. */
   onGossip(listener: () => void): void {
+    this.#listeners.push(listener);
     for (const event of ['member-join', 'member-update', 'member-leave', 'member-failed'] as const)
       this.serf.on(event, () => this.#options.guard.run('gossip event', listener));
   }
@@ -140,7 +149,10 @@ export class LocalNode {
       onFatal,
       clock,
       logger,
-      adopt: (cluster) => this.#belongTo(cluster),
+      adopt: async (cluster) => {
+        await this.#belongTo(cluster);
+        for (const listener of this.#listeners) listener();
+      },
     });
   }
 
@@ -152,15 +164,39 @@ export class LocalNode {
     this.#look();
   }
 
-  /** What this node must do now. Call it after `open`. */
-  fate(): Fate {
-    return this.#watch!.fate();
+  /** The other live members of a cluster in gossip. */
+  membersOf(cluster: string | undefined): PoolMember[] {
+    if (this.#rpcAddr === '' || cluster === undefined) return [];
+    const others = this.serf.members().filter(({ name, status }) => name !== this.name && status === 'alive');
+    return others.filter(({ tags }) => tags.get(memberTags.cluster) === cluster);
   }
 
-  /** As `fate`, after news of the backup. A node without a cluster joins one if that is its fate. */
-  decide(): Fate {
+  /** See `Discovery.contact`. Does nothing unless gossip runs. */
+  discover(addresses: readonly string[]): void {
+    if (this.#rpcAddr !== '' && !this.#isStopped) this.discovery?.contact(addresses);
+  }
+
+  /** Whether this node has chosen a cluster to join, whose id it may not have stored yet. */
+  get isJoining(): boolean {
+    return this.#watch?.isAdopting ?? false;
+  }
+
+  /** Announces whether this node can use the object store: see `StoreAccess`. */
+  setStoreAccess(access: 'failing' | 'expired' | 'reachable' | undefined): void {
+    if (access === this.#storeAccess || this.#isStopped) return;
+    this.#storeAccess = access;
+    this.announce('the access to the backup');
+  }
+
+  /** What this node must do now. Call it after `open`. */
+  action(): ClusterAction {
+    return this.#watch!.action();
+  }
+
+  /** As `action`, after news of the backup. A node without a cluster joins one if that is its action. */
+  decide(): ClusterAction {
     this.#look();
-    return this.fate();
+    return this.action();
   }
 
   /** Call it when the gossip pool has changed. A node without an address belongs to no cluster yet. */
@@ -175,6 +211,8 @@ export class LocalNode {
 
   /** Decides whether this new node founds the cluster. */
   async isFounder(): Promise<boolean> {
+    // With discovery, only a standby bootstraps.
+    if (this.discovery) return false;
     const log = this.openLog;
     const { bootstrap, firstStartFile } = this.#options.settings;
     const isFirstStart = await takeFirstStart(firstStartFile);
@@ -241,6 +279,7 @@ export class LocalNode {
   stop(): void {
     this.#isStopped = true;
     this.joiner.stop();
+    this.discovery?.stop();
     this.poolMerger.stop();
     this.#watch?.stop();
   }
@@ -337,6 +376,7 @@ export class LocalNode {
     const ofCluster = {
       ...(cluster === undefined ? this.#vote?.tags : { [memberTags.cluster]: cluster }),
       ...(this.#watch?.hasFounded ? { [memberTags.founder]: 'founded' } : {}),
+      ...(this.#storeAccess ? { [memberTags.store]: this.#storeAccess } : {}),
       ...(this.#quorumIsLost ? { [memberTags.quorum]: 'lost' } : {}),
       ...(this.#tellsLeader ? { [memberTags.leads]: this.#leads ? 'yes' : 'no' } : {}),
     };
@@ -347,6 +387,7 @@ export class LocalNode {
       ...tagsOfPorts(this.#redisPorts),
       ...(voter ? {} : { [memberTags.vote]: 'no' }),
       ...(standalone ? { [memberTags.standalone]: 'yes' } : {}),
+      ...(this.discovery ? { [memberTags.discovery]: 'backup' } : {}),
       ...(zone === '' ? {} : { [memberTags.zone]: zone }),
       ...(this.#options.takePeer ? { [memberTags.peers]: 'gossip' } : {}),
       // No node may join a standby, wait for its vote, or stop because of it.

@@ -5,8 +5,9 @@
  * `required` on a node that accepts only nodes with a token of the cluster. `voters` is the value of `--voters`, `vote` is
  * `no` with `--voter=false`, and `zone` is the value of `--zone`. `peers` is `gossip` on a node that accepts its peers on the gossip
  * port, too. `standalone` is `yes` with `--standalone`. `expect`, `claim` and `backs` exist only until a node with
- * `--bootstrap-expect` has a cluster (`founder-vote.ts`). `leads` is `yes` or `no` on an embedded node and with a backup (`fate.ts`). `stops` is
+ * `--bootstrap-expect` has a cluster (`founder-vote.ts`). `leads` is `yes` or `no` on an embedded node and with a backup (`cluster-action.ts`). `stops` is
  * `yes` during `--stop-wait`. `max_bytes` is the value of `--max-bytes` on a node with `--apply-max-bytes`.
+ * `discovery` is `backup` on a node with discovery. `backup/store-access.ts` explains `store`.
  */
 export const memberTags = {
   rpcAddr: 'rpc_addr',
@@ -25,5 +26,7 @@ export const memberTags = {
   backs: 'backs',
   leads: 'leads',
   stops: 'stops',
+  discovery: 'discovery',
+  store: 'store',
   maxBytes: 'max_bytes',
 } as const;

@@ -20,6 +20,8 @@ export interface GossipMember {
   readonly voterLimit: number | undefined;
   /** Whether it waits for the moment to stop: see `--stop-wait`. */
   readonly isStopping?: boolean;
+  /** Whether it finds the others through the backup. */
+  readonly usesDiscovery?: boolean;
 }
 
 /** All data for the decision. */

@@ -11,7 +11,7 @@ import { memberTags } from './member-tags.js';
 import type { GossipMember, MembershipChange } from './membership-view.js';
 import { nextChange } from './reconcile.js';
 import type { Standing } from './standing.js';
-import { settledMs, voterCount } from './voters.js';
+import { limitFor, settledMs, voterCount } from './voters.js';
 
 export interface MembershipOptions {
   readonly log: ReplicatedLog;
@@ -152,6 +152,7 @@ export class Membership {
         zone: member.tags.get(memberTags.zone) ?? '',
         mayVote: member.tags.get(memberTags.vote) !== 'no',
         voterLimit: Number(member.tags.get(memberTags.voters)) || undefined,
+        usesDiscovery: member.tags.has(memberTags.discovery),
         isStopping: member.tags.has(memberTags.stops),
       });
     }
@@ -280,7 +281,11 @@ export class Membership {
     const self = gossip.find(({ raftId }) => raftId === log.id);
     // Gossip does not know the leader yet.
     if (limit === undefined) return true;
-    return self?.mayVote !== false && log.status().confState.voters.length < voterCount(limit);
+    const { voters, learners } = log.status().confState;
+    const alive = gossip.filter(
+      ({ raftId, status }) => status === 'alive' && [...voters, ...learners].includes(raftId),
+    );
+    return self?.mayVote !== false && voters.length < voterCount(limitFor(limit, alive, alive.length));
   }
 
   get standing(): Standing {

@@ -30,10 +30,8 @@ export interface RecoveryOptions {
 
 export function whyNotRenew(settings: { readonly lostMajority: string; readonly backup?: string }): string | undefined {
   if (settings.lostMajority !== 'renew') return '--lost-majority=wait keeps the old data until an operator decides';
-  // The backup may have more than the survivors: see `fate.ts`.
-  return (
-    settings.backup && `it fails over to its backup, once that has been silent for ${settingName('backup-takeover')}`
-  );
+  // The backup may have more than the survivors: see `cluster-action.ts`.
+  return settings.backup && `it fails over through its backup after ${settingName('backup-takeover')}`;
 }
 
 /** How long the report of another node is valid, in milliseconds. */

@@ -4,8 +4,7 @@ import { CacheStateMachine } from '@dcache/state';
 import type { StoreSharing } from '@dcache/store';
 import { BufferingMachine } from '../backup/buffering-machine.js';
 import type { BackupHooks } from '../backup/hooks.js';
-import { NodeBackup } from '../backup/node-backup.js';
-import type { SuccessionOptions } from '../backup/succession.js';
+import { NodeBackup, type NodeBackupOptions } from '../backup/node-backup.js';
 import { Group } from '../group/group.js';
 import type { GroupOptions, Links } from '../group/group-options.js';
 import { keySeedOf } from '../log/cluster-id.js';
@@ -21,9 +20,9 @@ const foundingRevision = 1;
 const backupLevel = 9;
 
 export interface ClusterNodeOptions
-  extends Omit<LocalNodeOptions, 'onCluster' | 'backup'>,
+  extends Omit<LocalNodeOptions, 'onCluster' | 'backup' | 'usesDiscovery'>,
     Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'observeRead'>,
-    Omit<SuccessionOptions, 'localNode'> {
+    Pick<NodeBackupOptions, 'restart' | 'onRestart' | 'isReady' | 'onAvailability'> {
   readonly connect: (group: Group, localNode: LocalNode) => Links;
   /** Lets other threads read the store. */
   readonly sharing?: StoreSharing | undefined;
@@ -52,7 +51,12 @@ export class ClusterNode {
       if (cluster !== seeded) this.group.stateMachine.reseed(keySeedOf(cluster));
       seeded = cluster;
     };
-    const localNode = new LocalNode({ ...options, onCluster, backup: () => this.backup?.succession.view() });
+    const localNode = new LocalNode({
+      ...options,
+      onCluster,
+      usesDiscovery: settings.backup !== undefined && options.hooks.usesDiscovery,
+      backup: () => this.backup?.failover.view(),
+    });
     const bounds = new FoundingBounds(settings, logger);
     const Machine = settings.backup === undefined ? CacheStateMachine : BufferingMachine;
     const storeOptions = { maxBytes, eviction, ...(sharing && { sharing }) };
@@ -63,6 +67,7 @@ export class ClusterNode {
         new Machine(storeOptions, onStamp, (founded) =>
           this.#isRestoring ? bounds.checkContainer(settings.asked.maxBytes ?? founded.maxBytes) : bounds.are(founded),
         ),
+      onLinkChange: () => this.backup?.failover.checkLeader(),
       checkWrite: (command) => this.backup?.checkWrite(command),
       connect: (to) => options.connect(to, localNode),
     });
@@ -73,14 +78,19 @@ export class ClusterNode {
     localNode.onGossip(() => group.membership.look());
   }
 
-  get standsBy(): boolean {
-    return this.backup?.succession.standsBy ?? false;
+  get isStandby(): boolean {
+    return this.backup?.failover.isStandby ?? false;
+  }
+
+  /** False while the data of this node may be outdated, because another cluster has or may have the backup. */
+  get isAvailable(): boolean {
+    return !this.isStandby && this.backup?.availability.reason === undefined;
   }
 
   /** Opens the log, and reads the state of the backup. */
   async open(): Promise<void> {
     await this.localNode.open(() => this.group.stateMachine.revision > foundingRevision);
-    await this.backup?.succession.open();
+    await this.backup?.open();
   }
 
   /**
@@ -89,14 +99,19 @@ export class ClusterNode {
    */
   async enter(checkStarting: () => void): Promise<boolean> {
     const { localNode, group, backup } = this;
-    if (this.standsBy) localNode.joiner.start();
-    const founds = await (this.standsBy ? backup!.succession.isToResume() : localNode.isFounder());
+    if (this.isStandby) localNode.joiner.start();
+    const founds = await (this.isStandby ? backup!.failover.awaitPromotion() : localNode.isFounder());
     checkStarting();
     if (founds)
       await localNode.found(async (cluster) => {
         this.#isRestoring = true;
-        this.#isRestoring = (await backup?.succession.found(cluster)) ?? false;
-        checkStarting();
+        try {
+          this.#isRestoring = (await backup?.failover.claim(cluster)) ?? false;
+          checkStarting();
+        } catch (error) {
+          await backup?.abandonClaim(cluster);
+          throw error;
+        }
       });
     checkStarting();
     const configure = (): Promise<void> => this.#configure();
@@ -114,7 +129,7 @@ export class ClusterNode {
   async forceQuorum(): Promise<void> {
     const { localNode, group, backup } = this;
     group.requests.check();
-    await (backup && localNode.fate().kind !== 'refuse' ? backup.succession.permitFailover() : group.forceQuorum());
+    await (backup && localNode.action().kind !== 'refuse' ? backup.failover.permitFailover() : group.forceQuorum());
   }
 
   /** As in `NodeKind`, like the next two. */
@@ -122,7 +137,7 @@ export class ClusterNode {
     this.backup?.prepareStop();
     // A node that still waits for others must not found a cluster now.
     if (!this.group.status()) this.localNode.stop();
-    else if (!this.standsBy) await this.group.departure.transferLeadership();
+    else if (!this.isStandby) await this.group.departure.transferLeadership();
   }
 
   interrupt(): void {

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
 import { alignedClock, formatAddress, parseAddress } from '@dcache/base';
+import type { Availability, RespApi } from '@dcache/redis';
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
 import { StoreSharing } from '@dcache/store';
@@ -8,7 +9,8 @@ import { Admin } from '../admin/admin.js';
 import { withRescue, withSavedData } from '../admin/rescue.js';
 import { ApiServer } from '../api/api-server.js';
 import { ApplicationLink } from '../api/application-link.js';
-import type { Restart } from '../backup/succession.js';
+import type { WaitingClients } from '../api/waiting-clients.js';
+import type { Restart } from '../backup/failover-state.js';
 import type { Group } from '../group/group.js';
 import { peersOf } from '../group/peer-links.js';
 import { applyMaxBytes } from '../members/max-bytes.js';
@@ -31,6 +33,7 @@ export interface NodeOwner {
   /** Undefined for the first node of a server. */
   readonly restart: Restart | undefined;
   readonly onRestart: (restart: Restart) => void;
+  readonly waitingClients: WaitingClients;
   readonly leave: () => Promise<void>;
 }
 
@@ -61,6 +64,13 @@ export class ServerNode {
     const { settings, guard, clock, logger, metrics, security } = basis;
     const sharing = new StoreSharing();
     const hasThreads = settings.ioThreads > 0;
+    let respApi: RespApi | undefined;
+    const onAvailability = (availability: Availability): void => {
+      if (!respApi) return;
+      respApi.setAvailability(availability);
+      if (availability.kind === 'failing-over') owner.waitingClients.hold();
+      else owner.waitingClients.release();
+    };
     const member = new ClusterNode({
       ...basis,
       onFatal: (error) => this.#fail(error),
@@ -73,6 +83,8 @@ export class ServerNode {
       connect: (to, from) => peersOf(to, from, security, { guard, clock, logger }),
       observeRead: (isHit) => metrics.observeRead(isHit),
       hooks: context.backup ?? {},
+      isReady: (): boolean => isReady(),
+      onAvailability,
       restart: owner.restart,
       onRestart: (restart) => {
         this.#isReplaced = true;
@@ -83,16 +95,18 @@ export class ServerNode {
     const { localNode, group, backup } = member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
+    const isReady = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
+    const canServe = (): boolean => group.hasLeader && member.isAvailable;
     const diagnostics = new NodeDiagnostics(basis, context, {
-      isReady: readinessOf(group, () => this.lifecycle.isServing && !member.standsBy, clock),
+      isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
       apiServer: () => this.apiServer,
     });
     this.diagnostics = diagnostics;
-    // The backup logs itself why the node restores or stands by.
+    // The backup logs itself why the node restores or is a standby.
     const needsNoReport = (): boolean =>
-      diagnostics.isReady || (backup?.succession.view().state ?? 'active') !== 'active';
+      diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
     this.#readiness = new ReadinessReporter({ ...basis, localNode, group, isReady: needsNoReport });
     const admin = new Admin(group, diagnostics, basis, () => void owner.leave().then(onLeft, onFatal));
     const watches = new WatchService({
@@ -101,7 +115,7 @@ export class ServerNode {
       cluster: () => localNode.log?.cluster,
       caughtUp: (level) => group.requests.look({ level }, () => {}),
       appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
-      hasLeader: () => group.hasLeader,
+      hasLeader: canServe,
       onCutOff: group.changes.interrupt,
     });
     const { links, requests, relay, near, time } = group;
@@ -120,11 +134,16 @@ export class ServerNode {
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
       loadsOnDemand: context.loadsOnDemand,
-      canServe: () => group.hasLeader,
+      canServe,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       forceQuorum: () => member.forceQuorum(),
-      onResp: (resp) => application && new ApplicationLink({ ...basis, port: application, sharing, group, resp }),
+      waitingClients: owner.waitingClients,
+      onResp: (resp) => {
+        respApi = resp;
+        if (application) new ApplicationLink({ ...basis, port: application, sharing, group, resp });
+        if (backup) onAvailability(backup.availability);
+      },
       ...(hasThreads && {
         makePort: async (port, apis) => {
           const { IoThreads } = await import('../io/io-threads.js');
@@ -142,7 +161,7 @@ export class ServerNode {
         this.#readiness.stop();
         return member.resign();
       },
-      linger: async (signal) => (member.standsBy ? undefined : waitUntilSpared(basis, group, localNode, signal)),
+      linger: async (signal) => (member.isStandby ? undefined : waitUntilSpared(basis, group, localNode, signal)),
       interrupt: () => {
         this.#readiness.stop();
         member.interrupt();
@@ -161,8 +180,8 @@ export class ServerNode {
 
   /** The settings for a node that replaces this one: with the ports that the system has chosen, and the way to the present pool. */
   keptSettings(given: ResolvedOptions): ResolvedOptions {
-    const { serf, rpcAddr } = this.member.localNode;
-    const known = serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
+    const { serf, rpcAddr, discovery } = this.member.localNode;
+    const known = discovery ? [] : serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
     const bound = this.apiServer.redisPorts;
     return {
       ...given,
@@ -180,7 +199,7 @@ export class ServerNode {
     await member.localNode.setAddress(await this.#bind(), this.apiServer.redisPorts);
     lifecycle.checkStarting();
     this.#readiness.start();
-    if (!member.localNode.expectsOthers && !member.standsBy) return this.#enterCluster();
+    if (!member.localNode.expectsOthers && !member.isStandby) return this.#enterCluster();
     this.#meeting = this.#enterCluster().catch((error: Error) => {
       if (!lifecycle.isLeaving && !this.#isReplaced) this.#onFatal(error);
     });

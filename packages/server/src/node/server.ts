@@ -9,8 +9,10 @@ import type {
   RequestOptions,
   ServerInfo,
 } from '@dcache/protocol/commands';
-import { setLogAside } from '../backup/replaced-folder.js';
-import type { Restart } from '../backup/succession.js';
+import { WaitingClients } from '../api/waiting-clients.js';
+import type { Restart } from '../backup/failover-state.js';
+import { setLogAside } from '../backup/replaced-log.js';
+import { collectGarbage } from '../group/memory-return.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from '../settings/program-options.js';
@@ -24,14 +26,17 @@ import { ServerNode } from './server-node.js';
 const readyMs = 20;
 /** Longer than hosts wait between SIGTERM and SIGKILL, in milliseconds. It ends, because an application may go on after a signal. */
 const hurryMs = 600_000;
+/** Clients wait for a failover for twice its timeout, and this long for the restore. In milliseconds. */
+const restoreMs = 40_000;
 
 /**
- * One node of a dcache cluster. `ServerNode` has its components. When a standby resumes or joins its successor, this object replaces them
+ * One node of a dcache cluster. `ServerNode` has its components. When a standby is promoted or joins its successor, this object replaces them
  * all by empty ones on the same ports. (ADR 160)
  */
 export class Server implements CommandHandler {
   readonly #basis: NodeBasis;
   readonly #context: ServerContext;
+  readonly #waitingClients: WaitingClients;
   #node: ServerNode;
   /** Gives addresses and diagnostics. It is the replaced node until the new one has started, which has none before. */
   #shown: ServerNode;
@@ -46,6 +51,8 @@ export class Server implements CommandHandler {
     this.#context = context;
     try {
       this.#basis = checkedBasis(options, context);
+      const { clock, settings } = this.#basis;
+      this.#waitingClients = new WaitingClients(clock, 2 * settings.backupTakeoverMs + restoreMs);
       this.#node = this.#newNode(this.#basis, undefined);
       this.#shown = this.#node;
     } catch (error) {
@@ -100,6 +107,7 @@ export class Server implements CommandHandler {
    */
   stop(): Promise<void> {
     this.prepareStop();
+    this.#waitingClients.close();
     this.#stopped ??= Promise.all([this.#node.lifecycle.stop(), this.#starting]).then(() => {});
     return this.#stopped;
   }
@@ -170,10 +178,15 @@ export class Server implements CommandHandler {
       const alive = setInterval(() => {}, 60_000);
       this.#track(this.#replaceNode(next))
         .finally(() => clearInterval(alive))
-        .then(() => this.#reportResumed(this.#node))
+        .then(() => this.#reportResumed(this.#node, next))
         .catch((error: Error) => this.#isStopping || onFatal(error));
     };
-    return new ServerNode(basis, this.#context, { restart, onRestart, leave: () => this.leave() });
+    return new ServerNode(basis, this.#context, {
+      restart,
+      onRestart,
+      waitingClients: this.#waitingClients,
+      leave: () => this.leave(),
+    });
   }
 
   async #replaceNode(restart: Restart): Promise<void> {
@@ -194,10 +207,13 @@ export class Server implements CommandHandler {
     this.#shown = this.#node;
   }
 
-  async #reportResumed({ diagnostics, lifecycle, member }: ServerNode): Promise<void> {
+  async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
     const { clock, logger } = this.#basis;
     while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
     if (lifecycle.isLeaving) return;
+    // The store of the replaced node is outside the heap, so V8 sees no reason to free it.
+    collectGarbage();
+    if (restart.isNewProcess) return;
     logger.warn({}, `this node serves again, in cluster ${member.localNode.openLog.cluster}`);
     this.#context.backup?.onResumed?.();
   }

@@ -27,7 +27,7 @@ export async function depart(
 ): Promise<void> {
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
-  if (group.status() === undefined || backup?.succession.standsBy) {
+  if (group.status() === undefined || backup?.failover.isStandby) {
     // Without a status, it has still waited for the nodes of `--bootstrap-expect`.
     logger.info({ id: name }, noCluster);
     await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);

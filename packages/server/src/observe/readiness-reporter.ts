@@ -14,7 +14,7 @@ export interface ReadinessReporterOptions {
   readonly localNode: {
     readonly serf: Pick<Serf, 'members' | 'address'>;
     readonly joiner: Pick<Joiner, 'addresses' | 'fault'>;
-    readonly log: Pick<LocalLog, 'cluster'> | undefined;
+    readonly log: (Pick<LocalLog, 'cluster'> & Partial<Pick<LocalLog, 'hasHistory'>>) | undefined;
     readonly rpcAddr?: string;
   };
   readonly group: Pick<Group, 'isMember' | 'hasLeader'> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
@@ -98,6 +98,11 @@ export class ReadinessReporter {
       return `cluster ${own} cannot take it in, because half of its members or more were started again without their data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them with its ${settingName('data-dir')}. Where it is gone: save what ${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in docs/operations.md`;
     if (group.isMember)
       return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}${this.#lastResort()}`;
+    if (localNode.log?.hasHistory)
+      return (
+        `this node had left cluster ${own}, and needs a leader to rejoin it; if all members were shut down, ` +
+        `start the one that stopped last, which has the latest data; ${this.#seen()}`
+      );
     return `no leader has taken it into cluster ${own}; ${this.#seen()}. The logs here and there say why: often one cannot reach the other, or its certificate or key is another`;
   }
 

@@ -16,6 +16,7 @@ export interface World {
   readonly scheduler: Scheduler;
   readonly bucket: Bucket;
   readonly isDurable: boolean;
+  readonly usesDiscovery: boolean;
   readonly maxAgeMs: number;
   newId(): number;
   /** The connections between the nodes of the instance's history. */
@@ -34,6 +35,10 @@ export interface InstanceOptions {
   readonly side?: number;
   /** It never meets another instance, as without `listen`. */
   readonly isAlone?: boolean;
+  /** Its gossip reaches all sides, unlike its replication. */
+  readonly gossipsAcross?: boolean;
+  /** Default: an address that was never used. */
+  readonly host?: string;
   readonly expect?: number;
   readonly wallAheadMs?: number;
   readonly folder?: Folder;
@@ -43,6 +48,8 @@ export interface InstanceOptions {
 export class Instance implements BucketUser {
   readonly id: number;
   readonly isAlone: boolean;
+  readonly host: string;
+  gossipsAcross: boolean;
   side: number;
   reach: Reach = 'good';
   recordMs = 0;
@@ -63,13 +70,15 @@ export class Instance implements BucketUser {
     this.#world = world;
     this.#options = options;
     this.id = world.newId();
+    this.host = options.host ?? `10.0.${this.id >> 8}.${this.id & 255}`;
+    this.gossipsAcross = options.gossipsAcross ?? false;
     this.isAlone = options.isAlone ?? false;
     this.side = options.side ?? 0;
     this.folder = options.folder ?? new Folder(world.newId(), world.isDurable);
   }
 
   get isReady(): boolean {
-    return this.node !== undefined && this.#isReady();
+    return this.node?.isAvailable === true && this.#isReady();
   }
 
   /** Names its cluster. A copy of a folder has the same cluster id, but a history of its own. */
@@ -122,23 +131,26 @@ export class Instance implements BucketUser {
   async #run(process: VirtualProcess, restart: Restart | undefined): Promise<void> {
     const world = this.#world;
     const { clock } = process;
-    const [name, host] = [`n${this.id}`, `10.0.${this.id >> 8}.${this.id & 255}`];
+    const { host } = this;
+    const name = `n${this.id}`;
+    const usesDiscovery = world.usesDiscovery && !this.isAlone;
     let attach = (): void => {};
     const log = await this.folder.open(clock, this.isAlone ? 'everysec' : 'always', () => attach());
     if (process.isEnded) return;
     const pool = { join: [`${host}:7946`], bootstrapExpect: this.#options.expect ?? 1 };
     const settings = {
-      ...{
-        id: name,
-        addr: '127.0.0.1:0',
-        resp: true,
-        rpcPort: 0,
-        inMemory: !world.isDurable,
-        dataDir: '/data',
-        watchBytes: 262_144,
-      },
-      ...(this.isAlone ? { bootstrap: true } : pool),
-      ...{ backup: 'sim://backup', backupIntervalMs: 1_500, backupRetentionMs: 8_000, backupTakeoverMs: takeoverMs },
+      id: name,
+      addr: '127.0.0.1:0',
+      resp: true,
+      rpcPort: 0,
+      inMemory: !world.isDurable,
+      dataDir: '/data',
+      watchBytes: 262_144,
+      ...(this.isAlone || usesDiscovery ? { bootstrap: true } : pool),
+      backup: 'sim://backup',
+      backupIntervalMs: 1_500,
+      backupRetentionMs: 8_000,
+      backupTakeoverMs: takeoverMs,
       backupMaxAgeMs: world.maxAgeMs,
     };
     const agent = new PoolAgent(name, host, process);
@@ -156,7 +168,13 @@ export class Instance implements BucketUser {
       },
       observeRead: () => {},
       yieldsToOlderCluster: true,
-      hooks: { onWritesLost: () => world.toldOfLoss(), onHandedOver: () => world.count('stood by') },
+      hooks: {
+        usesDiscovery,
+        holdsClients: true,
+        onWritesLost: () => world.toldOfLoss(),
+        onHandedOver: () => world.count('stood by'),
+      },
+      isReady: () => this.#isReady(),
       restart,
       onRestart: (next) => {
         if (this.isStopping) return;
@@ -167,7 +185,7 @@ export class Instance implements BucketUser {
     });
     let hasEntered = false;
     this.node = node;
-    this.#isReady = readinessOf(node.group, () => hasEntered && !node.standsBy && !this.isStopping, clock);
+    this.#isReady = readinessOf(node.group, () => hasEntered && !node.isStandby && !this.isStopping, clock);
     await node.open();
     await node.localNode.setAddress(`${host}:9200`, {});
     if (!this.isAlone) this.agent = agent;
@@ -175,6 +193,7 @@ export class Instance implements BucketUser {
     if (process.isEnded) return;
     hasEntered = true;
     if (founds) world.founded(this);
+    if (usesDiscovery && !founds) world.count('discovered');
     if (restart) world.count(founds ? 'resumed' : 'joined its successor');
   }
 
@@ -205,7 +224,7 @@ export class Instance implements BucketUser {
       if (message.startsWith('a handler failed')) this.#world.crashed(this, new Error(message));
       if (message.startsWith('the backup lacks the last writes')) this.#world.toldOfLoss();
       if (message.includes('none answers through the backup')) this.#world.count('failed over');
-      if (message.includes('has a later history')) this.#world.count('diverged');
+      if (message.includes('has a diverged timeline')) this.#world.count('diverged');
     };
     return { debug: () => {}, info: say, warn: say, error: say };
   }

@@ -1,6 +1,8 @@
 import { audit, isFull, prune } from '@dcache/backup';
 import type { BackupBasis } from './basis.js';
 
+type Basis = Pick<BackupBasis, 'node' | 'chain' | 'uploader' | 'tasks' | 'settings' | 'timing' | 'clock' | 'logger'>;
+
 /** The most time between two searches for old objects, in milliseconds. */
 const pruneMs = 3_600_000;
 /** An audit runs after this many intervals of the uploads, and at least once a minute. It costs three lists. */
@@ -10,13 +12,13 @@ const auditMs = 60_000;
 const pageNames = 1_000;
 
 /** The leader's care for the objects: it deletes old ones, and checks that the needed ones exist. */
-export class Upkeep {
-  readonly #basis: BackupBasis;
+export class Maintenance {
+  readonly #basis: Basis;
   readonly #startedMs: number;
   #prunedMs = Number.NEGATIVE_INFINITY;
   #pages = 1;
 
-  constructor(basis: BackupBasis) {
+  constructor(basis: Basis) {
     this.#basis = basis;
     this.#startedMs = basis.clock.monotonicMs();
   }

@@ -21,6 +21,8 @@ export class Site implements World {
   readonly isDurable: boolean;
   /** Whether the instances have `listen` and `peers`. */
   readonly hasPeers: boolean;
+  /** Whether they have discovery in place of `peers`. */
+  readonly usesDiscovery: boolean;
   readonly maxAgeMs: number;
   readonly instances: Instance[] = [];
   readonly counts: Map<string, number> = new Map();
@@ -38,10 +40,12 @@ export class Site implements World {
     this.#trace = trace;
     this.bucket = new Bucket(scheduler);
     this.isDurable = scheduler.chance(0.4);
-    this.hasPeers = scheduler.chance(0.5);
+    this.hasPeers = scheduler.chance(0.65);
+    this.usesDiscovery = this.hasPeers && scheduler.chance(0.55);
     this.maxAgeMs = scheduler.chance(0.25) ? 3_000 : 0;
     this.ledger = new Ledger(this);
     this.note(`${this.isDurable ? 'on disk' : 'in memory'}, ${this.hasPeers ? 'with' : 'without'} peers`);
+    if (this.usesDiscovery) this.note('with discovery');
     this.#round();
   }
 
@@ -54,7 +58,7 @@ export class Site implements World {
   }
 
   get standbys(): Instance[] {
-    return this.running.filter(({ node }) => node?.standsBy);
+    return this.running.filter(({ node }) => node?.isStandby);
   }
 
   start(options: InstanceOptions = {}): Instance {
@@ -140,8 +144,8 @@ export class Site implements World {
   /** Throws a `Violation` if it is not true in time. */
   async until(what: string, withinMs: number, isTrue: () => boolean): Promise<void> {
     if (await this.waitFor(withinMs, isTrue)) return;
-    const states = this.running.map(({ id, node }) => `${id} ${node?.localNode.log && node.localNode.fate().kind}`);
-    throw new Violation('liveness', `waited ${withinMs} ms until ${what}; the fates: ${states.join(', ')}`);
+    const states = this.running.map(({ id, node }) => `${id} ${node?.localNode.log && node.localNode.action().kind}`);
+    throw new Violation('liveness', `waited ${withinMs} ms until ${what}; the actions: ${states.join(', ')}`);
   }
 
   #round(): void {
@@ -152,10 +156,17 @@ export class Site implements World {
       if (!awake.includes(one) || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
       if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => void this.write(one));
       if (!awake.includes(one) || !one.agent) continue;
-      const heard = awake.filter((other) => other !== one && other.side === one.side && scheduler.chance(0.8));
+      const heard = awake.filter((other) => other !== one && this.#gossips(one, other) && scheduler.chance(0.8));
       const agents = heard.flatMap(({ agent }) => agent ?? []);
       one.agent.hear(agents, scheduler.nowMs);
     }
+  }
+
+  /** With `peers`, all addresses are known. With discovery, one of the two must have learned the other's. */
+  #gossips(one: Instance, other: Instance): boolean {
+    if (!one.agent || !other.agent) return false;
+    if (one.side !== other.side && !one.gossipsAcross && !other.gossipsAcross) return false;
+    return !this.usesDiscovery || one.agent.contacts(other.agent) || other.agent.contacts(one.agent);
   }
 
   /** Writes a new key. Never rejects. */

@@ -8,6 +8,8 @@ const detectionMs = 3_000;
 /** The part of `Serf` that a node uses. Each node has its own view of the pool, which lags. */
 export class PoolAgent extends EventEmitter {
   readonly process: VirtualProcess;
+  readonly #searches = new Set<readonly string[]>();
+  readonly #known = new Set<PoolAgent>();
   #own: GossipMember;
   readonly #others = new Map<string, { readonly member: GossipMember; readonly heardMs: number }>();
 
@@ -34,15 +36,22 @@ export class PoolAgent extends EventEmitter {
     return new Promise((resolve) => this.process.clock.after(500, resolve));
   }
 
-  /** Nodes that can reach each other meet by `hear`, so a search has nothing to do. */
-  seek(): { start(): void; stop(): void } {
-    return { start: () => {}, stop: () => {} };
+  seek(addresses: readonly string[]): { start(): void; stop(): void } {
+    return { start: () => this.#searches.add(addresses), stop: () => this.#searches.delete(addresses) };
+  }
+
+  /** Whether this node contacts the other one: it searches at its address, or has heard of it from a member. */
+  contacts(other: PoolAgent): boolean {
+    const { address, port } = other.localMember();
+    const isSought = [...this.#searches].some((addresses) => addresses.includes(`${address}:${port}`));
+    return isSought || this.#known.has(other);
   }
 
   /** One round of gossip, with the nodes whose messages arrive in it. */
   hear(agents: readonly PoolAgent[], nowMs: number): void {
     let hasChanged = false;
     for (const agent of agents) {
+      for (const known of [agent, ...agent.#known]) this.#known.add(known);
       const member = agent.localMember();
       hasChanged ||= this.#others.get(member.name)?.member !== member;
       this.#others.set(member.name, { member, heardMs: nowMs });

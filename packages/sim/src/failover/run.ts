@@ -4,6 +4,7 @@ import { settle } from '../nodes/turn.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
+import { withDiscovery } from './discovery-episodes.js';
 import { type Loss, ordinary, special, storm } from './episodes.js';
 import { type Instance, takeoverMs } from './instance.js';
 import { Site } from './site.js';
@@ -15,7 +16,7 @@ const servesMs = 10_000 + 4 * takeoverMs;
  * Generates the history of an application with a backup, and checks the three promises of ADR 160: somebody serves, only one history goes
  * on, and no write is lost silently. Sockets, gossip, disks and the storage are simulated. The promise does not reject.
  */
-export async function simulateSuccession(options: {
+export async function simulateFailover(options: {
   readonly seed: number;
   readonly traceLines?: number;
 }): Promise<DeploymentResult> {
@@ -48,11 +49,13 @@ async function live(site: Site): Promise<void> {
   await recover(site, 'nothing', false);
   for (let left = 3; left > 0; left--) {
     // Few sites allow the special episodes, so these get more tries.
-    const names = scheduler.chance(0.35) ? ['storm'] : [ordinary, special, special, special].flatMap(Object.keys);
+    const allDiscover = site.usesDiscovery && !site.running.some(({ isAlone }) => isAlone);
+    const kinds = [ordinary, special, ...(allDiscover ? [withDiscovery, withDiscovery] : [special, special])];
+    const names = scheduler.chance(0.35) ? ['storm'] : kinds.flatMap(Object.keys);
     for (let loss: Loss | undefined; loss === undefined; ) {
       const name = scheduler.pick(names);
       site.note(`episode: ${name}`);
-      loss = await (ordinary[name] ?? special[name] ?? storm)(site);
+      loss = await (ordinary[name] ?? special[name] ?? withDiscovery[name] ?? storm)(site);
       if (loss === undefined) continue;
       site.count(name);
       await recover(site, loss, name === 'storm');
@@ -71,7 +74,7 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
   }
   await site.until('all stops end', servesMs, () => !site.instances.some((one) => one.process && one.isStopping));
   // Restarted instances wait for their `expect`, as the manual says.
-  if (wasStorm && !site.running.some(({ history, node }) => history || node?.standsBy)) site.start();
+  if (wasStorm && !site.running.some(({ history, node }) => history || node?.isStandby)) site.start();
   const healedMs = scheduler.nowMs;
   const serves = (): boolean => ledger.servedMs > Math.max(healedMs, scheduler.nowMs - 1_000);
   const isSettled = (): boolean => {
@@ -79,7 +82,7 @@ async function recover(site: Site, loss: Loss, wasStorm: boolean): Promise<void>
     const isApart = serving.some(({ isAlone }) => isAlone);
     // A new instance that waits for its `expect` has no history.
     const waits = ({ isAlone, node, history }: Instance): boolean | undefined =>
-      isAlone ? node?.standsBy : isApart && (node?.standsBy || history === undefined);
+      isAlone ? node?.isStandby : isApart && (node?.isStandby || history === undefined);
     return serves() && running.every((one) => serving.includes(one) || waits(one));
   };
   if (wasStorm && site.isDurable && site.hasPeers && !(await site.waitFor(servesMs, serves))) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type BackupView, electionMs, type Fate, type FateView, fateOf } from './fate.js';
+import { type BackupView, type ClusterAction, type ClusterView, decideAction } from './cluster-action.js';
 import { datedClusterId } from './seniority.js';
 
 const [older, own, younger] = [1, 2, 3].map((at) => datedClusterId('abcd', 1_000 * at)) as [string, string, string];
@@ -25,10 +25,18 @@ const records = both.flatMap((isReleased) => [
 const backups = combinations<BackupView>({
   state: ['reading', 'claiming', 'active', 'standby'],
   last: [undefined, ...records],
-  leaderlessMs: [0, electionMs],
-  ...{ isRequested: both, isSilent: both, hasWritten: both, hasDiverged: both, leads: both, mayFailOver: both },
+  hasLostLeader: both,
+  hasNewerFormat: both,
+  isRequested: both,
+  isUnresponsive: both,
+  isDiscovering: both,
+  isUnreachable: both,
+  hasWritten: both,
+  hasDiverged: both,
+  leads: both,
+  mayFailOver: both,
 });
-const views = combinations<FateView>({
+const views = combinations<ClusterView>({
   cluster: [undefined, own],
   others: [[], [leaderOf(older)], [leaderOf(older), leaderOf(younger)]],
   isStandalone: [false],
@@ -36,9 +44,9 @@ const views = combinations<FateView>({
   backup: [undefined, ...backups],
 });
 
-/** Asserts that some view has this fate, and that each such view meets the condition. */
-function assertOnly(kind: Fate['kind'], holds: (view: FateView, backup: BackupView) => unknown): void {
-  const found = views.filter((view) => fateOf(view).kind === kind);
+/** Asserts that some view has this action, and that each such view meets the condition. */
+function assertOnly(kind: ClusterAction['kind'], holds: (view: ClusterView, backup: BackupView) => unknown): void {
+  const found = views.filter((view) => decideAction(view).kind === kind);
   assert.ok(found.length > 0);
   assert.equal(
     found.find((view) => !holds(view, view.backup!)),
@@ -52,37 +60,43 @@ test('age decides only without a backup', () => {
 
 test('a node joins neither a cluster that has given the backup up, nor any while it reads or claims the backup', () => {
   assertOnly('join', (view, backup) => {
-    const { cluster } = fateOf(view) as { cluster: string };
+    const { cluster } = decideAction(view) as { cluster: string };
     if (backup?.state === 'reading' || backup?.state === 'claiming') return false;
     return cluster === backup?.last?.cluster ? !backup.last.isReleased : !backup?.last?.predecessors.includes(cluster);
   });
 });
 
-test('only a standby resumes, and never against a live writer or before an instance that has asked', () => {
+test('only a standby is promoted, and never against a live writer or before an instance that has asked', () => {
   assertOnly(
-    'resume',
-    (_, one) => one.state === 'standby' && (one.isSilent || (one.last?.isReleased && !one.isRequested)),
+    'promote',
+    (_, one) =>
+      one.state === 'standby' &&
+      (one.isUnresponsive || (one.isDiscovering && !one.last) || (one.last?.isReleased && !one.isRequested)),
   );
 });
 
-test('a failover needs a silent backup of the own cluster, and that no voter can return with more', () => {
+test('a failover needs an unresponsive writer of the own cluster, and that no voter can return with more', () => {
   assertOnly(
     'fail-over',
-    (_, one) => one.isSilent && !one.leads && one.leaderlessMs > 0 && one.last?.cluster !== younger,
+    (_, one) => one.isUnresponsive && !one.leads && one.hasLostLeader && one.last?.cluster !== younger,
   );
   assertOnly('fail-over', (_, one) => one.mayFailOver || one.last?.isReleased);
 });
 
 test('a cluster never gives its data up for the backup of strangers', () => {
-  assertOnly('stand-by', (_, one) => one.hasWritten || one.last?.cluster !== younger);
+  assertOnly('enter-standby', (_, one) => one.hasWritten || one.last?.cluster !== younger);
   assertOnly('hand-over', (_, one) => one.leads && one.isRequested && one.last?.cluster !== younger);
 });
 
-test('a replaced member stands by and a standby of a silent writer resumes, whatever else they see', () => {
+test('a replaced member enters standby and the standby of an unresponsive writer is promoted, whatever else they see', () => {
   for (const view of views) {
-    const { state, last, hasWritten, hasDiverged, isSilent } = view.backup ?? {};
-    const isReplaced = view.cluster && hasWritten && (hasDiverged || last?.cluster === younger);
-    if (state === 'active' && isReplaced) assert.equal(fateOf(view).kind, 'stand-by');
-    if (state === 'standby' && isSilent) assert.equal(fateOf(view).kind, 'resume');
+    const { state, last, hasWritten, hasDiverged, isUnresponsive, hasNewerFormat } = view.backup ?? {};
+    const isReplaced = view.cluster && hasWritten && (hasDiverged || hasNewerFormat || last?.cluster === younger);
+    if (state === 'active' && isReplaced) assert.equal(decideAction(view).kind, 'enter-standby');
+    if (state === 'standby' && isUnresponsive && !hasNewerFormat) assert.equal(decideAction(view).kind, 'promote');
   }
+});
+
+test('only a new process that cannot join requests a handover, so two instances never take turns', () => {
+  assertOnly('request-handover', (_, one) => one.isDiscovering && one.isUnreachable);
 });

@@ -6,7 +6,7 @@ import type { Site } from './site.js';
 export type Loss = 'nothing' | 'unknown' | 'tail';
 
 /** Begins with a site in which one cluster serves. Returns undefined if it is not possible there. */
-type Episode = (site: Site) => Promise<Loss | undefined>;
+export type Episode = (site: Site) => Promise<Loss | undefined>;
 
 /** Time limit for a start, in milliseconds. */
 const startMs = 10 * takeoverMs;
@@ -116,7 +116,12 @@ export const special: Readonly<Record<string, Episode>> = {
   },
   async 'one of two killed'(site) {
     const pair = site.serving;
-    if (pair.length !== 2 || site.running.length !== 2 || pair[0]!.node!.group.log.others().length !== 1)
+    if (
+      site.usesDiscovery ||
+      pair.length !== 2 ||
+      site.running.length !== 2 ||
+      pair[0]!.node!.group.log.others().length !== 1
+    )
       return undefined;
     const [killed, { writer }] = [site.scheduler.pick(pair), site.ledger];
     // If it leads, the survivor does not hear of this commit.

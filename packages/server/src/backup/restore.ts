@@ -12,8 +12,14 @@ import {
   Replay,
   skippedRevisions,
 } from '@dcache/backup';
-import { settingName } from '@dcache/base';
+import { settingAdvice, settingName } from '@dcache/base';
 import type { BackupBasis } from './basis.js';
+import type { Verdict } from './failover-state.js';
+
+type Basis = Pick<
+  BackupBasis,
+  'machine' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
+>;
 
 /** Interval of the progress in the log, in milliseconds. */
 const progressMs = 2_000;
@@ -21,32 +27,37 @@ const progressMs = 2_000;
 const maxAheadMs = 60_000;
 
 /**
- * For the node that founds `cluster`: gives its state machine the latest state of the backup, and makes the cluster the writer. Returns
- * false if the place was empty. Rejects if it cannot tell, so that a cluster never begins empty by mistake. A standby gives the hash of
- * the record after which it resumes, and gets the code `foreign` if another instance was first.
+ * For the node that bootstraps `cluster`: restores the latest state of the backup, and makes the cluster the writer.
+ * Returns false if the backup was empty. Rejects if it cannot tell, so that a cluster never begins empty by mistake. A
+ * standby gives its verdict, and gets the code `foreign` if another instance was first.
  */
-export async function startFromBackup(basis: BackupBasis, cluster: string, after?: string): Promise<boolean> {
+export async function startFromBackup(basis: Basis, cluster: string, verdict?: Verdict): Promise<boolean> {
   const { chain, machine, lease, hooks, timing, clock, logger } = basis;
   const { archive } = chain;
   const { url } = archive;
   let replay = replayOf(basis);
+  const overtaken = (): Error => new BackupError('foreign', `another instance has continued the backup ${url}`);
   let hasWaited = false;
   let setsTimeBack = false;
   const options: Claim = {
-    ...{ cluster, clock, takeoverMs: timing.takeoverMs },
+    cluster,
+    clock,
+    takeoverMs: timing.takeoverMs,
     follow: async () => {
       // The state is no longer that of a record, so no further record fits it.
       if (setsTimeBack) replay = replayOf(basis);
       await replay.run();
+      // The new writer may be reachable.
+      if (verdict?.kind === 'unreachable' && replay.head?.cluster !== verdict.writer) throw overtaken();
       if (replay.head || !basis.settings.backupRequired) return replay.head;
       throw new BackupError(
         'not-found',
-        `${url} is empty; check the place, or start once without ${settingName('backup-required')}`,
+        `no backup found at ${url}; check the URL, or start once without ${settingName('backup-required')}`,
       );
     },
     onWait: (writer) => {
+      if (!hasWaited) logger.warn({ writer }, handoverWarning(basis, replay.head!));
       hasWaited = true;
-      logger.info({ writer }, `asks cluster ${writer} to hand over the backup ${url}`);
     },
     begin: async (head) => {
       setsTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
@@ -55,13 +66,16 @@ export async function startFromBackup(basis: BackupBasis, cluster: string, after
     },
   };
   const claiming = (): Promise<Head | undefined> =>
-    after === undefined ? claim(archive, options) : claimAfter(archive, after, options);
+    verdict?.kind === 'vacant' ? claimAfter(archive, verdict.after, options) : claim(archive, options);
   const own = await withRoom(basis, claiming).catch((error) => {
     if (!(error instanceof BackupError)) throw error;
-    throw new BackupError(error.code, `does not start without its backup: ${error.message}`, { cause: error });
+    throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
-  if (!own) throw new BackupError('foreign', `another instance has continued the backup ${url}`);
-  [chain.head, chain.missing] = [own, undefined];
+  if (!own) throw overtaken();
+  // Instances that have asked at the same time will join this one, so their requests must not seal it.
+  if (verdict?.kind === 'unreachable') await archive.request(cluster).catch(() => {});
+  chain.head = own;
+  chain.missing = undefined;
   const { head } = replay;
   if (!head) {
     logger.warn(
@@ -72,18 +86,34 @@ export async function startFromBackup(basis: BackupBasis, cluster: string, after
   }
   machine.continueAfter(own.position.revision);
   machine.buffer.restart(own.position);
-  if (hasWaited && head.isReleased) lease.expectCall();
+  if (hasWaited && head.isReleased) lease.expectProbe();
   const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
   const fields = { entries: machine.keyCount, writer: head.cluster };
   if (head.isReleased) logger.info(fields, restored);
   else {
-    logger.warn(fields, `${restored}; its writer has not stopped in order, so any later writes are lost`);
+    logger.warn(fields, `${restored}; its writer did not shut down cleanly, so any later writes are lost`);
     hooks.onWritesLost?.();
   }
   return true;
 }
 
-function replayOf({ chain, machine, clock, logger }: BackupBasis): Replay {
+/** What a handover costs, and how to avoid it. */
+function handoverWarning({ chain, hooks }: Basis, { cluster, addresses }: Head): string {
+  const cost =
+    `requests a handover of ${chain.archive.url} from cluster ${cluster}. If that cluster still runs, ` +
+    'it loses no write, but its clients get errors from now on';
+  const remedy = settingAdvice('discovery', (name) => `${name} set to backup`, settingName('join'));
+  if (!hooks.usesDiscovery)
+    return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/backup.md)`;
+  if (!addresses) return `${cost}. It runs without discovery; later deployments will join this instance instead`;
+  return (
+    `${cost}. It could not be joined at ${addresses.join(', ')}. Give all instances the same secret, check ` +
+    `${settingName('advertise')}, and open the ports of ${settingName('addr')} (TCP and UDP) and ` +
+    `${settingName('rpc-port')} (TCP) between them`
+  );
+}
+
+function replayOf({ chain, machine, clock, logger }: Basis): Replay {
   let saidMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
     onDamage: (error) => logger.warn({}, `${error.message}; the node tries an earlier snapshot`),
@@ -96,14 +126,22 @@ function replayOf({ chain, machine, clock, logger }: BackupBasis): Replay {
 }
 
 async function firstRecord(
-  { chain, machine, timing, clock }: BackupBasis,
+  { chain, machine, node, timing, clock }: Basis,
   cluster: string,
   head: Head | undefined,
   setsTimeBack: boolean,
 ): Promise<Addition> {
   const revision = machine.revision + (!head || head.isReleased ? 0 : skippedRevisions);
   const position = { ...firstPosition(machine), revision };
-  const first = { cluster, term: 0, takeoverMs: timing.takeoverMs, timeMs: clock.wallMs(), position, setsTimeBack };
+  const first = {
+    cluster,
+    term: 0,
+    takeoverMs: timing.takeoverMs,
+    timeMs: clock.wallMs(),
+    position,
+    setsTimeBack,
+    addresses: node.addresses(cluster),
+  };
   if (head && !setsTimeBack) return first;
   const view = machine.snapshot();
   return { ...first, snapshot: await chain.archive.upload(view.chunks(), first.timeMs).finally(() => view.close()) };
@@ -113,7 +151,7 @@ async function firstRecord(
  * Log time never decreases in a cluster, so one instance with a clock in the future would pass its time on to all successors. A new
  * cluster begins at its own clock instead. This does not bring back the keys that have expired early. (ADR 161)
  */
-async function setTimeBack({ chain, machine, clock, logger }: BackupBasis, head: Head): Promise<void> {
+async function setTimeBack({ chain, machine, clock, logger }: Basis, head: Head): Promise<void> {
   const nowMs = Math.floor(clock.wallMs());
   // A clock that precedes the whole backup is probably the wrong one. Expiry times stay then, or the next instance would expire all keys.
   const isPlausible = (await chain.archive.checkpoints()).some(({ timeMs }) => timeMs <= nowMs);
@@ -125,7 +163,7 @@ async function setTimeBack({ chain, machine, clock, logger }: BackupBasis, head:
 }
 
 /** A claim needs room, and no leader may be left to prune a full volume. */
-async function withRoom<Result>({ chain, settings, clock }: BackupBasis, run: () => Promise<Result>): Promise<Result> {
+async function withRoom<Result>({ chain, settings, clock }: Basis, run: () => Promise<Result>): Promise<Result> {
   try {
     return await run();
   } catch (error) {

@@ -1,0 +1,37 @@
+import type { Clock } from '@dcache/base';
+
+/** A condition variable: the components of a backup wait here for each other, instead of polling. */
+export class Changes {
+  readonly #clock: Pick<Clock, 'after'>;
+  readonly #listeners = new Set<() => void>();
+
+  constructor(clock: Pick<Clock, 'after'>) {
+    this.#clock = clock;
+  }
+
+  /** Called after each task, state transition, leader change and gossip event, and at the shutdown. */
+  notify(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  listen(listener: () => void): void {
+    this.#listeners.add(listener);
+  }
+
+  /** Resolves when the condition holds, or after the time limit. */
+  until(holds: () => boolean, withinMs?: number): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        cancel?.();
+        this.#listeners.delete(check);
+        resolve();
+      };
+      const check = (): void => {
+        if (holds()) end();
+      };
+      const cancel = withinMs === undefined ? undefined : this.#clock.after(withinMs, end);
+      this.listen(check);
+      check();
+    });
+  }
+}

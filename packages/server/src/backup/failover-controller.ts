@@ -1,0 +1,328 @@
+import { BackupError } from '@dcache/backup';
+import { pause } from '@dcache/base';
+import { DcacheError } from '@dcache/protocol/commands';
+import type { BackupView, ClusterAction } from '../members/cluster-action.js';
+import type { BackupBasis } from './basis.js';
+import { checkMs } from './disk-check.js';
+import { electionMs, type FailoverFacts, untilUnresponsiveMs, viewOf } from './failover-policy.js';
+import {
+  becomeMember,
+  beginClaim,
+  changeLeader,
+  expectState,
+  type FailoverState,
+  finishReading,
+  hasUnsavedTail,
+  isLed,
+  isStandby,
+  joinWriter,
+  type Restart,
+  type RetirementCause,
+  retire,
+  type Verdict,
+} from './failover-state.js';
+import type { Handover } from './handover.js';
+import { LivenessProbe } from './liveness-probe.js';
+import { startFromBackup } from './restore.js';
+import { stopCluster } from './retirement.js';
+import { ForeignBackupError } from './uploader.js';
+
+export interface FailoverOptions {
+  /** Undefined for the first node of a server. */
+  readonly restart: Restart | undefined;
+  /** Replaces this node by an empty one. */
+  readonly onRestart: (restart: Restart) => void;
+}
+
+/**
+ * The driver of failover: it polls the object store, collects the facts, and executes the action that `decideAction`
+ * returns. `failover-state.ts` has the states, and `failover-policy.ts` the thresholds.
+ */
+export class FailoverController {
+  readonly #basis: BackupBasis;
+  readonly #handover: Handover;
+  readonly #options: FailoverOptions;
+  readonly #probe: LivenessProbe;
+  #state: FailoverState;
+  #isNewProcess: boolean;
+  #isStopping = false;
+  /** The number of operators who wait for a failover. */
+  #permits = 0;
+  #fullPollMs = Number.NEGATIVE_INFINITY;
+
+  constructor(basis: BackupBasis, handover: Handover, options: FailoverOptions) {
+    this.#basis = basis;
+    this.#handover = handover;
+    this.#options = options;
+    this.#probe = new LivenessProbe(basis);
+    this.#state = options.restart?.state ?? { name: 'reading' };
+    this.#isNewProcess = options.restart?.isNewProcess ?? !basis.hooks.hasServed;
+    basis.changes.listen(() => this.#observe());
+  }
+
+  get state(): FailoverState {
+    return this.#state;
+  }
+
+  get isStandby(): boolean {
+    return isStandby(this.#state);
+  }
+
+  view(): BackupView {
+    return viewOf(this.facts());
+  }
+
+  facts(): FailoverFacts {
+    const { chain, uploader, node, group, localNode, settings, timing, clock } = this.#basis;
+    const { raftId, hasHistory } = localNode.openLog;
+    const voters = group.status()?.confState.voters ?? [];
+    return {
+      state: this.#state,
+      nowMs: clock.monotonicMs(),
+      last: chain.head,
+      hasNewerFormat: chain.newerFormat !== undefined,
+      isRequested: chain.isRequested,
+      hasWritten: chain.wasWrittenBy(node.cluster()),
+      hasDiverged: uploader.hasDiverged,
+      leads: node.leaderTerm() !== undefined,
+      probe: this.#probe.result,
+      takeoverMs: timing.takeoverMs,
+      usesDiscovery: localNode.discovery !== undefined,
+      hasPeers: settings.join.length > 0,
+      seesWriter: localNode.membersOf(chain.head?.cluster).length > 0,
+      isNewProcess: this.#isNewProcess,
+      role: voters.includes(raftId) ? 'voter' : group.isMember ? 'learner' : 'none',
+      voters: voters.length,
+      isVolatile: (settings.inMemory || settings.isForOneBoot === true) && settings.lostMajority === 'renew',
+      isUnadmitted: this.#options.restart !== undefined && !hasHistory,
+      isPermitted: this.#permits > 0,
+    };
+  }
+
+  /** Call it after the first read of the chain. Polls the chain from then on. */
+  open(): void {
+    const { localNode, node, tasks } = this.#basis;
+    this.#state = finishReading(this.#state, localNode.discovery !== undefined && node.cluster() === undefined);
+    const intervalMs = (): number => this.#pollIntervalMs();
+    void tasks.repeat('handover', intervalMs, () => this.#poll());
+  }
+
+  /** For an empty standby: resolves with true when it is to claim the backup, and with false when it joins or stops. */
+  async awaitPromotion(): Promise<boolean> {
+    const { node, localNode, tasks, changes } = this.#basis;
+    const isOver = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
+    const verdictNow = (): Verdict | undefined =>
+      this.#isStopping || localNode.isJoining ? undefined : this.#verdictOf(localNode.action());
+    this.#observe();
+    while (!isOver() && !verdictNow()) await changes.until(() => isOver() || verdictNow() !== undefined);
+    this.#enter(isOver() ? joinWriter(this.#state) : beginClaim(this.#state, verdictNow()));
+    return this.#state.name === 'claiming';
+  }
+
+  /** See `startFromBackup`. A standby that fails is replaced, because it may have restored a part of the backup. */
+  async claim(cluster: string): Promise<boolean> {
+    const { group, tasks, timing, clock } = this.#basis;
+    if (this.#state.name !== 'claiming') this.#state = beginClaim(this.#state, undefined);
+    expectState(this.#state, 'claiming');
+    const { verdict } = this.#state;
+    await this.#probe.end();
+    try {
+      return await group.replaceState(() => startFromBackup(this.#basis, cluster, verdict));
+    } catch (error) {
+      if (!verdict || !(error instanceof BackupError) || tasks.signal.aborted) throw error;
+      if (error.code !== 'foreign') {
+        if (this.#isNewProcess) throw error;
+        tasks.ended('restore', error);
+        await pause(clock, timing.takeoverMs, tasks.signal);
+      }
+      this.#restart({ name: 'standby', verdict: undefined }, true);
+      throw error;
+    }
+  }
+
+  /** Call it when Raft runs. */
+  start(): void {
+    this.#enter(becomeMember(this.#state));
+    this.#basis.group.log.onLeaderChange(() => this.#onLeaderChange());
+    this.#onLeaderChange();
+  }
+
+  /** Call it when a connection opens or ends, which may be that of the leader. */
+  checkLeader(): void {
+    if (this.#state.name === 'member' && this.#hasLeader() !== isLed(this.#state)) this.#onLeaderChange();
+  }
+
+  /** Needs no response of the object store, so any task that has read a record may call it. Returns `isStandby`. */
+  enterStandbyIfReplaced(): boolean {
+    const { localNode, group } = this.#basis;
+    if (this.#state.name === 'member' && localNode.action().kind === 'enter-standby')
+      this.#retire(group.hasLeader || this.#handover.isSealed ? 'replaced' : 'overtaken');
+    return this.isStandby;
+  }
+
+  /** An operator gives the lost voters up. Resolves when the node has failed over. Rejects with a `DcacheError`. */
+  async permitFailover(): Promise<void> {
+    const { group, chain, tasks, changes, timing } = this.#basis;
+    const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
+    const withinMs = electionMs + checkMs + 3 * timing.takeoverMs;
+    this.#permits++;
+    await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, withinMs);
+    this.#permits--;
+    if (hasUnsavedTail(this.#state)) return;
+    if (this.isStandby) throw refuse('another cluster has taken over the backup');
+    if (group.hasLeader) throw refuse('the cluster has a leader, so it has not lost its majority');
+    throw refuse(tasks.errors.get('handover')?.message ?? `a leader still writes to ${chain.archive.url}`);
+  }
+
+  /** A node that is about to shut down must not claim the backup. Never rejects. */
+  stop(): Promise<void> {
+    this.#isStopping = true;
+    return this.#probe.end();
+  }
+
+  #hasLeader(): boolean {
+    const { group, localNode, tasks } = this.#basis;
+    return localNode.discovery && !tasks.signal.aborted ? group.reachesLeader : group.hasLeader;
+  }
+
+  #onLeaderChange(): void {
+    const { group, localNode, tasks, changes, clock } = this.#basis;
+    if (this.#state.name !== 'member') return;
+    this.#state = changeLeader(this.#state, this.#hasLeader(), clock.monotonicMs());
+    this.#fullPollMs = Number.NEGATIVE_INFINITY;
+    if (group.log.isLeader || localNode.discovery) tasks.wake('handover');
+    changes.notify();
+  }
+
+  #observe(): void {
+    const { group, localNode, chain } = this.#basis;
+    const hasLeader = isLed(this.#state) && group.hasLeader;
+    if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
+    // The addresses of a writer that has shut down may belong to other programs by now.
+    localNode.discover(hasLeader || chain.head?.isReleased ? [] : (chain.head?.addresses ?? []));
+  }
+
+  /** Shorter just before the failover timeout ends, because clients wait. */
+  #pollIntervalMs(): number {
+    const { pollMs } = this.#basis.timing;
+    const leftMs = untilUnresponsiveMs(this.facts());
+    return leftMs > 0 ? Math.min(pollMs, leftMs + 1) : pollMs;
+  }
+
+  async #poll(): Promise<void> {
+    const { localNode, chain, uploader, lease, tasks, timing, clock } = this.#basis;
+    this.checkLeader();
+    const { state, hasWritten, leads: isLeader } = this.facts();
+    if (state.name === 'claiming') return;
+    const leads = state.name === 'member' && isLeader;
+    const isSteady = hasWritten && isLed(state) && !this.#handover.isSealed;
+    // The leader polls for its followers.
+    if (isSteady && !leads) {
+      lease.forget();
+      return this.#probe.end();
+    }
+    const isFull = !isSteady || lease.isNeeded || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
+    if (isFull) this.#fullPollMs = clock.monotonicMs();
+    try {
+      await Promise.all([chain.poll(isFull), leads && isFull && hasWritten && lease.poll()]);
+      // The upload compares a record of another node with the timeline of this one.
+      if (leads && (chain.missing || chain.head !== uploader.head) && !tasks.errors.has('upload')) tasks.wake('upload');
+      if (!tasks.signal.aborted) await this.#execute(localNode.decide(), leads);
+    } catch (error) {
+      this.#probe.reset();
+      const isReplaced = this.enterStandbyIfReplaced() && error instanceof ForeignBackupError;
+      // The start reports its own errors.
+      if (!isReplaced && (this.#state.name === 'member' || this.isStandby)) throw error;
+    }
+  }
+
+  async #execute(action: ClusterAction, leads: boolean): Promise<void> {
+    const { kind } = action;
+    if (kind === 'enter-standby') return void this.enterStandbyIfReplaced();
+    if (kind === 'hand-over') return leads ? this.#handover.release() : undefined;
+    if (kind === 'continue' || kind === 'refuse') return this.#keepServing(leads);
+    if (this.#isStopping) return;
+    const { name } = this.#state;
+    if (name === 'retired' && (kind !== 'probe' || this.#startsAnew())) return this.#leaveRetirement(action);
+    if (kind === 'probe') return this.#probeWriter();
+    if (kind === 'fail-over') this.#retire('failed-over');
+    if (kind === 'request-handover' && name === 'member') this.#retire('unreachable');
+  }
+
+  async #keepServing(leads: boolean): Promise<void> {
+    const { uploader, lease } = this.#basis;
+    if (leads && this.#handover.isSealed) await this.#handover.reopen();
+    if (leads && lease.hasExpired) await lease.regain(() => uploader.upload({ isForced: true }));
+    await this.#probe.end();
+  }
+
+  async #probeWriter(): Promise<void> {
+    const { chain, uploader, machine, localNode, tasks } = this.#basis;
+    if (this.isStandby && !hasUnsavedTail(this.#state) && !chain.head)
+      throw new BackupError(
+        'not-found',
+        `${chain.archive.url} is empty, so this standby cannot be promoted; ` +
+          'restore its objects, or restart the node to begin without data',
+      );
+    // Another survivor may fail over first, with less of the log. A record restarts the timeout, so it comes first.
+    const isAhead = machine.revision > (chain.head?.position.revision ?? 0);
+    if (!this.isStandby && isAhead && this.#probe.result.unansweredMs === 0) await uploader.upload();
+    await this.#probe.repeat();
+    if (localNode.action().kind !== 'probe') tasks.wake('handover');
+  }
+
+  #retire(cause: RetirementCause): void {
+    const { tasks, logger } = this.#basis;
+    const isSaved = stopCluster(this.#basis, this.#handover, cause, this.#isNewProcess).catch((err: unknown) => {
+      logger.error({ err }, 'the log of the replaced cluster did not shut down cleanly');
+      return false;
+    });
+    this.#enter(retire(this.#state, cause, isSaved));
+    tasks.wake('handover');
+  }
+
+  /** Whether a new process has found outdated data in its directory. It then behaves as with an empty directory. */
+  #startsAnew(): boolean {
+    const { bootstrap, bootstrapExpect } = this.#basis.settings;
+    return this.#isNewProcess && !hasUnsavedTail(this.#state) && (bootstrap || bootstrapExpect > 1);
+  }
+
+  async #leaveRetirement(action: ClusterAction): Promise<void> {
+    const { chain, uploader, lease, hooks, node } = this.#basis;
+    const state = this.#state;
+    expectState(state, 'retired');
+    let verdict = this.#verdictOf(action);
+    if (state.cause === 'unreachable') verdict ??= { kind: 'unreachable', writer: node.cluster()! };
+    // If the objects were deleted meanwhile, this log may be the last copy.
+    const isSaved = (await state.isSaved) && !chain.missing;
+    if (hasUnsavedTail(state) && !isSaved) {
+      const mayUpload = action.kind === 'promote' && (chain.head?.cluster ?? node.cluster()) === node.cluster();
+      if (!mayUpload) hooks.onWritesLost?.();
+      else if (await lease.withHeartbeats(uploader.upload({ isFailover: true })))
+        verdict = { kind: 'vacant', after: uploader.head!.hash };
+    }
+    await this.#probe.end();
+    if (this.#isStopping) return;
+    const startsAnew = action.kind === 'probe' && !verdict;
+    this.#restart(startsAnew ? { name: 'reading' } : { name: 'standby', verdict }, isSaved);
+  }
+
+  #verdictOf({ kind }: ClusterAction): Verdict | undefined {
+    const { head } = this.#basis.chain;
+    if (kind === 'promote') return { kind: 'vacant', after: head?.hash };
+    return kind === 'request-handover' ? { kind: 'unreachable', writer: head!.cluster } : undefined;
+  }
+
+  #restart(state: Restart['state'], isSaved: boolean): void {
+    this.#basis.tasks.stop();
+    this.#options.onRestart({ state, isSaved, isNewProcess: this.#isNewProcess });
+  }
+
+  #enter(state: FailoverState): void {
+    const { localNode, changes } = this.#basis;
+    this.#state = state;
+    // A standby that claims stays unannounced until it has won.
+    if (state.name !== 'claiming') localNode.announce('the state of the backup');
+    changes.notify();
+  }
+}

@@ -1,0 +1,165 @@
+import type { Head } from '@dcache/backup';
+import type { Availability } from '@dcache/redis';
+import { type BackupView, isVacant, type LastRecord } from '../members/cluster-action.js';
+import { type FailoverState, hasUnsavedTail, isStandby } from './failover-state.js';
+
+/* Pure functions that turn measurements into the view for `decideAction`, and into what clients are told. */
+
+/** An election, also with a split vote, ends within this time. In milliseconds. */
+export const electionMs = 5_000;
+/** How long a new process tries to join a live writer, in milliseconds. A route or a firewall rule may be late. */
+export const joinMs = 15_000;
+/** Clients stay connected this long after the leader counts as lost, because it may only be slow. In milliseconds. */
+export const graceMs = 1_000;
+/** After this part of the failover timeout, the writer has missed two heartbeats, and a failover is likely. */
+const suspectPart = 0.6;
+
+export interface ProbeResult {
+  /** For how long this writer has been probed, in milliseconds. */
+  readonly probedMs: number;
+  /** For how long neither a heartbeat nor a record has arrived, in milliseconds. */
+  readonly unansweredMs: number;
+  readonly hasSeenHeartbeat: boolean;
+}
+
+export interface FailoverFacts
+  extends Pick<BackupView, 'hasNewerFormat' | 'isRequested' | 'hasWritten' | 'hasDiverged' | 'leads'> {
+  readonly state: FailoverState;
+  readonly nowMs: number;
+  readonly last: (LastRecord & Pick<Head, 'hash' | 'takeoverMs' | 'addresses'>) | undefined;
+  readonly probe: ProbeResult;
+  /** The failover timeout of this node. */
+  readonly takeoverMs: number;
+  readonly usesDiscovery: boolean;
+  /** Whether the node was given addresses to join. */
+  readonly hasPeers: boolean;
+  /** Whether gossip has another live member of the writer's cluster. */
+  readonly seesWriter: boolean;
+  readonly isNewProcess: boolean;
+  /** The role of this node and the number of voters, in the Raft configuration that it has applied. */
+  readonly role: 'voter' | 'learner' | 'none';
+  readonly voters: number;
+  /** Whether lost voters cannot return with their logs. */
+  readonly isVolatile: boolean;
+  /** Whether this former standby has joined a cluster that has sent it nothing. */
+  readonly isUnadmitted: boolean;
+  /** Whether an operator has given the lost voters up. */
+  readonly isPermitted: boolean;
+}
+
+const viewStates = {
+  reading: 'reading',
+  starting: 'active',
+  standby: 'standby',
+  claiming: 'claiming',
+  member: 'active',
+  retired: 'standby',
+} as const;
+
+export function viewOf(facts: FailoverFacts): BackupView {
+  return {
+    state: viewStates[facts.state.name],
+    last: facts.last,
+    hasNewerFormat: facts.hasNewerFormat,
+    isRequested: facts.isRequested,
+    isUnresponsive: untilUnresponsiveMs(facts) <= 0,
+    isDiscovering: facts.usesDiscovery && facts.isNewProcess,
+    isUnreachable: isUnreachable(facts),
+    hasWritten: facts.hasWritten,
+    hasDiverged: facts.hasDiverged,
+    leads: facts.leads,
+    hasLostLeader: leaderlessMs(facts) >= electionWaitMs(facts),
+    mayFailOver: failsOverAutomatically(facts) || facts.isPermitted,
+  };
+}
+
+/** For how much longer the probe must stay unanswered. Infinite if that would prove nothing. */
+export function untilUnresponsiveMs(facts: FailoverFacts): number {
+  const { state, last, probe } = facts;
+  const verdict = state.name === 'standby' ? state.verdict : undefined;
+  if (last && verdict?.kind === 'vacant' && verdict.after === last.hash) return 0;
+  if (facts.usesDiscovery && isVacant(facts)) return 0;
+  const hasData = isStandby(state) ? hasUnsavedTail(state) : facts.role !== 'none';
+  // Only a node with the data can replace a backup that was emptied.
+  if (last ? !answersProbes(facts) : !hasData) return Number.POSITIVE_INFINITY;
+  // A newcomer lets the survivors go first, because they may have more than the backup.
+  const isNewcomer = !hasData && (!isStandby(state) || facts.isNewProcess);
+  const mayHaveSurvivors = facts.seesWriter || (!facts.usesDiscovery && !isStandby(state));
+  return (isNewcomer && mayHaveSurvivors ? 2 : 1) * timeoutMs(facts) - probe.unansweredMs;
+}
+
+/** An idle writer of version 0.4.0 sends no heartbeats, so only an operator can know that it is gone. */
+function answersProbes({ last, state, isPermitted }: FailoverFacts): boolean {
+  return last?.takeoverMs !== undefined || last?.isReleased === true || isPermitted || hasUnsavedTail(state);
+}
+
+/** The lease of the writer follows its own timeout, which may be longer. */
+function timeoutMs({ takeoverMs, last }: FailoverFacts): number {
+  return Math.max(takeoverMs, last?.takeoverMs ?? 0);
+}
+
+function isUnreachable(facts: FailoverFacts): boolean {
+  const { state, last, probe } = facts;
+  if (!last) return false;
+  if (state.name === 'standby' && state.verdict?.kind === 'unreachable' && state.verdict.writer === last.cluster)
+    return true;
+  const isAlive = (probe.hasSeenHeartbeat && !isSuspect(facts)) || !answersProbes(facts);
+  if (state.name === 'member') return isAlive && Math.min(probe.probedMs, leaderlessMs(facts)) >= joinMs;
+  // The writer runs without discovery.
+  if (!last.addresses && !facts.hasPeers) return true;
+  // A founder is in gossip long before it leads if it has much data to write to its disk.
+  return isAlive && probe.probedMs >= (facts.seesWriter ? 4 : 1) * joinMs;
+}
+
+function isSuspect(facts: FailoverFacts): boolean {
+  return answersProbes(facts) && facts.probe.unansweredMs >= suspectPart * timeoutMs(facts);
+}
+
+/** Negative unless the node is a member without a leader. */
+function leaderlessMs({ state, nowMs }: FailoverFacts): number {
+  return state.name === 'member' && state.leaderlessSinceMs !== undefined ? nowMs - state.leaderlessSinceMs : -1;
+}
+
+/** Fewer than three voters cannot replace a lost leader. Only a single voter that restarts elects itself. */
+function electionWaitMs({ usesDiscovery, voters, role }: FailoverFacts): number {
+  const isOnlyVoter = voters === 1 && role === 'voter';
+  return usesDiscovery && voters < 3 && !isOnlyVoter ? 0 : electionMs;
+}
+
+/** Three or more voters with disks promise to lose no acknowledged write, so they wait for their majority. */
+function failsOverAutomatically({ isVolatile, isUnadmitted, usesDiscovery, voters, role }: FailoverFacts): boolean {
+  return isVolatile || isUnadmitted || (usesDiscovery && (voters < 3 || role === 'none'));
+}
+
+export interface ServiceFacts {
+  /** Whether clients have no other node to go to, so that they had better wait. */
+  readonly holdsClients: boolean;
+  /** Whether this node, unlike an earlier one of its process, has been ready. */
+  readonly wasReady: boolean;
+  /** Whether the lease of the leader has expired, be it this node or another one. */
+  readonly hasLeaseExpired: boolean;
+  readonly isStoreFailing: boolean;
+}
+
+export const reasons = {
+  replaced: 'another cluster has taken over the data of this one; ask that cluster',
+  failingOver: 'this cluster has lost its majority, and fails over through its backup; try again in a moment',
+  leaseExpired: 'this cluster does not serve until it reaches its backup, because a standby may have taken over',
+} as const;
+
+/** Whether the node can serve current data, and if not, whether its clients wait or get errors. */
+export function availabilityOf(facts: FailoverFacts, service: ServiceFacts): Availability {
+  const { state, probe } = facts;
+  const isReplaced = state.name === 'retired' && state.cause === 'replaced';
+  const isWriterAlive = (probe.hasSeenHeartbeat || isReplaced) && !isSuspect(facts) && !isVacant(facts);
+  const mayHold = service.holdsClients && !facts.isNewProcess && !service.isStoreFailing && !isWriterAlive;
+  const failingOver = { kind: 'failing-over', reason: reasons.failingOver } as const;
+  if (isStandby(state)) {
+    const reason = hasUnsavedTail(state) ? reasons.failingOver : reasons.replaced;
+    return { kind: mayHold ? 'failing-over' : 'unavailable', reason };
+  }
+  if (service.hasLeaseExpired) return { kind: 'unavailable', reason: reasons.leaseExpired };
+  if (mayHold && !service.wasReady) return failingOver;
+  if (!mayHold || leaderlessMs(facts) < 0 || !failsOverAutomatically(facts)) return { kind: 'normal' };
+  return leaderlessMs(facts) < electionWaitMs(facts) + graceMs ? { kind: 'electing' } : failingOver;
+}

@@ -1,0 +1,73 @@
+import type { BackupBasis } from './basis.js';
+import type { ProbeResult } from './failover-policy.js';
+
+type Basis = Pick<BackupBasis, 'chain' | 'timing' | 'clock'>;
+
+interface Observation extends ProbeResult {
+  readonly writer: string | undefined;
+  /** The hash of the last record, and the content of the last heartbeat. */
+  readonly hash: string | undefined;
+  readonly heartbeat: string | undefined;
+  readonly atMs: number;
+}
+
+const noResult: ProbeResult = { probedMs: 0, unansweredMs: 0, hasSeenHeartbeat: false };
+
+/** Asks the writer for heartbeats through the object store. `WriterLease` is the other side. */
+export class LivenessProbe {
+  readonly #basis: Basis;
+  #renewedMs: number | undefined;
+  #last: Observation | undefined;
+
+  constructor(basis: Basis) {
+    this.#basis = basis;
+  }
+
+  get result(): ProbeResult {
+    const { head } = this.#basis.chain;
+    const last = this.#last;
+    // The missing answers of a dead writer must not count against its successor.
+    if (!last || last.writer !== head?.cluster) return noResult;
+    return last.hash === head?.hash ? last : { ...last, unansweredMs: 0 };
+  }
+
+  /** Call it after each poll of the chain. */
+  async repeat(): Promise<void> {
+    const { chain, timing, clock } = this.#basis;
+    const { archive, head } = chain;
+    const nowMs = clock.monotonicMs();
+    if (this.#renewedMs === undefined || nowMs - this.#renewedMs >= timing.signalMs) {
+      await archive.renew('standby');
+      this.#renewedMs = nowMs;
+    }
+    const heartbeat = await archive.signal('heartbeat');
+    // From the response, not from the request: the lease may have begun between the two.
+    const seen = { writer: head?.cluster, hash: head?.hash, heartbeat, atMs: clock.monotonicMs() };
+    const last = this.#last;
+    if (!last || last.writer !== seen.writer) {
+      this.#last = { ...noResult, ...seen };
+      return;
+    }
+    // A stall counts little, because the same object store may have stalled the writer.
+    const passedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
+    const probedMs = last.probedMs + passedMs;
+    const hasHeartbeat = heartbeat !== last.heartbeat;
+    this.#last =
+      hasHeartbeat || seen.hash !== last.hash
+        ? { ...seen, probedMs, unansweredMs: 0, hasSeenHeartbeat: last.hasSeenHeartbeat || hasHeartbeat }
+        : { ...last, probedMs, unansweredMs: last.unansweredMs + passedMs, atMs: nowMs };
+  }
+
+  /** Call it if the object store has failed. After an outage, the writer must have its full time to answer. */
+  reset(): void {
+    this.#last = undefined;
+  }
+
+  /** Frees the writer from its lease. Never rejects: the writer deletes a probe that is not renewed. */
+  async end(): Promise<void> {
+    this.reset();
+    if (this.#renewedMs === undefined) return;
+    this.#renewedMs = undefined;
+    await this.#basis.chain.archive.storage.delete('standby').catch(() => {});
+  }
+}

@@ -1,0 +1,80 @@
+import type { Head, Position } from '@dcache/backup';
+
+/** A snapshot is due when the records since the last one weigh this much, and twice as much as the state. In bytes. */
+const minCheckpointWeight = 16 * 1_048_576;
+
+export interface Upload {
+  /** The cluster accepts no more writes. */
+  readonly isReleased?: boolean;
+  /** Adds a record even if nothing has changed. */
+  readonly isForced?: boolean;
+  /** Also uploads a snapshot, in the background. */
+  readonly isCheckpoint?: boolean;
+  /** No leader will follow, so even a follower may upload a snapshot in place of missing entries. */
+  readonly isFailover?: boolean;
+}
+
+export type UploaderRole =
+  | { readonly kind: 'follower' }
+  /** `id` and `addresses` are what its next record would have as `leader` and `addresses`. */
+  | { readonly kind: 'leader'; readonly term: number; readonly id: string; readonly addresses: Head['addresses'] };
+
+type LastRecord = Pick<Head, 'term' | 'leader' | 'position' | 'isReleased' | 'addresses'>;
+
+export interface UploadView {
+  readonly role: UploaderRole;
+  /** The last record, which has the id of this cluster. Undefined for an empty backup. */
+  readonly head: LastRecord | undefined;
+  /** Whether buffered entries lead from `head` to the state of this node. With `none`, the two are equal. */
+  readonly entries: 'none' | 'some' | 'unknown';
+  /** The position before the oldest buffered entry. */
+  readonly bufferStart: Pick<Position, 'index' | 'stampMs'>;
+  readonly revision: number;
+  /** Whether an object that a restore needs is missing. */
+  readonly isDamaged: boolean;
+}
+
+export type UploadPlan =
+  /** The last record is not on the timeline of this leader. */
+  | 'diverged'
+  /** This follower cannot continue the last record. */
+  | 'leave-to-leader'
+  | 'up-to-date'
+  | 'append-entries'
+  | 'append-snapshot';
+
+export function planUpload(view: UploadView, upload: Upload): UploadPlan {
+  const { role, head, entries } = view;
+  const isBackupAhead = head !== undefined && entries === 'unknown' && !precedesBuffer(head, view);
+  // A follower may lag, so only a leader can tell that a record is not on its timeline.
+  if (role.kind === 'leader' && head && (isBackupAhead || isOfRival(head, role))) return 'diverged';
+  if (isBackupAhead) return 'leave-to-leader';
+  if (!head || entries === 'unknown')
+    return role.kind === 'leader' || upload.isFailover ? 'append-snapshot' : 'leave-to-leader';
+  if (view.isDamaged) return 'append-snapshot';
+  return needsRecord(head, view, upload) ? 'append-entries' : 'up-to-date';
+}
+
+export function isCheckpointDue(weight: number, stateBytes: number): boolean {
+  return weight >= Math.max(minCheckpointWeight, 2 * stateBytes);
+}
+
+/** Whether a record is older than all buffered entries. Only then may a snapshot replace its state. */
+function precedesBuffer({ position }: LastRecord, { bufferStart }: UploadView): boolean {
+  return position.index < bufferStart.index && position.stampMs <= bufferStart.stampMs;
+}
+
+/** Raft has one leader in a term. So another leader in this or a later term leads a copy of the cluster. */
+function isOfRival({ term, leader }: LastRecord, own: Extract<UploaderRole, { kind: 'leader' }>): boolean {
+  return term > own.term || (term === own.term && leader !== undefined && leader !== own.id);
+}
+
+function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: Upload): boolean {
+  const { role } = view;
+  if (isForced) return true;
+  // Each leader adds a record, so that an idle copy finds its rival. Only a leader takes a release back.
+  if (role.kind === 'leader' && (head.term < role.term || isReleased !== head.isReleased)) return true;
+  // After the release, keys still expire. The successor does that itself.
+  if (head.isReleased) return head.position.revision !== view.revision;
+  return view.entries === 'some' || (role.kind === 'leader' && role.addresses?.join() !== head.addresses?.join());
+}

@@ -1,0 +1,143 @@
+import type { PoolMember } from './founder-vote.js';
+import { memberTags } from './member-tags.js';
+import { seniorOf } from './seniority.js';
+
+/*
+ * The rule for which cluster serves. With a backup, its chain of records decides. Without one, age does.
+ * docs/development/failover.md explains the design.
+ *
+ *   writer        the cluster of the last record. Only the conditional creation of the next record changes it
+ *   release       a record by which the writer states that it has uploaded everything and accepts no more writes
+ *   request       a new process asks the writer for a release
+ *   standby       a node outside the writer's cluster. It serves no client, and announces no cluster
+ *   probe         a node asks the writer for heartbeats, through the object store
+ *   unresponsive  the writer has answered a probe with neither a heartbeat nor a record for the failover timeout
+ */
+
+export interface ClusterView {
+  /** Undefined before the node has bootstrapped or joined one. */
+  readonly cluster: string | undefined;
+  /** The live members of the gossip pool, without this node. */
+  readonly others: readonly PoolMember[];
+  readonly isStandalone: boolean;
+  /** Whether the node has no operator, and so yields to an older cluster. */
+  readonly yields: boolean;
+  /** Undefined without a backup. */
+  readonly backup: BackupView | undefined;
+}
+
+/** `backup/failover-policy.ts` derives it from measurements. */
+export interface BackupView {
+  /** `reading` lasts until the object store has answered or failed once. `claiming` restores the backup. */
+  readonly state: 'reading' | 'claiming' | 'active' | 'standby';
+  /** Undefined if the backup is empty, or could not be read yet. */
+  readonly last: LastRecord | undefined;
+  /** Whether a newer version has added records after `last` that this one cannot read. */
+  readonly hasNewerFormat: boolean;
+  readonly isRequested: boolean;
+  readonly isUnresponsive: boolean;
+  /** Whether the process starts with discovery, and has not served yet. */
+  readonly isDiscovering: boolean;
+  /** Whether such a process has given up joining the writer. */
+  readonly isUnreachable: boolean;
+  /** Whether the cluster of this node has ever been the writer. */
+  readonly hasWritten: boolean;
+  /** Whether the last record has the id of this cluster, but a diverged timeline: a disk was copied or truncated. */
+  readonly hasDiverged: boolean;
+  readonly leads: boolean;
+  /** Whether the node has no leader, and no longer expects an election. */
+  readonly hasLostLeader: boolean;
+  /** False if the lost voters may return with acknowledged writes, until an operator gives them up. */
+  readonly mayFailOver: boolean;
+}
+
+export interface LastRecord {
+  readonly cluster: string;
+  readonly predecessors: readonly string[];
+  readonly isReleased: boolean;
+}
+
+export type ClusterAction =
+  /** Becomes an empty member of that cluster. */
+  | { readonly kind: 'join'; readonly cluster: string }
+  /** Stops, because that cluster is older. */
+  | { readonly kind: 'superseded'; readonly cluster: string }
+  /** Keeps starting, voting for a founder, electing a leader or serving. */
+  | { readonly kind: 'continue' }
+  /** The backup belongs to an unrelated cluster. The node does not start, or reports an error if it runs. */
+  | { readonly kind: 'refuse' }
+  /** Rejects further writes, uploads the remaining ones and releases the backup. */
+  | { readonly kind: 'hand-over' }
+  /** Asks the writer for a release, and bootstraps a new cluster from the backup. */
+  | { readonly kind: 'request-handover' }
+  | { readonly kind: 'enter-standby' }
+  | { readonly kind: 'probe' }
+  /** Abandons its cluster and enters standby. It uploads the tail of its log before it is promoted. */
+  | { readonly kind: 'fail-over' }
+  /** Bootstraps a new cluster from the backup, unless another record is added first. */
+  | { readonly kind: 'promote' };
+
+export function decideAction(view: ClusterView): ClusterAction {
+  const { cluster, backup } = view;
+  // A founder that joined the old cluster now would take the backup from its own cluster.
+  if (backup?.state === 'reading' || backup?.state === 'claiming') return { kind: 'continue' };
+  if (backup?.state === 'standby') return ofStandby(view, backup);
+  if (cluster === undefined) return ofNewNode(view, backup?.last);
+  // Age must not count here: the older cluster hands the backup over to the younger one, so both would stop serving.
+  if (backup) return ofMember(cluster, backup);
+  const senior = view.yields ? seniorOf(cluster, view.others) : undefined;
+  return senior === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: senior };
+}
+
+/** Whether the cluster of a member has given the backup up. It may not know that yet, or run version 0.4.0. */
+export function isRetired(member: PoolMember, last: LastRecord | undefined): boolean {
+  const cluster = clusterOf(member);
+  if (cluster === undefined || last === undefined) return false;
+  return cluster === last.cluster ? last.isReleased : last.predecessors.includes(cluster);
+}
+
+function ofNewNode({ others }: ClusterView, last: LastRecord | undefined): ClusterAction {
+  const clusters = new Set(joinable(others, last).map(clusterOf));
+  if (last && clusters.has(last.cluster)) return { kind: 'join', cluster: last.cluster };
+  return clusters.size === 1 ? { kind: 'join', cluster: [...clusters][0]! } : { kind: 'continue' };
+}
+
+function ofStandby({ others, isStandalone }: ClusterView, backup: BackupView): ClusterAction {
+  const { last } = backup;
+  // Of several instances that find an empty backup, the conditional write lets one bootstrap.
+  if (backup.isDiscovering && !last) return { kind: 'promote' };
+  if (backup.hasNewerFormat) return { kind: 'probe' };
+  if (backup.isUnresponsive || isVacant(backup)) return { kind: 'promote' };
+  // Before joining, because gossip may work although the port for replication is blocked.
+  if (backup.isDiscovering && backup.isUnreachable) return { kind: 'request-handover' };
+  // Only a leader can add this node. Servers of version 0.4.0 do not announce whether they lead.
+  const leads = (member: PoolMember): boolean =>
+    clusterOf(member) === last?.cluster && member.tags.get(memberTags.leads) !== 'no';
+  if (last && !isStandalone && joinable(others, last).some(leads)) return { kind: 'join', cluster: last.cluster };
+  return { kind: 'probe' };
+}
+
+function ofMember(cluster: string, backup: BackupView): ClusterAction {
+  const { last } = backup;
+  if (last && last.cluster !== cluster) return { kind: backup.hasWritten ? 'enter-standby' : 'refuse' };
+  if (backup.hasDiverged || backup.hasNewerFormat) return { kind: 'enter-standby' };
+  if (backup.leads) return { kind: backup.isRequested ? 'hand-over' : 'continue' };
+  if (!backup.hasLostLeader) return { kind: 'continue' };
+  // After a release, no lost voter has a write that the backup lacks.
+  const mayFailOver = backup.mayFailOver || last?.isReleased;
+  // A minority behind a partition never fails over, because the leader answers its probe.
+  if (mayFailOver && backup.isUnresponsive) return { kind: 'fail-over' };
+  if (backup.isDiscovering && backup.isUnreachable) return { kind: 'request-handover' };
+  return { kind: mayFailOver || backup.isDiscovering ? 'probe' : 'continue' };
+}
+
+/** Whether any node may claim the backup at once. A release after a request is meant for the requester. */
+export function isVacant({ last, isRequested }: Pick<BackupView, 'last' | 'isRequested'>): boolean {
+  return last?.isReleased === true && !isRequested;
+}
+
+function joinable(others: readonly PoolMember[], last: LastRecord | undefined): PoolMember[] {
+  return others.filter((one) => clusterOf(one) && !one.tags.has(memberTags.standalone) && !isRetired(one, last));
+}
+
+const clusterOf = ({ tags }: PoolMember): string | undefined => tags.get(memberTags.cluster);

@@ -1,0 +1,47 @@
+import { formatAddress } from '@dcache/base';
+import type { Seeker, Serf } from '@dcache/serf';
+import { memberTags } from './member-tags.js';
+
+/** One live address leads to the whole gossip pool, so a record needs only a few. */
+const maxAddresses = 8;
+const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
+
+/**
+ * Discovery through the backup: each record has gossip addresses of its writer, and a node without a leader contacts
+ * them. They are only hints. The secret decides whom a node talks to, and `decideAction` which cluster it joins.
+ */
+export class Discovery {
+  readonly #serf: Pick<Serf, 'seek' | 'members' | 'localMember'>;
+  #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
+
+  constructor(serf: Pick<Serf, 'seek' | 'members' | 'localMember'>) {
+    this.#serf = serf;
+  }
+
+  /** The addresses for the next record of this cluster, beginning with that of this node. */
+  addressesOf(cluster: string): string[] {
+    const self = this.#serf.localMember();
+    const others = this.#serf
+      .members()
+      .filter(({ name, status }) => name !== self.name && status === 'alive')
+      .filter(({ tags }) => tags.get(memberTags.cluster) === cluster)
+      .map(({ address, port }) => formatAddress(address, port));
+    return [formatAddress(self.address, self.port), ...others.sort()].slice(0, maxAddresses);
+  }
+
+  /** Keeps contacting these addresses, in place of the earlier ones. */
+  contact(addresses: readonly string[]): void {
+    const key = addresses.join();
+    if (key === this.#search?.key) return;
+    this.stop();
+    if (addresses.length === 0) return;
+    const seeker = this.#serf.seek(addresses.slice(0, maxAddresses), retries);
+    this.#search = { key, seeker };
+    void seeker.start();
+  }
+
+  stop(): void {
+    this.#search?.seeker.stop();
+    this.#search = undefined;
+  }
+}

@@ -1,0 +1,96 @@
+import { Violation } from '../violation.js';
+import type { Episode } from './episodes.js';
+import { type Instance, takeoverMs } from './instance.js';
+import type { Site } from './site.js';
+
+async function startReady(site: Site, count: number): Promise<Instance[]> {
+  const started = Array.from({ length: count }, () => site.start());
+  await site.until('the new instances are ready', 10 * takeoverMs, () => started.every(({ isReady }) => isReady));
+  return started;
+}
+
+/** Scales to this many instances, and waits until the cluster has the right number of voters. */
+async function scaleTo(site: Site, count: 1 | 2 | 3): Promise<Instance[]> {
+  while (site.running.length > count) await site.scheduler.pick(site.running).stop();
+  await startReady(site, count - site.running.length);
+  const voters = count === 3 ? 3 : 1;
+  const agrees = ({ node }: Instance): boolean => node?.group.status()?.confState.voters.length === voters;
+  await site.until(`${count} instances have ${voters} voters`, 20_000, () => site.running.every(agrees));
+  return site.running;
+}
+
+const leaderOf = (site: Site): Instance => site.running.find(({ node }) => node!.group.log.isLeader)!;
+
+/** For an episode in which the same cluster must keep serving, without a handover or a failover. */
+const seamless =
+  (run: (site: Site) => Promise<unknown>): Episode =>
+  async (site) => {
+    const { writer } = site.ledger;
+    await run(site);
+    const endMs = site.scheduler.nowMs;
+    await site.until('the cluster still serves', 3_000, () => site.ledger.servedMs > endMs);
+    if (site.ledger.writer !== writer) throw new Violation('liveness', 'a healthy cluster was replaced');
+    return 'nothing';
+  };
+
+/** Episodes for a site whose running instances all use discovery. */
+export const withDiscovery: Readonly<Record<string, Episode>> = {
+  scaling: seamless(async (site) => {
+    for (const count of [1, 3, 2, 1] as const) await scaleTo(site, count);
+  }),
+  'killed newcomer': seamless(async (site) => {
+    await scaleTo(site, 1);
+    for (let round = 0; round < 3; round++) {
+      const next = site.start();
+      await site.sleep(site.scheduler.between(0, 3_000));
+      next.kill();
+    }
+  }),
+  rollback: seamless(async (site) => {
+    const [old] = await scaleTo(site, 1);
+    const [next] = await startReady(site, 1);
+    await old!.stop();
+    old!.start();
+    await site.until('the old instance is back', 20_000, () => old!.isReady);
+    await next!.stop();
+  }),
+  'late route': seamless(async (site) => {
+    const next = site.start({ side: site.newId() });
+    await site.sleep(site.scheduler.between(0, 12_000));
+    site.move([next], 0);
+    await site.until('it has joined', 20_000, () => next.isReady);
+  }),
+  'partition of two': seamless(async (site) => {
+    site.move([site.scheduler.pick(await scaleTo(site, 2))], site.newId());
+    await site.sleep(6 * takeoverMs);
+  }),
+  'leader alone without storage': seamless(async (site) => {
+    await scaleTo(site, site.scheduler.pick([2, 3] as const));
+    const leader = leaderOf(site);
+    leader.reach = 'down';
+    await site.until('another instance leads', 3 * takeoverMs, () => !leader.node!.group.log.isLeader);
+  }),
+  async 'only voter killed'(site) {
+    await scaleTo(site, 2);
+    const voter = leaderOf(site);
+    voter.kill();
+    const killedMs = site.scheduler.nowMs;
+    await site.until('the learner serves', takeoverMs + 5_000, () => site.ledger.servedMs > killedMs);
+    if (site.scheduler.chance(0.5)) voter.start();
+    return 'tail';
+  },
+  async 'stale addresses'(site) {
+    const old = site.running;
+    for (const one of old) one.kill();
+    // The last record now leads to an instance without a cluster, or to the reader itself.
+    site.start({ host: old[0]!.host });
+    await startReady(site, 2);
+    return 'tail';
+  },
+  async 'blocked replication port'(site) {
+    const next = site.start({ side: site.newId(), gossipsAcross: true });
+    await site.until('it takes over', 10 * takeoverMs, () => next.isReady);
+    next.gossipsAcross = false;
+    return 'nothing';
+  },
+};

@@ -1,0 +1,105 @@
+// What the users of an application notice while a hosting platform deploys it. Exits with 1 if a limit is exceeded.
+//
+//   npm run interop:platform -- [--disks] [--client ioredis|redis|redis6] [--megabytes 200] [--handover] [SCENARIO...]
+//
+// --handover runs without discovery. --untimed boots at once and checks no duration, for a busy machine.
+import assert from 'node:assert/strict';
+import { parseArgs } from 'node:util';
+import { Platform } from './platform.mjs';
+
+async function replace(platform, old, options) {
+  const next = await platform.start(options);
+  await platform.route(next);
+  await old.stop();
+  return next;
+}
+
+async function runToEnd(platform, exitCode) {
+  assert.equal(await (await platform.start({ exitCode })).exitCode, exitCode);
+}
+
+const startAll = (platform, ...volumes) => Promise.all(volumes.map((volume) => platform.start({ volume })));
+
+/** Each begins with one instance that gets the traffic. */
+const scenarios = {
+  deployment: replace,
+  async 'crash-loop'(platform) {
+    for (let round = 0; round < 3; round++) await runToEnd(platform, 1);
+  },
+  'one-off': (platform) => runToEnd(platform, 0),
+  async 'new-killed'(platform) {
+    const next = await platform.start();
+    await next.healthy();
+    await next.kill();
+  },
+  async 'old-killed'(platform, old) {
+    await platform.route(await platform.start());
+    await old.kill();
+  },
+  async rollback(platform, old) {
+    await replace(platform, await replace(platform, old), { volume: 0 });
+  },
+  async 'two-instances'(platform, old) {
+    const second = await platform.start();
+    await platform.route(old, second);
+    await runToEnd(platform, 1);
+    await platform.route(...(await startAll(platform, 'a', 'b')));
+    await Promise.all([old.stop(), second.stop()]);
+  },
+  async 'three-at-once'(platform, old) {
+    await platform.route(...(await startAll(platform, 'a', 'b', 'c')));
+    await old.stop();
+  },
+  async scaling(platform, old) {
+    const [second, third] = await startAll(platform, 'a', 'b');
+    await platform.route(old, second, third);
+    await platform.route(second, third);
+    await old.stop();
+    await platform.route(third);
+    await second.stop();
+  },
+};
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    disks: { type: 'boolean' },
+    handover: { type: 'boolean' },
+    untimed: { type: 'boolean' },
+    client: { type: 'string', default: 'ioredis' },
+    megabytes: { type: 'string', default: '0' },
+  },
+});
+
+async function play(name, platform) {
+  const first = await platform.start();
+  await first.healthy();
+  for (let n = 0; n < Number(values.megabytes); n++) await first.get(`fill/${n}`);
+  await platform.route(first);
+  await scenarios[name](platform, first);
+  const { requests, errors, longestMs, keys, lost, twice } = await platform.result();
+  console.log(
+    `${name}: ${errors.length} of ${requests} requests fail, longest wait ${(longestMs / 1_000).toFixed(1)} s, ` +
+      `${lost} writes lost, ${twice} jobs run twice`,
+  );
+  // Commands that were on their way to a killed leader have an unknown outcome.
+  const limits = name === 'old-killed' ? { errors: 20, waitMs: 15_000 } : { errors: 0, waitMs: 2_000 };
+  assert.ok(errors.length <= limits.errors, [...new Set(errors)].join('\n'));
+  assert.ok(values.untimed || longestMs <= limits.waitMs, 'a request has waited too long');
+  assert.ok(lost === 0 && keys >= 1_000 * Number(values.megabytes), 'acknowledged writes are lost');
+  // The jobs of a killed worker run again on Redis too.
+  assert.ok(twice === 0 || name.endsWith('killed'), 'jobs have run twice');
+}
+
+for (const name of positionals.length > 0 ? positionals : Object.keys(scenarios)) {
+  assert.ok(name in scenarios, `the scenarios are ${Object.keys(scenarios).join(', ')}`);
+  const platform = new Platform({ ...values, bootMs: values.untimed ? 0 : 4_000 });
+  const abort = () => platform.close().finally(() => process.exit(2));
+  process.once('SIGTERM', abort).once('SIGINT', abort);
+  await play(name, platform).catch((error) => {
+    console.error(`${name} FAILED: ${error.message}\n${platform.log.join('')}`);
+    process.exitCode = 1;
+  });
+  await platform.close();
+  process.off('SIGTERM', abort).off('SIGINT', abort);
+}

@@ -1,0 +1,143 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { freePort } from './free-port.mjs';
+
+const bin = process.env.DCACHE_BIN ?? 'node_modules/dcache/lib/dcache-bin.js';
+const env = { ...process.env, DCACHE_SECRET: 'a-secret-of-thirty-two-characters' };
+
+async function until(what, holds) {
+  for (const endMs = Date.now() + 90_000; !(await holds()); await sleep(100))
+    if (Date.now() > endMs) throw new Error(`timed out waiting until ${what}`);
+}
+
+/** One container: `dcache run` and the application. */
+class Instance {
+  pending = new Set();
+  #child;
+  #port;
+
+  constructor(args, port, log) {
+    this.#port = port;
+    this.#child = spawn(process.execPath, args, { env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#child.stderr.on('data', (text) => log.push(`${new Date().toISOString()} ${port} ${text}`));
+    this.exitCode = once(this.#child, 'exit').then(([code]) => code);
+  }
+
+  async get(path) {
+    const response = await fetch(`http://127.0.0.1:${this.#port}/${path}`, { signal: AbortSignal.timeout(60_000) });
+    if (!response.ok) throw new Error(await response.text());
+    return response.json();
+  }
+
+  healthy() {
+    return until('an instance is healthy', () => this.get('health').catch(() => false));
+  }
+
+  async stop() {
+    this.#child.kill('SIGTERM');
+    await until('an instance has exited', () => !this.#isRunning);
+  }
+
+  kill() {
+    if (this.#isRunning) process.kill(-this.#child.pid, 'SIGKILL');
+    return this.exitCode;
+  }
+
+  get #isRunning() {
+    return this.#child.exitCode === null && this.#child.signalCode === null;
+  }
+}
+
+/** A hosting platform: it starts instances, and sends ten requests a second to those that it routes to. */
+export class Platform {
+  log = [];
+  #options;
+  #directory = mkdtempSync(join(tmpdir(), 'dcache-platform-'));
+  #ledger = join(this.#directory, 'ledger');
+  #instances = [];
+  #targets = [];
+  #visits = [];
+  #acknowledged = [];
+  #errors = [];
+  #longestMs = 0;
+  #traffic;
+
+  constructor(options) {
+    this.#options = options;
+  }
+
+  /** With `exitCode`, the application exits at the end of its boot. Instances with the same `volume` reuse a disk. */
+  async start({ exitCode, volume = this.#instances.length } = {}) {
+    const { disks, handover, client, bootMs } = this.#options;
+    const port = await freePort();
+    const flags = ['--backup', pathToFileURL(join(this.#directory, 'backup')).href];
+    if (!handover) flags.push('--discovery', 'backup', '--listen', '127.0.0.1:0');
+    if (disks) flags.push('--data-dir', join(this.#directory, `data-${volume}`));
+    const settings = JSON.stringify({ port, ledger: this.#ledger, client, bootMs, exitCode });
+    const command = [process.execPath, 'application.mjs', settings];
+    this.#instances.push(new Instance([bin, 'run', ...flags, '--', ...command], port, this.log));
+    return this.#instances.at(-1);
+  }
+
+  /** Moves the traffic to these instances when they are healthy, and drains the others. */
+  async route(...instances) {
+    await Promise.all(instances.map((instance) => instance.healthy()));
+    const earlier = this.#targets;
+    this.#targets = instances;
+    await Promise.all(earlier.flatMap(({ pending }) => [...pending]));
+    this.#traffic ??= setInterval(() => this.#visit(), 100);
+    await this.served(10);
+  }
+
+  /** Resolves when a request succeeds that is sent after this many others. */
+  served(count) {
+    const from = this.#visits.length + count;
+    return until('requests succeed', () => this.#acknowledged.some((n) => n >= from));
+  }
+
+  /** Ends the traffic, and compares the data with what was acknowledged. */
+  async result() {
+    await this.served(20);
+    clearInterval(this.#traffic);
+    await Promise.all(this.#visits);
+    for (let tries = 1; ; tries++) {
+      await sleep(1_000);
+      const { keys, sessions, active } = await this.#targets[0].get('state');
+      const runs = [...readFileSync(this.#ledger, 'utf8').trim().split('\n'), ...active];
+      const lost = this.#acknowledged.filter(
+        (n) => !sessions.includes(`session:${n}`) || !runs.includes(`${n}`),
+      ).length;
+      const twice = runs.length - new Set(runs).size;
+      // A job that is just finishing is both active and in the ledger.
+      if ((lost > 0 && tries < 30) || (twice > 0 && tries < 5)) continue;
+      return { requests: this.#visits.length, errors: this.#errors, longestMs: this.#longestMs, keys, lost, twice };
+    }
+  }
+
+  async close() {
+    clearInterval(this.#traffic);
+    await Promise.all(this.#instances.map((instance) => instance.kill()));
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  #visit() {
+    const n = this.#visits.length;
+    const target = this.#targets[n % this.#targets.length];
+    const startMs = Date.now();
+    const succeed = () => {
+      this.#acknowledged.push(n);
+      this.#longestMs = Math.max(this.#longestMs, Date.now() - startMs);
+    };
+    const visit = target
+      .get(`visit/${n}`)
+      .then(succeed, (error) => this.#errors.push(error.message))
+      .finally(() => target.pending.delete(visit));
+    target.pending.add(visit);
+    this.#visits.push(visit);
+  }
+}
