@@ -1,5 +1,4 @@
-# An application as web and worker, without a Redis server: docs/run.md. Its image has Node.js, the package dcache, and a folder
-# /data that its user can write.
+# An application as web and worker, without a Redis server: docs/run.md. application.Dockerfile builds its image.
 #
 #   export SECRET="$(openssl rand -hex 24)"
 #   docker compose -f deploy/compose/web-worker.yaml up
@@ -8,10 +7,15 @@ services:
     image: shop:1.0.0
     command: [node_modules/.bin/dcache, run, --data-dir=/data, --host=0.0.0.0, --port=6379, --, node, server.js]
     environment:
-      DCACHE_SECRET: ${SECRET:?set it to 16 or more letters and digits}
+      # OTHER_SECRET is also accepted, during a rotation.
+      DCACHE_SECRET: ${SECRET:?set it to 16 or more letters and digits} ${OTHER_SECRET:-}
     # Not 6379: that traffic is not encrypted, and stays in the network of the containers.
     ports: ['3000:3000']
     volumes: ['data:/data']
+    healthcheck:
+      test: [CMD, node_modules/.bin/dcache-client, --data-dir=/data, status]
+      interval: 10s
+      start_period: 60s
     init: true
     restart: unless-stopped
     stop_grace_period: 30s
@@ -21,8 +25,8 @@ services:
     command: [node, worker.js]
     environment:
       REDIS_URL: redis://:${SECRET}@web:6379
-    # Compose then stops it first, so that it can finish its jobs.
-    depends_on: [web]
+    # Compose starts it when Redis is ready, and stops it first, so that it can finish its jobs.
+    depends_on: { web: { condition: service_healthy } }
     init: true
     restart: unless-stopped
     stop_grace_period: 30s

@@ -1,7 +1,10 @@
-# An application as three web pods that hold the data, and workers that are plain clients: docs/run.md. Build an image with Node.js
-# and the package dcache, name it below, and create the secret:
+# An application as three web pods that hold the data, and workers that are plain clients: docs/run.md. Build an image with
+# ../compose/application.Dockerfile, name it below, and create the secret:
 #
-#   kubectl create secret generic web --from-literal=secret="$(openssl rand -hex 24)"
+#   kubectl create secret generic web --from-literal=secret="$(openssl rand -hex 24)" --from-literal=other=
+#
+# Workers use `secret`, so it must hold one value. To rotate it, restart all pods after each of these steps: put the new
+# value into `other`; swap the two values; empty `other`.
 apiVersion: v1
 kind: Service
 metadata: { name: web-peers }
@@ -73,9 +76,13 @@ spec:
             - node
             - server.js
           env:
-            - name: DCACHE_SECRET
+            - name: SECRET
               valueFrom: { secretKeyRef: { name: web, key: secret } }
-          # The application starts when its node serves. Prefer its own health check, if that one asks Redis.
+            - name: OTHER_SECRET
+              valueFrom: { secretKeyRef: { name: web, key: other } }
+            - { name: DCACHE_SECRET, value: '$(SECRET) $(OTHER_SECRET)' }
+          # The application starts when its node serves. Workers reach Redis only through ready pods, so do not
+          # let this probe depend on a database or another service.
           readinessProbe:
             tcpSocket: { port: 3000 }
             periodSeconds: 2
