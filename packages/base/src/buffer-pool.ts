@@ -3,12 +3,13 @@
  * one, in page faults and garbage collections (ADR 151). Each thread has its own pool. `reused-memory.ts` has the rule for views.
  */
 
+import { memoryShare } from './host-memory.js';
 import { markReusable } from './reused-memory.js';
 
 /** Smaller buffers are not worth it. */
 const minBytes = 8_192;
 /** Limit for the free buffers, in bytes. */
-const maxFreeBytes = 32 * 1_048_576;
+const maxFreeBytes = (): number => memoryShare(1 / 64, 32 * 1_048_576);
 
 /** By size. Both the sizes and their buffers are in the order of their last return. */
 const free = new Map<number, ArrayBufferLike[]>();
@@ -22,7 +23,7 @@ const tied = new WeakMap<Uint8Array, Uint8Array>();
  * frees it otherwise. So a mistake can only be to use it after it was passed on to code that returns it.
  */
 export function lendBuffer(length: number): Buffer {
-  if (length < minBytes || length > maxFreeBytes) return Buffer.allocUnsafeSlow(length);
+  if (length < minBytes || length > maxFreeBytes()) return Buffer.allocUnsafeSlow(length);
   // There are eight sizes between two powers of two.
   const step = 1 << (28 - Math.clz32(length));
   const size = Math.ceil(length / step) * step;
@@ -59,9 +60,9 @@ export function returnBuffer(bytes: Uint8Array): void {
   const size = buffer.byteLength;
   markReusable(new Uint8Array(buffer));
   // Sizes that are no longer needed must not fill the pool.
-  for (const [other, buffers] of freeBytes + size > maxFreeBytes ? free : [])
-    while (other !== size && freeBytes + size > maxFreeBytes && buffers.pop()) freeBytes -= other;
-  if (freeBytes + size > maxFreeBytes) return;
+  for (const [other, buffers] of freeBytes + size > maxFreeBytes() ? free : [])
+    while (other !== size && freeBytes + size > maxFreeBytes() && buffers.pop()) freeBytes -= other;
+  if (freeBytes + size > maxFreeBytes()) return;
   freeBytes += size;
   const buffers = free.get(size) ?? [];
   buffers.push(buffer);

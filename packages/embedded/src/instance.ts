@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import type { MessagePort } from 'node:worker_threads';
 import type { CredentialsProvider } from '@dcache/backup';
-import { type Logger, pause, settingName, systemClock } from '@dcache/base';
+import { type Logger, memoryShare, pause, settingName, systemClock } from '@dcache/base';
 import { maxLimits } from '@dcache/protocol/commands';
 import { idAt, Server, SupersededError, type WrittenOptions } from 'dcache/embedding/worker';
 import { ClientListener } from './client-listener.js';
@@ -186,6 +186,7 @@ export class Instance {
       namesFlags: true,
       loadsOnDemand: true,
       defaultEviction: 'none',
+      followsOptions: true,
       isForOneBoot: folder?.isForOneBoot ?? false,
       yieldsToOlderCluster: true,
       ...(secret === undefined
@@ -290,7 +291,7 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
     bootstrapExpect: expect,
     ...(plan.eviction && { eviction: plan.eviction }),
     notifyKeyspaceEvents: plan.notifyKeyspaceEvents ?? '',
-    maxValueBytes: maxLimits.maxValueBytes,
+    maxValueBytes: memoryShare(1 / 16, maxLimits.maxValueBytes),
     // Only clients of HTTP and gRPC can watch.
     watchBytes: '256kb',
     ...(folder && {

@@ -6,6 +6,8 @@ export interface LuaHost {
   call(args: readonly Uint8Array[], result: LuaWriter): boolean;
   /** Runs another function for the prelude. */
   ask(name: string, args: readonly Uint8Array[], result: LuaWriter): void;
+  /** The size of the stored data that the script has used. It may take this much more memory, if the host has it. */
+  dataBytes?(): number;
   readonly debugger?: LuaDebugger;
 }
 

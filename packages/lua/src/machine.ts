@@ -54,6 +54,7 @@ export class LuaMachine<Typed> {
   constructor(options: LuaOptions<Typed>) {
     const vm = this.#vm;
     const calls = this.#calls;
+    vm.dataBytes = () => calls.host?.dataBytes?.() ?? 0;
     const answering = (isCommand: boolean) => (L: State) => {
       calls.answer(L, isCommand);
       return 1;

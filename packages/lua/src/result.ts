@@ -49,7 +49,7 @@ export class ResultReader<Typed> {
     const type = vm.typeAt(slot);
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
     this.#bytes += valueBytes + bytes;
-    if (this.#bytes > maxBytes) throw tooMuchMemory();
+    if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.addedBytes) throw tooMuchMemory();
     spend(replyBytes);
     vm.spend(1 + (bytes >> 8));
     let result: LuaResult<Typed>;

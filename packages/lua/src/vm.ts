@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { assert } from '@dcache/base';
+import { assert, memoryShare } from '@dcache/base';
 import type { CApi, LuaFunction, State } from './c-api.js';
 import { type Callback, wrap } from './encoding.js';
 import { layout } from './layout.js';
@@ -9,6 +9,8 @@ import { Output } from './output.js';
 
 /** Limit for the memory of a script, in bytes. The stack of the module takes 4 MiB more, of which scripts touch little. */
 const maxHeapBytes = 63 * 1_048_576;
+/** Limit for the additional memory of a script that works on much stored data. */
+const maxAddedBytes = Math.max(0, memoryShare(1 / 4, 2 ** 30) - maxHeapBytes);
 const growthBytes = 4_194_304;
 const pageBytes = 65_536;
 /** The fuel lasts for some tens of microseconds. */
@@ -35,6 +37,8 @@ export class Vm extends Memory {
   readonly output: Output = new Output(this, names - outputBytes, outputBytes);
   /** Called when the fuel is used up. May throw to end the script. */
   look: () => void = () => {};
+  /** See `LuaHost.dataBytes`. */
+  dataBytes: () => number = () => 0;
   /** WebAssembly cannot reduce its memory, so only `renew` returns it. */
   hasGrown = false;
   /** The size of the memory of a new instance. */
@@ -53,6 +57,11 @@ export class Vm extends Memory {
     this.firstBytes = this.bytes.length;
     this.#firstCallback = this.c.__indirect_function_table.length;
     this.begin();
+  }
+
+  /** By how much the running script may exceed the usual limits for its memory and its result. */
+  get addedBytes(): number {
+    return Math.min(maxAddedBytes, this.dataBytes());
   }
 
   get heapEnd(): number {
@@ -216,10 +225,14 @@ export class Vm extends Memory {
 
   /** The module has no instruction that enlarges its memory, so this is the limit. */
   #grow(wantedBytes: number): boolean {
-    const maxBytes = layout.heap + maxHeapBytes;
+    const maxBytes = layout.heap + maxHeapBytes + this.addedBytes;
     if (wantedBytes > maxBytes) return false;
     const { memory } = this.c;
-    memory.grow(Math.ceil((Math.min(maxBytes, wantedBytes + growthBytes) - this.bytes.length) / pageBytes));
+    memory.grow(
+      Math.ceil(
+        (Math.min(maxBytes, wantedBytes + Math.max(growthBytes, wantedBytes / 8)) - this.bytes.length) / pageBytes,
+      ),
+    );
     this.hasGrown = true;
     this.see(memory.buffer);
     return true;

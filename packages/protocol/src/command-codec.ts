@@ -1,4 +1,4 @@
-import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
+import { type ByteReader, BytesError, type ByteWriter, fromLatin1 } from '@dcache/base';
 import { checksBytes, readChecks, readCondition, writeChecks, writeCondition } from './check-codec.js';
 import { placeIn, upTo } from './codec-checks.js';
 import {
@@ -16,6 +16,7 @@ import {
   type TransactionWrite,
   type WriteHead,
 } from './command.js';
+import { CompactDelete, manyWrites } from './compact-delete.js';
 import { databaseCount } from './database.js';
 import { checkFlags } from './flags.js';
 import { latestLevel } from './levels.js';
@@ -187,7 +188,7 @@ const definitions: { readonly [Type in CommandType]: Definition<Extract<Command,
     },
     read(reader, _condition, session, _idempotency, present) {
       const checks = readChecks(reader, (present & isCompact) !== 0);
-      const writes = reader.many(readWrite);
+      const writes = readWrites(reader);
       const atomic = (present & isExtended) !== 0 ? readAtomic(reader) : undefined;
       return { type: CommandType.transaction, checks, writes, atomic, session };
     },
@@ -345,8 +346,13 @@ function checkPresent(present: number, { allows }: Definition<Command>, type: Co
     throw new BytesError(`command type ${type} has the bits ${present}; this version takes ${allows} of them`);
 }
 
-function readWrite(reader: ByteReader): TransactionWrite {
-  return checkedWrite(readCommand(reader));
+function readWrites(reader: ByteReader): TransactionWrite[] {
+  let count = 0;
+  return reader.many(() => {
+    const write = checkedWrite(readCommand(reader));
+    const isPlain = write.type === CommandType.delete && !write.condition;
+    return ++count > manyWrites && isPlain ? new CompactDelete(fromLatin1(write.key)) : write;
+  });
 }
 
 /** Checks that a transaction can contain a command. */

@@ -13,6 +13,9 @@ import { foundCluster } from './startup.js';
 import type { RaftEvents, RaftStats, RaftStatus } from './status.js';
 import type { Supply } from './supplies.js';
 
+/** This much of the last log file on a full disk stays free, because each start of the node appends an entry. */
+const startBytes = 16_384;
+
 /** A pulse can be shorter than its ticks by this part of a tick, because it follows a late one. */
 const almost = 0.1;
 
@@ -100,12 +103,16 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
   /**
    * Appends `data` to the log and resolves with the result of the state machine. The caller must not modify `data`
    * afterwards. Rejects with a `RaftError`, whose code tells whether `data` can have been applied. Always settles, at
-   * the latest after `proposalTimeoutMs`.
+   * the latest after `proposalTimeoutMs`. With `freesSpace`, the only voter accepts `data` on a full disk, as long as its
+   * current log file has room.
    */
-  propose(data: Uint8Array, options: { readonly signal?: AbortSignal } = {}): Promise<Reply> {
+  propose(
+    data: Uint8Array,
+    options: { readonly signal?: AbortSignal; readonly freesSpace?: boolean } = {},
+  ): Promise<Reply> {
     const { signal } = options;
     try {
-      this.#assertProposable(data, signal);
+      this.#assertProposable(data, signal, options.freesSpace);
       const { index, term } = placeOf(this.#driver.core, this.#driver.core.propose(data));
       this.#driver.schedule();
       this.#counts.proposals++;
@@ -124,6 +131,11 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
   beforeTurn(run: () => void): void {
     if (this.#driver.hasBegun) this.#driver.loop.beforeTurn(run);
     else this.#options.defer(run);
+  }
+
+  /** Takes snapshots so early that the log and deleted data in the last snapshot stay within about `maxBytes`. */
+  limitLog(maxBytes: number): void {
+    if (this.#state === 'running') this.#driver.compactor.limit(maxBytes);
   }
 
   /** Sends the commit index and the entries for this member now, because it waits for them. Otherwise they can take 10 ms longer. */
@@ -307,12 +319,17 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     this.#state = 'stopped';
   }
 
-  #assertProposable(data: Uint8Array, signal: AbortSignal | undefined): void {
+  #fitsInReserve({ length }: Uint8Array): boolean {
+    const { reservedBytes = 0 } = this.#options.storage;
+    return this.status().confState.voters.length === 1 && length + startBytes <= reservedBytes;
+  }
+
+  #assertProposable(data: Uint8Array, signal: AbortSignal | undefined, freesSpace = false): void {
     this.#assertRunning();
     const refused = this.#driver.proposals.refusal(data);
     if (this.#driver.core.role !== Role.leader) throw notLeader(this.#driver.core);
     const short = this.#driver.fullDisk.refusal();
-    if (short !== undefined) throw short;
+    if (short !== undefined && !(freesSpace && this.#fitsInReserve(data))) throw short;
     if (refused !== undefined) throw refused;
     if (signal?.aborted === true)
       throw new RaftError('aborted', 'aborted before it was proposed', { cause: signal.reason });

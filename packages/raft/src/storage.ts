@@ -19,6 +19,8 @@ export interface LogStorage extends LogReader {
    * Whether the disk is full. Proposals are refused meanwhile, and reads continue. Becomes false when there is space.
    */
   readonly isFull: boolean;
+  /** The space that the log has allocated and not used yet. It can be written even if the disk is full. */
+  readonly reservedBytes?: number;
   /** Set when the storage has noticed, without a write, that it cannot be used any more. The node then stops. */
   readonly failure?: Error | undefined;
   /** Size of the entries in the log. */

@@ -51,6 +51,7 @@ export interface Bounds {
 export type StampListener = (stampMs: number) => void;
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
+const isFull = ({ type, results }: Reply): boolean => type === ReplyType.full || results?.some(isFull) === true;
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
 
 /**
@@ -63,6 +64,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   directory: Directory = new Directory();
   /** Called for each `SealCommand`. */
   onSeal: (isSealed: boolean) => void = () => {};
+  /** The number of log entries with a write that did not fit. Local, not replicated. */
+  refusals = 0;
   #sessions = new SessionTable();
   #idempotency = new IdempotencyTable();
   #onReceipt: (content: Uint8Array | undefined) => void = () => {};
@@ -196,6 +199,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     }
     const replies = new Array<Reply>(commands.length);
     for (let i = 0; i < commands.length; i++) replies[i] = this.#applyOne(commands[i]!);
+    if (replies.some(isFull)) this.refusals++;
     return replies;
   }
 

@@ -1,5 +1,6 @@
 import {
   type Atomic,
+  type Command,
   CommandType,
   ItemsOperationType,
   type Reply,
@@ -58,8 +59,9 @@ export function hasNoRoom({ type }: Reply): boolean {
 }
 
 /** Whether a write can need more memory than before. */
-function mayGrow(write: TransactionWrite): boolean {
-  if (write.type === CommandType.set) return true;
+export function mayGrow(write: Command): boolean {
+  if (write.type === CommandType.set || write.type === CommandType.setMany || write.type === CommandType.load)
+    return true;
   if (write.type !== CommandType.update) return false;
   const { update } = write;
   if (update.type === UpdateType.move) return update.keeps === true;

@@ -15,7 +15,7 @@ export class RespProtocolError extends Error {
 /** A command that exceeds a limit. It was skipped, and the reader continues with the next one. */
 export class RespTooLargeError extends Error {
   override readonly name = 'RespTooLargeError';
-  /** The length of the argument that was not kept. */
+  /** The length of the argument that was not kept, or 0 if the command has too many arguments. */
   readonly argumentBytes: number;
 
   constructor(argumentBytes: number) {
@@ -29,6 +29,8 @@ export interface RespRequestLimits {
   readonly maxArgumentBytes: number;
   /** Maximum size of all arguments of one command in bytes. */
   readonly maxCommandBytes: number;
+  /** Maximum number of arguments of one command. Default: 1,048,576, the most that the reader accepts. */
+  readonly maxArguments?: number;
 }
 
 /** Maximum length of a line: an inline command, a count or a length. */
@@ -91,6 +93,7 @@ export class RespRequestReader {
   /** Number of bytes to skip for an argument, and the length of the longest skipped argument of this command. */
   #skipsBytes = 0;
   #skippedBytes = 0;
+  #hasTooManyArguments = false;
 
   constructor(limits: RespRequestLimits) {
     this.#limits = limits;
@@ -183,13 +186,14 @@ export class RespRequestReader {
       if (this.isStranger && count > strangerArguments) throw new RespProtocolError('unauthenticated multibulk length');
       if (count <= 0) continue;
       this.#missing = count;
+      this.#hasTooManyArguments = count > (this.#limits.maxArguments ?? maxArguments);
       this.#arguments = new Array<Uint8Array>(Math.min(count, maxAllocatedArguments));
     }
     while (this.#missing > 0 || this.#skipsBytes > 0) {
       if (this.#skipsBytes > 0) return undefined;
       const argument = this.#argument();
       if (argument === undefined) return undefined;
-      this.#arguments[this.#count++] = argument;
+      if (!this.#hasTooManyArguments) this.#arguments[this.#count++] = argument;
       this.#missing--;
     }
     const whole = this.#arguments;
@@ -199,7 +203,7 @@ export class RespRequestReader {
     this.#count = 0;
     this.#argumentBytes = 0;
     this.#missing = -1;
-    if (this.#skippedBytes === 0) return whole;
+    if (this.#skippedBytes === 0 && !this.#hasTooManyArguments) return whole;
     const skippedBytes = this.#skippedBytes;
     this.#skippedBytes = 0;
     throw new RespTooLargeError(skippedBytes);

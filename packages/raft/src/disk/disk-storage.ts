@@ -29,6 +29,7 @@ export interface DiskStorageOptions {
   readonly segmentBytes?: number;
   /**
    * Size of the newest entries that are kept in memory. Older ones are read synchronously from disk. Default 32 MiB.
+   * Mostly followers need them, so a node without other members keeps a quarter of it.
    */
   readonly cacheBytes?: number;
   /**
@@ -51,7 +52,7 @@ export interface DiskStorageOptions {
  * is durable. (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020)
  *
  * Files in the directory: `identity.json`, `lock` and its socket, `log-….wal` (see `segment.ts`), `snapshot-….snap` (see
- * `snapshot-file.ts`).
+ * `snapshot-file.ts`), `newest-…` (see `newest-segment.ts`).
  */
 export class DiskStorage implements LogStorage {
   readonly isDurable = true;
@@ -63,6 +64,7 @@ export class DiskStorage implements LogStorage {
   readonly #entries: StoredEntries;
   readonly #logger: Logger;
   readonly #chosenFsync: FsyncPolicy;
+  readonly #cacheBytes: number;
   #fsync: FsyncPolicy;
   #lockLoss: RaftError | undefined;
   #identity: Identity;
@@ -87,7 +89,8 @@ export class DiskStorage implements LogStorage {
     this.#logger = options.logger ?? silentLogger;
     this.#chosenFsync = options.fsync ?? 'always';
     this.#fsync = this.#chosenFsync;
-    this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
+    this.#cacheBytes = options.cacheBytes ?? 32 * 1024 * 1024;
+    this.#entries = new StoredEntries(segments, this.#cacheBytes / 4);
     this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
       this.#entries.written(written, segment, position, this.#writer.firstWaiting),
     );
@@ -170,10 +173,12 @@ export class DiskStorage implements LogStorage {
   }
 
   noteAlone(): void {
+    this.#entries.cacheBytes = this.#cacheBytes / 4;
     this.#fsync = this.#chosenFsync;
   }
 
   noteOtherMembers(): void {
+    this.#entries.cacheBytes = this.#cacheBytes;
     if (this.#fsync === 'always') return;
     this.#fsync = 'always';
     this.#logger.warn(
@@ -184,6 +189,10 @@ export class DiskStorage implements LogStorage {
 
   get isFull(): boolean {
     return this.#segments.isFull;
+  }
+
+  get reservedBytes(): number {
+    return this.#segments.room;
   }
 
   get sizeBytes(): number {
@@ -338,6 +347,7 @@ export class DiskStorage implements LogStorage {
       if (/^snapshot-\d+\.tmp$/.test(name) || (snapshots.includes(name) && name !== newest))
         await this.#fileSystem.remove(`${this.#directory}/${name}`);
     if (newest === undefined) {
+      await this.#segments.removeLeftovers(false);
       if (this.firstIndex() === 1) return;
       throw new RaftError(
         'corrupt',
@@ -345,6 +355,7 @@ export class DiskStorage implements LogStorage {
       );
     }
     const { metadata } = await openSnapshotFile(this.#fileSystem, `${this.#directory}/${newest}`, true);
+    await this.#segments.removeLeftovers(metadata.index >= this.firstIndex() - 1);
     if (metadata.index < this.firstIndex() - 1) {
       const why = `the log begins at ${this.firstIndex()}, after the snapshot of ${metadata.index}`;
       throw new RaftError('corrupt', `${this.#directory}: ${why}`);

@@ -3,6 +3,7 @@ import { RaftError } from '../errors.js';
 import { syncFile } from './durable-file.js';
 import { isShortOfFiles } from './file-reserve.js';
 import type { DiskFile, FileSystem } from './file-system.js';
+import { NewestSegment } from './newest-segment.js';
 import {
   decodeSegmentHeader,
   encodeCommitFrame,
@@ -51,6 +52,7 @@ interface Spare {
 
 /** Interval of the attempts to write to a full disk, in milliseconds. */
 const retryMs = 500;
+const notRemoved = 'a segment could not be removed';
 const zeros = new Uint8Array(1024 * 1024);
 
 /**
@@ -61,6 +63,9 @@ const zeros = new Uint8Array(1024 * 1024);
 export class SegmentStore {
   readonly #options: SegmentStoreOptions;
   readonly #segments: Segment[] = [];
+  readonly #newest: NewestSegment;
+  /** The numbers of the segments before a gap. */
+  #leftovers: readonly number[] = [];
   #position = 0;
   #number = 1;
   #unsynced = 0;
@@ -76,6 +81,7 @@ export class SegmentStore {
 
   constructor(options: SegmentStoreOptions) {
     this.#options = options;
+    this.#newest = new NewestSegment(options.fileSystem, options.directory);
   }
 
   /** Whether there is no space for the next segment. */
@@ -107,22 +113,52 @@ export class SegmentStore {
 
   /**
    * Reads all segments, calls `onFrame` for each frame, and makes the data durable. A torn end is erased. Any
-   * other damage rejects with the `RaftError` `corrupt`. Creates the first segment of a new log.
+   * other damage rejects with the `RaftError` `corrupt`. Creates the first segment of a new log. Segments
+   * before a gap are not read: see `removeLeftovers`. A payload is valid only during its call.
    */
   async recover(onFrame: (segment: Segment, payload: Uint8Array, position: number) => void): Promise<void> {
     const { fileSystem, directory } = this.#options;
     const names = await fileSystem.list(directory);
     for (const name of names) if (name.startsWith('spare-')) await fileSystem.remove(`${directory}/${name}`);
     const sequences = names.flatMap((name) => parseSegmentName(name) ?? []).sort((a, b) => a - b);
-    for (const [at, sequence] of sequences.entries()) {
-      const before = sequences[at - 1];
-      if (before !== undefined && sequence !== before + 1)
-        throw new RaftError('corrupt', `${directory}: ${segmentName(before + 1)} is missing`);
-      await this.#recoverSegment(sequence, at === sequences.length - 1, onFrame);
-    }
+    this.#newest.recover(names);
+    if ((sequences.at(-1) ?? 0) < this.#newest.sequence) throw this.#missing(this.#newest.sequence);
+    if (sequences.length === 0 && names.some((name) => name.endsWith('.snap'))) throw this.#missing(undefined);
+    const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
+    this.#leftovers = sequences.splice(0, afterGap);
+    let buffer = new Uint8Array(0);
+    const bufferOf = (size: number): Uint8Array => {
+      if (buffer.length < size) buffer = new Uint8Array(size);
+      return buffer.subarray(0, size);
+    };
+    for (const sequence of sequences)
+      await this.#recoverSegment(sequence, sequence === sequences.at(-1), bufferOf, onFrame);
+    const [oldest] = this.#segments;
+    // A segment is removed only when the next one has a frame.
+    if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missing(oldest.sequence - 1);
     if (this.current === undefined) await this.roll(0);
+    else await this.#newest.advance(this.current.sequence);
     this.#maySpaceBeAwaited = true;
     this.#prepareSpare();
+  }
+
+  /**
+   * An obsolete segment remains if its removal has failed, or a power failure has undone it. `areObsolete` tells whether
+   * the snapshot reaches the recovered log. Otherwise a gap has lost entries, and this rejects with `corrupt`.
+   */
+  async removeLeftovers(areObsolete: boolean): Promise<void> {
+    const { fileSystem, directory, logger } = this.#options;
+    if (this.#leftovers.length > 0 && !areObsolete) throw this.#missing(this.#segments[0]!.sequence - 1);
+    for (const sequence of this.#leftovers) {
+      const path = `${directory}/${segmentName(sequence)}`;
+      await fileSystem.remove(path).catch((err: unknown) => logger.warn({ path, err }, notRemoved));
+    }
+  }
+
+  #missing(sequence: number | undefined): RaftError {
+    const name = sequence === undefined ? 'every log file' : segmentName(sequence);
+    const remedy = 'restore the complete directory, or move it away to start from other nodes or from a backup';
+    return new RaftError('corrupt', `${this.#options.directory}: ${name} is missing; ${remedy}`);
   }
 
   /**
@@ -179,6 +215,7 @@ export class SegmentStore {
     this.#segments.push({ sequence, path, file, size, salt, maxIndex: 0, hasFrame: false });
     this.#position = segmentHeaderBytes;
     this.#number = 1;
+    await this.#newest.advance(sequence);
     if (this.#maySpaceBeAwaited) this.#prepareSpare();
   }
 
@@ -193,7 +230,7 @@ export class SegmentStore {
           await fileSystem.remove(path);
         })
         // A file that remains only costs space, and is removed after the next start.
-        .catch((error: unknown) => logger.warn({ path, err: error }, 'a segment could not be removed'));
+        .catch((error: unknown) => logger.warn({ path, err: error }, notRemoved));
     }
   }
 
@@ -220,6 +257,7 @@ export class SegmentStore {
   async #recoverSegment(
     sequence: number,
     isLast: boolean,
+    bufferOf: (size: number) => Uint8Array,
     onFrame: (segment: Segment, payload: Uint8Array, position: number) => void,
   ): Promise<void> {
     const { fileSystem, directory } = this.#options;
@@ -227,7 +265,7 @@ export class SegmentStore {
     const file = await fileSystem.open(path, 'write');
     try {
       const size = await file.size();
-      const bytes = new Uint8Array(size);
+      const bytes = bufferOf(size);
       await file.read(bytes, 0);
       const header = decodeSegmentHeader(bytes, path);
       if (header.sequence !== sequence)

@@ -16,15 +16,15 @@ const maxReadBytes = 2 * 1024 * 1024;
  */
 export class StoredEntries {
   readonly #segments: SegmentStore;
-  readonly #cacheBytes: number;
+  /** At most this many bytes of written entries stay in memory. */
+  cacheBytes: number;
   readonly #places = new EntryPlaces();
   /** The newest entries. Invariant: contains all entries that are in no frame yet. */
   readonly #cache = new EntryLog();
 
-  /** Keeps at most `cacheBytes` of written entries in memory. */
   constructor(segments: SegmentStore, cacheBytes: number) {
     this.#segments = segments;
-    this.#cacheBytes = cacheBytes;
+    this.cacheBytes = cacheBytes;
   }
 
   get firstIndex(): number {
@@ -191,7 +191,7 @@ export class StoredEntries {
   /** Removes written entries from memory above the limit. */
   #evict(firstWaiting: number): void {
     this.#cache.archive(firstWaiting - 1);
-    if (this.#cache.sizeBytes <= this.#cacheBytes) return;
-    this.#cache.compact(Math.min(this.#cache.firstIndexWithin(this.#cacheBytes), firstWaiting) - 1);
+    if (this.#cache.sizeBytes <= this.cacheBytes) return;
+    this.#cache.compact(Math.min(this.#cache.firstIndexWithin(this.cacheBytes), firstWaiting) - 1);
   }
 }

@@ -52,6 +52,8 @@ export class Compactor {
   #retryAtMs = Number.NEGATIVE_INFINITY;
   #isCancelled = false;
   #snapshots = 0;
+  /** A third of the disk space for the log. See `limit`. */
+  #shareBytes = Number.POSITIVE_INFINITY;
 
   constructor(options: CompactorOptions) {
     this.#options = options;
@@ -96,16 +98,38 @@ export class Compactor {
     if (upTo >= storage.firstIndex()) storage.compact(upTo);
   }
 
+  /**
+   * Divides the disk space for the log among the entries for followers, those since the last snapshot, and those that
+   * arrive while the next one is written.
+   */
+  limit(maxBytes: number): void {
+    const { storage, stateMachine, state } = this.#options;
+    this.#shareBytes = maxBytes / 3;
+    const deletedBytes = this.#snapshotBytes - (stateMachine.sizeBytes ?? this.#snapshotBytes);
+    const isDue = storage.isFull || this.#appliedBytes + Math.max(0, deletedBytes) >= this.#shareBytes;
+    if (isDue && this.#snapshotIndex < state().index) this.#startSnapshot();
+    this.#compact(this.#snapshotIndex);
+    if (storage.isFull) storage.compact(this.#snapshotIndex);
+  }
+
+  /** A restart applies the log since the last snapshot again, which takes far longer than loading a small state. */
+  #isLogLong(): boolean {
+    const { snapshotLogBytes, stateMachine } = this.#options;
+    const bytes = this.#appliedBytes;
+    if (bytes >= Math.min(snapshotLogBytes, this.#shareBytes)) return true;
+    return bytes >= spareBytes && bytes >= 4 * (stateMachine.sizeBytes ?? bytes);
+  }
+
   /** Call it after applying entries with a total size of `bytes`. */
   afterApply(bytes: number): void {
     this.#recentBytes += bytes;
-    const { storage, snapshotLogBytes, snapshotEntries, state } = this.#options;
+    const { storage, snapshotEntries, state } = this.#options;
     if (!storage.isDurable) {
       this.#compact(state().index);
       return;
     }
     this.#appliedBytes += bytes;
-    const isDue = this.#appliedBytes >= snapshotLogBytes || state().index - this.#snapshotIndex >= snapshotEntries;
+    const isDue = this.#isLogLong() || state().index - this.#snapshotIndex >= snapshotEntries;
     if (isDue) this.#startSnapshot();
     this.#compact(this.#snapshotIndex);
   }
@@ -166,7 +190,8 @@ export class Compactor {
 
   /** Removes entries up to `upTo`. Does nothing while the log exceeds its limits by less than a quarter. */
   #compact(upTo: number): void {
-    const { storage, trailingEntries, trailingBytes, floor } = this.#options;
+    const { storage, trailingEntries, floor } = this.#options;
+    const trailingBytes = Math.min(this.#options.trailingBytes, this.#shareBytes);
     const kept = upTo - storage.firstIndex() + 1;
     if (kept <= trailingEntries * 1.25 && storage.sizeBytes <= trailingBytes * 1.25) return;
     const byCount = Math.min(upTo - trailingEntries, floor() ?? upTo);

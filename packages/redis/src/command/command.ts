@@ -13,7 +13,7 @@ import type {
   TransactionWrite,
 } from '@dcache/protocol';
 import type { JobResult } from '@dcache/protocol/commands';
-import type { ScannedPage } from '@dcache/state';
+import type { ScannedPage, UsedKeys } from '@dcache/state';
 import type { RespBackup } from '../node/backup.js';
 import type { RespCache, RespData } from '../node/cache.js';
 import type { RespDisk } from '../node/disk.js';
@@ -74,7 +74,7 @@ export interface Entries {
   /** After this call, a full cache does not refuse the writes. For scripts with the flag `allow-oom`, and for consumers of streams. */
   readonly exceed?: (() => void) | undefined;
   /** The number of keys that this transaction has used, and its limit, which scripts raise. Undefined outside of transactions. */
-  readonly usedKeys?: { readonly count: number; max: number } | undefined;
+  readonly usedKeys?: UsedKeys | undefined;
   /** The approximate size of all commands that `apply` has received in this transaction. */
   readonly written: { readonly bytes: number };
   readonly maxValueBytes: number;

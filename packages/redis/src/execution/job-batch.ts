@@ -19,6 +19,7 @@ import type { RespData } from '../node/cache.js';
 import { bytesOf } from '../node/reply-bytes.js';
 import { onOverlay } from './entries.js';
 import { receiptsOf } from './guest-jobs.js';
+import { checksOfJobs } from './job-checks.js';
 import { commandOf, lacksScript, roundResultOf, runJobStep, waitsForMessages } from './job-step.js';
 import type { ParkedJobs, QueuedJob } from './parked-jobs.js';
 
@@ -119,8 +120,7 @@ export class JobBatch {
   /** A full cache must not refuse the transaction. */
   #mayExceed = false;
   #find!: Find;
-  #entries!: Entries;
-  #overlay!: Overlay;
+  #running: { readonly entries: Entries; readonly overlay: Overlay } | undefined;
 
   constructor(server: RespServer, parked: ParkedJobs, jobs: readonly QueuedJob[], isSingle: boolean) {
     this.#server = server;
@@ -143,12 +143,24 @@ export class JobBatch {
     };
     this.#undone = undefined;
     this.#find = find;
+    const options = { later, exceed, needsCheck: checksOfJobs(this.#server.cache, nowMs) };
     for (;;)
       try {
-        return onOverlay(this.#server, find, nowMs, { later, exceed }, (...parts) => this.#attempt(...parts));
+        return onOverlay(this.#server, find, nowMs, options, (...parts) => this.#attempt(...parts));
       } catch (error) {
         if (error !== startAgain) throw error;
+      } finally {
+        // The batch lives until its entry is applied, which needs the memory of a large overlay.
+        this.#running = undefined;
       }
+  }
+
+  get #entries(): Entries {
+    return this.#running!.entries;
+  }
+
+  get #overlay(): Overlay {
+    return this.#running!.overlay;
   }
 
   /** Marks the jobs of the last attempt as not taken, so that another attempt or batch can run them. */
@@ -158,7 +170,7 @@ export class JobBatch {
 
   #attempt(entries: Entries, overlay: Overlay): Command | 'read' | 'nothing' {
     this.release();
-    [this.#entries, this.#overlay] = [entries, overlay];
+    this.#running = { entries, overlay };
     [this.taken, this.effects, this.unserved] = [[], [], new TextSet(this.names)];
     this.stepCount = 0;
     this.#replyBytes = 0;
@@ -207,9 +219,10 @@ export class JobBatch {
 
   /** Runs a step unless a watched key has changed. It reads those keys past the overlay, which would keep all their values in memory. */
   #runWatched(step: TrackedStep): RespReply {
-    const { states, cleared, checks } = this.#overlay.entries;
+    const { entries } = this.#overlay;
+    const { cleared, checks } = entries;
     for (const check of step.watched) {
-      const state = states.get(nameOf(check.key));
+      const state = entries.writtenState(nameOf(check.key));
       const isKnown = state !== undefined || cleared.has(databaseOf(check.key));
       if (!holds(check.condition, (isKnown ? state?.held : this.#find(check.key))?.revision ?? 0)) return nullArray;
       if (!isKnown) checks.push(check);

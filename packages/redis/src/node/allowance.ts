@@ -1,4 +1,4 @@
-import { currentMeter, eagerBytes, type Meter, objectBytes, TextSet, withMeter } from '@dcache/base';
+import { currentMeter, eagerBytes, hasHeapRoom, type Meter, objectBytes, TextSet, withMeter } from '@dcache/base';
 import { DcacheError, type RespReply } from '@dcache/protocol/commands';
 import type { Find } from '@dcache/state';
 import { maxReadBytes, nameOf } from '@dcache/state';
@@ -9,13 +9,16 @@ import { bytesOf, overheadBytes } from './reply-bytes.js';
 const maxTurnover = 16;
 /** Smaller collections do not raise the limit. */
 const largeCollectionBytes = 65_536;
+/** A request checks the heap each time that it has counted this many bytes. So small requests never do. */
+const heapCheckBytes = 1_048_576;
 
 /**
  * The memory of one command, transaction or script (ADR 107). The store, the readers of dumps and all other code that copies
  * or expands data call `spend`, so a command is limited without code of its own.
  *
  * The limit is `maxReadBytes`. Each large collection that the request names raises it once, because a request may read all
- * of its items. Repeating a key, a field or a pattern does not raise it.
+ * of its items. Repeating a key, a field or a pattern does not raise it. Whatever its limit, a request ends when the
+ * heap is nearly full (ADR 171).
  */
 export class Allowance implements Meter {
   readonly #reserve: ((bytes: number) => void) | undefined;
@@ -29,6 +32,7 @@ export class Allowance implements Meter {
   #counted: TextSet | undefined;
   /** The values and changes that a transaction keeps until it is in the log. They have the same limit, separately. */
   keptBytes = 0;
+  #uncheckedBytes = 0;
 
   /** `reserve` is called when the request holds more, and throws if the memory for all clients has no room for that. */
   constructor(reserve?: (bytes: number) => void) {
@@ -58,12 +62,25 @@ export class Allowance implements Meter {
   copy(bytes: number): void {
     this.#totalBytes += bytes;
     this.#check(this.#totalBytes / maxTurnover);
+    this.#checkHeap(bytes);
   }
 
   /** `bytes` is negative if the transaction keeps less than before. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
     this.#check(this.keptBytes);
+    this.#checkHeap(objectBytes + Math.max(0, bytes));
+  }
+
+  /** As `name`, for a small collection. The caller knows that the request has not used its key before. */
+  found(bytes: number): void {
+    if (bytes < largeCollectionBytes) this.#maxBytes += 2 * bytes;
+  }
+
+  /** How much the collections of the request have raised its limit. */
+  get addedBytes(): number {
+    this.#raise();
+    return this.#maxBytes - maxReadBytes;
   }
 
   /** Runs work after which nothing refers to its copies. */
@@ -83,8 +100,18 @@ export class Allowance implements Meter {
     this.#found.push([key, bytes]);
   }
 
-  #check(bytes: number): void {
-    if (bytes <= this.#maxBytes) return;
+  #checkHeap(bytes: number): void {
+    this.#uncheckedBytes += bytes;
+    if (this.#uncheckedBytes < heapCheckBytes) return;
+    this.#uncheckedBytes = 0;
+    if (hasHeapRoom()) return;
+    throw new DcacheError(
+      'too-large',
+      'this request needs more memory than the node has; nothing was done, so divide it, or give the node more memory',
+    );
+  }
+
+  #raise(): void {
     this.#counted ??= new TextSet();
     for (const [key, more] of this.#found?.splice(0) ?? []) {
       const name = nameOf(key);
@@ -92,6 +119,11 @@ export class Allowance implements Meter {
       if (!this.#counted.has(name)) this.#maxBytes += 2 * more;
       this.#counted.add(name);
     }
+  }
+
+  #check(bytes: number): void {
+    if (bytes <= this.#maxBytes) return;
+    this.#raise();
     if (bytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',

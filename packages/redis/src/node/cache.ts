@@ -58,6 +58,7 @@ export interface RespCache extends RespData {
   readonly store: Pick<
     Store,
     | 'scanFrom'
+    | 'nextExpiryMs'
     | 'scanOrder'
     | 'attempt'
     | 'withoutTouches'

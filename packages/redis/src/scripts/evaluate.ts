@@ -2,8 +2,8 @@ import type { LuaHost, LuaSource, LuaWriter } from '@dcache/lua';
 import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { rightOf } from '../command/rights.js';
-import { runOn, runRead, whole } from '../execution/invoke.js';
-import { briefly } from '../node/allowance.js';
+import { type ReadForm, runOn, runRead, whole } from '../execution/invoke.js';
+import { Allowance, briefly } from '../node/allowance.js';
 import type { FunctionFlag } from '../shared/function-libraries.js';
 import { writeReply, writeTypedReply } from '../shared/lua-values.js';
 import { sha1 } from '../shared/scripts.js';
@@ -16,6 +16,7 @@ import { subcommandFlags } from '../syntax/subcommand-flags.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { selectedBy } from '../types/databases.js';
 import { mayCall } from './acl-check.js';
+import { writingLongLists } from './long-lists.js';
 
 export type Table = () => CommandTable<RespCommand>;
 export type Seen = Omit<Entries, 'apply'> & Partial<Pick<Entries, 'apply'>>;
@@ -25,8 +26,12 @@ interface Selected {
   database: number;
 }
 
-/** Maximum number of keys that a script which may write uses. BullMQ deletes six for each job. */
+/** Maximum number of keys that a script which may write uses. */
 const maxKeys = 1_000_000;
+/** Each stored key that it uses allows this many more. BullMQ names five absent keys for each job that it deletes. */
+const storedKeyBonus = 16;
+/** For the time limit, this many items of a collection count as one key. */
+const itemsPerKey = 4;
 
 const logLevels = ['debug', 'debug', 'info', 'warn'] as const;
 
@@ -43,7 +48,14 @@ export function isForScripts({ name, subcommands, isForScripts }: RespCommand, a
 }
 
 /** Implements `redis.call`: runs a command on the entries that the script sees. Throws a `RespError`. */
-export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: Table, selected: Selected): RespReply {
+export function call(
+  args: Arguments,
+  entries: Seen,
+  isReadOnly: boolean,
+  all: Table,
+  selected: Selected,
+  form: ReadForm<RespReply> = whole,
+): RespReply {
   const command = all().named(args[0]!);
   if (!command) {
     entries.server.unknownCommands.add(textOf(args[0]!));
@@ -72,7 +84,7 @@ export function call(args: Arguments, entries: Seen, isReadOnly: boolean, all: T
     return command.runInScript!(args, entries);
   }
   const called = { command, args: stored, database };
-  if (kind === 'read') return runRead(called, entries, whole);
+  if (kind === 'read') return runRead(called, entries, form);
   if (!mayWrite) throw noWrites();
   return runOn(called, entries);
 }
@@ -120,9 +132,11 @@ export function evaluate(
   const host: LuaHost = {
     call: (given, result) => {
       let reply: RespReply;
+      const form = isTyped ? whole : writingLongLists(result);
       try {
         // The reply moves into the memory of the script, which has its own limit.
-        reply = briefly(() => call(given, entries, isReadOnly, all, selected));
+        reply = briefly(() => call(given, entries, isReadOnly, all, selected, form));
+        if (result.length > 0) return false;
       } catch (error) {
         reply = failureOf(error);
       }
@@ -130,6 +144,7 @@ export function evaluate(
       else writeReply(result, reply);
       return reply instanceof RespError;
     },
+    dataBytes: () => Allowance.current?.addedBytes ?? 0,
     ask: (name, given, result) => {
       if (name === 'acl') return writeReply(result, mayCall(given, isReadOnly, all()));
       if (name !== 'setresp') return answer(name, given, result, source, entries);
@@ -137,13 +152,16 @@ export function evaluate(
       writeReply(result, undefined);
     },
   };
-  const { usedKeys = { count: 0, max: 0 } } = entries;
-  const { count, max } = usedKeys;
+  const { usedKeys = { count: 0, max: 0, bonus: 0, items: 0 } } = entries;
+  const { count, max, items } = usedKeys;
+  const work = (): number => usedKeys.count - count + (usedKeys.items - items) / itemsPerKey;
   usedKeys.max = count + maxKeys;
+  usedKeys.bonus = storedKeyBonus;
   try {
-    return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host, () => usedKeys.count - count);
+    return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host, work);
   } finally {
     usedKeys.max = max + usedKeys.count - count;
+    usedKeys.bonus = 0;
   }
 }
 

@@ -1,3 +1,4 @@
+import { memoryShare } from '@dcache/base';
 import { databaseOf, itemsEvents, keyWithoutDatabase, RespError } from '@dcache/protocol/commands';
 import type { Change } from '@dcache/state';
 import { PacedQueue } from './paced-queue.js';
@@ -36,7 +37,7 @@ interface Notification {
 
 /** One write can change 50,000 keys, and each notification can have many subscribers. Those beyond this number wait for later turns. */
 const maxInTurn = 5_000;
-const maxWaitingBytes = 32 * 1_048_576;
+const maxWaitingBytes = memoryShare(1 / 16, 32 * 1_048_576);
 const waitingOverheadBytes = 160;
 
 /** Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and `__keyevent@DATABASE__:EVENT`. */

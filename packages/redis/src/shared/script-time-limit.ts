@@ -48,7 +48,8 @@ export function timeLimit(options: TimeLimitOptions, usedKeys: () => number): ()
     const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startMs);
     if (usedKeys() > keys) {
       keys = usedKeys();
-      uncountedMs = Math.min(usedMs, keys * keyMs);
+      // Twice: after its last key, a script may remove as many members from an index, or return what it has read.
+      uncountedMs = Math.min(2 * usedMs, keys * keyMs);
     }
     if (usedMs - uncountedMs > timeoutMs)
       throw new DcacheError(

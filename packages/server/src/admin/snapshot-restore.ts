@@ -1,4 +1,4 @@
-import { type Clock, collectionTypeOf, pause } from '@dcache/base';
+import { type Clock, collectionTypeOf, equalBytes, pause } from '@dcache/base';
 import type { RestoreResult } from '@dcache/protocol';
 import {
   type Command,
@@ -13,11 +13,13 @@ import {
   maxTypePrefixBytes,
   type Reply,
   ReplyType,
+  RespError,
   type StampedCommand,
   WriteSequence,
   withSession,
 } from '@dcache/protocol/commands';
 import { hasExpired, type ScanEntry, type Store } from '@dcache/store';
+import { recordName } from '../settings/latest-change.js';
 import { restoreCollection, type SavedCollection } from './restore-collection.js';
 
 /** The cluster that a snapshot is restored into. */
@@ -125,8 +127,8 @@ export class SnapshotRestore {
     );
   }
 
-  /** Takes the libraries of functions out of the snapshot, because they are no key. Returns 1 if they are too large. */
-  async #restoreLibraries(saved: Store, replace: boolean): Promise<0 | 1> {
+  /** Takes the libraries of functions out of the snapshot, because they are no key. Returns how many are left out. */
+  async #restoreLibraries(saved: Store, replace: boolean): Promise<number> {
     const value = saved.get(librariesKey)?.value;
     saved.delete(librariesKey);
     if (!value) return 0;
@@ -136,9 +138,21 @@ export class SnapshotRestore {
       FunctionLibraries.decode(value),
       FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value),
     ];
-    const { all } = present.all.length === 0 || (replace && theirs.all.length > 0) ? theirs : present;
+    let libraries = replace && theirs.all.length > 0 ? new FunctionLibraries([]) : present;
+    let skipped = 0;
+    for (const library of theirs.all) {
+      if (libraries.all.some(({ code }) => equalBytes(code, library.code))) continue;
+      try {
+        libraries = libraries.with([library], false);
+      } catch (error) {
+        // As with keys, an existing library or function of the same name stays.
+        if (!(error instanceof RespError)) throw error;
+        skipped++;
+      }
+    }
     // The entry also has the settings of CONFIG SET, on which the clients of this cluster rely.
-    const merged = new FunctionLibraries(all, [...theirs.settings, ...present.settings]);
+    const added = [...theirs.settings].filter(([name]) => name !== recordName);
+    const merged = new FunctionLibraries(libraries.all, [...added, ...present.settings]);
     const command = { type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 };
     try {
       await this.#write(command);
@@ -148,7 +162,7 @@ export class SnapshotRestore {
       await this.#write({ type: CommandType.clear });
       await this.#write(command);
     }
-    return 0;
+    return skipped;
   }
 
   /** How many of the saved entries are missing, if entries were evicted since the counter was at `evictions`. */

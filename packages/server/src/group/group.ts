@@ -1,15 +1,17 @@
+import { memoryShare } from '@dcache/base';
 import { CommandType, maxEntryBytes, type Reply } from '@dcache/protocol/commands';
 import { RaftNode, type RaftStatus } from '@dcache/raft';
-import type { CacheStateMachine } from '@dcache/state';
+import { type CacheStateMachine, librariesIn } from '@dcache/state';
 import { LeaseTable } from '../lease/lease-table.js';
 import { LeaseView } from '../lease/lease-view.js';
 import { expireInTime } from '../log/expiry-clock.js';
 import { FeatureGate } from '../log/feature-gate.js';
-import { GroupCommit } from '../log/group-commit.js';
+import { GroupCommit, type Propose } from '../log/group-commit.js';
 import { LogTime } from '../log/log-time.js';
 import { LongWrites } from '../log/long-writes.js';
 import { RaftReplicatedLog } from '../log/replicated-log.js';
 import { TouchFeed } from '../log/touch-feed.js';
+import { VolumeGate } from '../log/volume-gate.js';
 import { VoterClocks } from '../log/voter-clocks.js';
 import { wakingClock } from '../log/waking-clock.js';
 import { Departure, type DepartureResult } from '../members/departure.js';
@@ -40,7 +42,7 @@ import { skippingMachine } from './skipping-machine.js';
 import { trailingBytesOf } from './trailing-bytes.js';
 
 /** Limit for the writes that wait for the next turn of the event loop, in bytes. Above it, writes fail with `busy`. */
-const maxWaitingBytes = 64 * 1_048_576;
+const maxWaitingBytes = memoryShare(1 / 8, 64 * 1_048_576);
 
 /** Interval at which an idle store frees some of the memory of deleted entries, in milliseconds. */
 const tidyIntervalMs = 100;
@@ -74,6 +76,7 @@ export class Group {
   readonly near: NearCaches;
   readonly jobs: JobLink;
   readonly groupCommit: GroupCommit;
+  readonly volume: VolumeGate;
   readonly router: Router;
   readonly requests: Requests;
   readonly #options: GroupOptions<Group>;
@@ -170,6 +173,7 @@ export class Group {
       links,
       directory: () => stateMachine.directory,
       time,
+      libraries: () => librariesIn(stateMachine.store),
       isInMemory: settings.inMemory,
       whyNotRenew: whyNotRenew(settings),
       clock,
@@ -233,13 +237,18 @@ export class Group {
       defer: options.deferWork ?? options.raft?.defer ?? setImmediate,
       clock,
     });
-    const groupCommit = new GroupCommit((data) => log.append(data), time, maxWaitingBytes, {
+    const volume = new VolumeGate(stateMachine);
+    this.volume = volume;
+    const propose: Propose = (data, commands) =>
+      log.append(data, localNode.openLog.storage.isFull && volume.freesSpace(commands));
+    const groupCommit = new GroupCommit(propose, time, maxWaitingBytes, {
       settled: () => log.settled(),
       maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
       isLeader: () => log.isLeader,
       checkReadable: (command) => {
         gate.checkMembers(command);
         options.checkWrite?.(command);
+        volume.check(command);
       },
       delay: (command) => longWrites.delay(command),
       conflict: (command) => longWrites.conflict(command),
@@ -282,6 +291,8 @@ export class Group {
       ...(isFounder ? { bootstrap: { context: localNode.identity(), keepsState: this.#hasState } } : {}),
       leaseReader: this.leaseTable,
       maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
+      snapshotLogBytes: memoryShare(1 / 16, 64 * 1_048_576),
+      maxUnappliedBytes: memoryShare(1 / 8, 128 * 1_048_576),
       trailingEntries: settings.trailingEntries,
       trailingBytes: trailingBytesOf(stateMachine.store.stats().maxBytes, settings.inMemory, settings.standalone),
       clock,
@@ -341,6 +352,11 @@ export class Group {
   suspend(reason: string | undefined): void {
     this.requests.suspend(reason);
     this.leaseTable.suspend(reason !== undefined);
+  }
+
+  /** Adds a periodic task after `start`. It runs ten times a second while there are writes, and else once. */
+  addChore(task: () => void): void {
+    if (this.#stops.length > 0) this.#stops.push(this.#chores.every(tidyIntervalMs, task));
   }
 
   /** Stops the periodic tasks. Requests are still answered. */

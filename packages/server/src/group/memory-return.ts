@@ -1,6 +1,4 @@
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
-import { emptyBufferPool } from '@dcache/base';
+import { collectGarbage, emptyBufferPool } from '@dcache/base';
 
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
 const minBytes = 32 * 1_048_576;
@@ -23,7 +21,7 @@ export class MemoryReturn {
   #looks = Number.POSITIVE_INFINITY;
   #droppedBytes = 0;
 
-  constructor(collect: () => void = collectGarbage) {
+  constructor(collect: () => void = freeUnused) {
     this.#collect = collect;
   }
 
@@ -56,16 +54,7 @@ export class MemoryReturn {
   }
 }
 
-let known: (() => void) | undefined;
-
-/** Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
-export function collectGarbage(): void {
+function freeUnused(): void {
   emptyBufferPool();
-  // All threads share the flag, so another one can reset it too early.
-  for (let tries = 0; !known && tries < 3; tries++) {
-    setFlagsFromString('--expose-gc');
-    known = runInNewContext('globalThis.gc') as typeof known;
-    setFlagsFromString('--no-expose-gc');
-  }
-  known?.();
+  collectGarbage();
 }

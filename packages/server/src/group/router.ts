@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, memoryShare } from '@dcache/base';
 import {
   type Command,
   type CommandHandler,
@@ -69,7 +69,7 @@ export class Router implements CommandHandler {
     this.reader = new ReplicaReader(context, this.#leaderDeadline, (command, options) => this.write(command, options));
     this.#values = new ValueReader((options, look) => this.reader.look(options, look), context.stateMachine);
     this.#observers = new WriteObservers(context.stateMachine);
-    this.#maxInFlightBytes = context.maxInFlightBytes ?? 256 * 1_048_576;
+    this.#maxInFlightBytes = context.maxInFlightBytes ?? memoryShare(1 / 4, 256 * 1_048_576);
   }
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {

@@ -1,9 +1,8 @@
 import { statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type Clock, fromUtf8, type Logger, settingAdvice, settingName, utf8 } from '@dcache/base';
+import { type Clock, fromUtf8, type Logger, memoryShare, settingAdvice, settingName, utf8 } from '@dcache/base';
 import {
   DiskStorage,
-  defaultSegmentBytes,
   type FileSystem,
   type FsyncPolicy,
   type LogStorage,
@@ -16,6 +15,7 @@ import {
 import type { RespDisk } from '@dcache/redis';
 import { newRaftId } from './cluster-id.js';
 import { withoutSyncs } from './unsynced-files.js';
+import { largeVolumeBytes, measureVolume, segmentBytesFor } from './volume.js';
 
 export interface LocalLogOptions {
   readonly inMemory: boolean;
@@ -43,6 +43,8 @@ export class LocalLog implements RespDisk {
   readonly raftId: number;
   /** The directory. Empty for a log in memory. */
   readonly dataDir: string;
+  /** The size of a new log file, and that of the volume at the start, if it is known. */
+  sizes: { readonly segmentBytes: number; readonly volumeBytes: number } | undefined;
   readonly #disk: DiskStorage | undefined;
   readonly #hasSyncs: boolean;
   #cluster: string | undefined;
@@ -69,15 +71,31 @@ export class LocalLog implements RespDisk {
         cause: error,
       });
     }
+    const volume = options.fileSystem ? undefined : await measureVolume(dataDir, largeVolumeBytes);
+    const segmentBytes = segmentBytesFor(volume?.usableBytes);
+    const cacheBytes = memoryShare(1 / 64, 32 * 1_048_576);
     try {
       const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
-      const disk = await DiskStorage.open({ directory: join(dataDir, 'raft'), ...files, clock, logger });
-      return new LocalLog(disk, disk.nodeId, disk, dataDir, fsync !== 'no');
+      const disk = await DiskStorage.open({
+        directory: join(dataDir, 'raft'),
+        ...files,
+        segmentBytes,
+        cacheBytes,
+        clock,
+        logger,
+      });
+      const log = new LocalLog(disk, disk.nodeId, disk, dataDir, fsync !== 'no');
+      log.sizes = volume && { segmentBytes, volumeBytes: volume.totalBytes };
+      return log;
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
-      throw new RaftError('disk-full', `${settingName('data-dir')} ${await describeFullDisk(dataDir)}`, {
-        cause: error,
-      });
+      throw new RaftError(
+        'disk-full',
+        `${settingName('data-dir')} ${await describeFullDisk(dataDir, 2 * segmentBytes)}`,
+        {
+          cause: error,
+        },
+      );
     }
   }
 
@@ -121,10 +139,8 @@ export class LocalLog implements RespDisk {
   }
 }
 
-/** The log allocates a file of this size at the start, and another one before the first is full. */
-const neededBytes = 2 * defaultSegmentBytes;
-
-async function describeFullDisk(folder: string): Promise<string> {
+/** The log allocates a file at the start, and another one before the first is full. */
+async function describeFullDisk(folder: string, neededBytes: number): Promise<string> {
   const inMiB = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
   const free = await statfs(folder).then(
     ({ bavail, bsize }) => `only ${inMiB(bavail * bsize)} are free`,

@@ -115,9 +115,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#leaderTerm;
   }
 
-  append(data: Uint8Array): Promise<readonly Reply[]> {
+  append(data: Uint8Array, freesSpace = false): Promise<readonly Reply[]> {
     const term = this.#leaderTerm;
-    return this.node.propose(data).catch((error: unknown) => {
+    return this.node.propose(data, { freesSpace }).catch((error: unknown) => {
       // An error with a cause has ended this node, and is no fault of the other voters.
       const isLate = error instanceof RaftError && error.code === 'unknown-outcome' && error.cause === undefined;
       if (isLate && term === this.#leaderTerm) this.#stalled();

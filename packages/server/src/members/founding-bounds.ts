@@ -3,7 +3,8 @@ import type { Bounds } from '@dcache/state';
 import { containerWarning } from '../settings/container-memory.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
-type Options = Pick<ResolvedOptions, 'id' | 'asked'> & Partial<Pick<ResolvedOptions, 'applyMaxBytes'>>;
+type Options = Pick<ResolvedOptions, 'id' | 'asked'> &
+  Partial<Pick<ResolvedOptions, 'applyMaxBytes' | 'followsOptions'>>;
 
 /**
  * Warns if this node was started with other limits than the cluster has. The limits are replicated state, because all
@@ -34,6 +35,7 @@ export class FoundingBounds {
   are({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;
     this.checkContainer(maxBytes);
+    if (this.#options.followsOptions) return;
     const others: [flag: string, founded: string | number, own: string | number | undefined][] = [
       [settingName('max-bytes'), maxBytes, applyMaxBytes ? undefined : asked.maxBytes],
       [settingName('eviction'), eviction, asked.eviction],

@@ -57,6 +57,7 @@ export class LocalNode {
   #quorumIsLost = false;
   #leads = false;
   #storeAccess: string | undefined;
+  readonly #limits: Record<string, string> = {};
   #waitsToStop = false;
   #requiresProofs = false;
   #isStopped = false;
@@ -246,6 +247,14 @@ export class LocalNode {
     this.announce('the leadership');
   }
 
+  /** Announces a limit of this host, or that it has none. */
+  announceLimit(tag: 'defaultMib' | 'diskMib', mib: number | undefined): void {
+    if (this.#limits[memberTags[tag]] === mib?.toString() || this.#isStopped) return;
+    if (mib === undefined) delete this.#limits[memberTags[tag]];
+    else this.#limits[memberTags[tag]] = String(mib);
+    this.announce('a limit of this host');
+  }
+
   /** Announces that this node waits for the moment to stop, so that others do not count on it. */
   announceStop(): void {
     this.#waitsToStop = true;
@@ -384,6 +393,7 @@ export class LocalNode {
       [memberTags.rpcAddr]: this.#rpcAddr,
       [memberTags.raftId]: String(raftId),
       [memberTags.voters]: String(voters),
+      ...this.#limits,
       ...tagsOfPorts(this.#redisPorts),
       ...(voter ? {} : { [memberTags.vote]: 'no' }),
       ...(standalone ? { [memberTags.standalone]: 'yes' } : {}),

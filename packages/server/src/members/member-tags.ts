@@ -8,6 +8,8 @@
  * `--bootstrap-expect` has a cluster (`founder-vote.ts`). `leads` is `yes` or `no` on an embedded node and with a backup (`cluster-action.ts`). `stops` is
  * `yes` during `--stop-wait`. `max_bytes` is the value of `--max-bytes` on a node with `--apply-max-bytes`.
  * `discovery` is `backup` on a node with discovery. `backup/store-access.ts` explains `store`.
+ * `default_mib` is the default memory limit that fits the host, and `disk_mib` the data for which the volume has space.
+ * Only small hosts and volumes have these two.
  */
 export const memberTags = {
   rpcAddr: 'rpc_addr',
@@ -28,5 +30,7 @@ export const memberTags = {
   stops: 'stops',
   discovery: 'discovery',
   store: 'store',
+  defaultMib: 'default_mib',
+  diskMib: 'disk_mib',
   maxBytes: 'max_bytes',
 } as const;

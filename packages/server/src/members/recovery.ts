@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type Clock, type Logger, settingName } from '@dcache/base';
-import { CommandType, encodeLogEntry } from '@dcache/protocol/commands';
+import { type Command, CommandType, encodeLogEntry, librariesKey } from '@dcache/protocol/commands';
 import type { Directory } from '@dcache/state';
 import type { LogTime } from '../log/log-time.js';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
@@ -21,6 +21,8 @@ export interface RecoveryOptions {
   readonly links: MemberLinks;
   readonly directory: () => Directory;
   readonly time: Pick<LogTime, 'stamp'>;
+  /** The value of `librariesKey`: the functions and the stored settings, which outlast the keys. */
+  readonly libraries: () => Uint8Array | undefined;
   readonly isInMemory: boolean;
   /** Undefined if the cluster may begin empty. Otherwise only recoveries that keep all data are made. */
   readonly whyNotRenew: string | undefined;
@@ -81,7 +83,10 @@ export class Recovery {
       { lost },
       `${lost.join(', ')}, a majority of the voters, ${ended}; acknowledged writes may be lost, so the cluster begins again, empty`,
     );
-    log.forsakeVoters(plan.lost, encodeLogEntry({ stampMs: time.stamp(), commands: [{ type: CommandType.renew }] }));
+    const commands: Command[] = [{ type: CommandType.renew }];
+    const value = this.#options.libraries();
+    if (value) commands.push({ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0 });
+    log.forsakeVoters(plan.lost, encodeLogEntry({ stampMs: time.stamp(), commands }));
     return undefined;
   }
 

@@ -1,5 +1,5 @@
 import type { ObjectStorage } from '@dcache/backup';
-import { CommandType } from '@dcache/protocol/commands';
+import { CommandType, librariesKey } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 import type { StoreSharing } from '@dcache/store';
 import { BufferingMachine } from '../backup/buffering-machine.js';
@@ -13,9 +13,8 @@ import { endFounding } from '../members/founding-file.js';
 import { LocalNode, type LocalNodeOptions } from '../members/local-node.js';
 import { featureLevel } from '../peers/handshake.js';
 import { depart } from './shutdown.js';
+import { StoredOptions } from './stored-options.js';
 
-/** The revision after the founder has written the cache's limits. All later revisions are writes of clients. */
-const foundingRevision = 1;
 /** The feature level of version 0.4.0. It refuses a snapshot of a higher one, and must start again after a failed deployment. */
 const backupLevel = 9;
 
@@ -36,9 +35,12 @@ export class ClusterNode {
   readonly localNode: LocalNode;
   readonly group: Group;
   readonly backup: NodeBackup | undefined;
+  readonly storedOptions: StoredOptions;
   readonly #options: ClusterNodeOptions;
   /** The state comes from a backup, whose limits this founder has not changed yet. */
   #isRestoring = false;
+  /** The revision after the founder has written its settings. All later revisions are writes of clients. */
+  #foundingRevision = 1;
 
   /** Throws a `TypeError` for an invalid place of the backup. */
   constructor(options: ClusterNodeOptions) {
@@ -74,6 +76,7 @@ export class ClusterNode {
     const machine = group.stateMachine;
     this.localNode = localNode;
     this.group = group;
+    this.storedOptions = new StoredOptions(options, group, localNode);
     if (machine instanceof BufferingMachine) this.backup = new NodeBackup({ ...options, group, machine, localNode });
     localNode.onGossip(() => group.membership.look());
   }
@@ -89,7 +92,7 @@ export class ClusterNode {
 
   /** Opens the log, and reads the state of the backup. */
   async open(): Promise<void> {
-    await this.localNode.open(() => this.group.stateMachine.revision > foundingRevision);
+    await this.localNode.open(() => this.group.stateMachine.revision > this.#foundingRevision);
     await this.backup?.open();
   }
 
@@ -99,6 +102,7 @@ export class ClusterNode {
    */
   async enter(checkStarting: () => void): Promise<boolean> {
     const { localNode, group, backup } = this;
+    this.storedOptions.announce();
     if (this.isStandby) localNode.joiner.start();
     const founds = await (this.isStandby ? backup!.failover.awaitPromotion() : localNode.isFounder());
     checkStarting();
@@ -107,6 +111,7 @@ export class ClusterNode {
         this.#isRestoring = true;
         try {
           this.#isRestoring = (await backup?.failover.claim(cluster)) ?? false;
+          this.storedOptions.formerMembers = Array.from(group.stateMachine.directory.entries(), ([, { name }]) => name);
           checkStarting();
         } catch (error) {
           await backup?.abandonClaim(cluster);
@@ -153,15 +158,16 @@ export class ClusterNode {
 
   /**
    * The founder writes the cache's limits into the log, so that all nodes evict the same entries. No node of an earlier
-   * version is a member, so the log may have all commands. A state from a backup keeps its limits, unless others are given.
+   * version is a member, so the log may have all commands. A state from a backup keeps its limits, unless their options have changed.
    */
   async #configure(): Promise<void> {
     const { router } = this.group;
     await router.write({ type: CommandType.raise, level: this.backup ? backupLevel : featureLevel });
-    const { maxBytes, eviction, asked } = this.#options.settings;
-    const given = (['eviction', 'maxBytes'] as const).filter((limit) => asked[limit] !== undefined);
-    for (const only of this.#isRestoring ? given : [undefined])
-      await router.write({ type: CommandType.configure, maxBytes, eviction, only });
+    const { maxBytes } = this.storedOptions;
+    const { eviction } = this.#options.settings;
+    if (!this.#isRestoring) await router.write({ type: CommandType.configure, maxBytes, eviction });
+    await this.storedOptions.apply(this.#isRestoring);
+    if (this.group.stateMachine.store.has(librariesKey)) this.#foundingRevision++;
     this.#isRestoring = false;
   }
 }

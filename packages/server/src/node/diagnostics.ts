@@ -92,6 +92,7 @@ export class NodeDiagnostics implements Diagnostics {
       stampMs: report.stampMs,
       entries: report.entries,
       liveBytes: report.store.liveBytes,
+      maxBytes: report.store.maxBytes,
       stateHash: report.stateHash,
       servers: report.servers,
     };

@@ -25,6 +25,7 @@ export function basisOf(options: ServerOptions, context: ServerContext): NodeBas
   const settings = { ...resolveOptions(options), token, otherTokens, otherKeys, isForOneBoot };
   if (token !== undefined && ([token, ...otherTokens].includes('') || settings.ioThreads > 0 || settings.authTokenFile))
     throw new TypeError('token must not be empty, and excludes --io-threads and --auth-token-file');
+  settings.followsOptions = context.followsOptions ?? false;
   settings.eviction = options.eviction ?? context.defaultEviction ?? settings.eviction;
   settings.ioThreads = threadCount(settings, availableParallelism(), logger);
   const tracing = new Tracing();

@@ -32,6 +32,8 @@ export interface ServerContext {
   readonly isForOneBoot?: boolean;
   /** The default of `eviction`. Unlike the option, it does not replace the policy of a backup, which `CONFIG SET` may have chosen. */
   readonly defaultEviction?: EvictionPolicy;
+  /** Whether a changed `maxBytes` or `eviction` changes an existing cluster. By default, only a founder sets them. */
+  readonly followsOptions?: boolean;
   /** Only used with the option `backup`. */
   readonly backup?: BackupHooks;
   /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */

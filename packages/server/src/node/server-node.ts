@@ -24,6 +24,7 @@ import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Lifecycle } from './lifecycle.js';
+import { LimitsUpkeep } from './limits-upkeep.js';
 import type { NodeBasis } from './node-basis.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import { takeDown } from './shutdown.js';
@@ -50,6 +51,7 @@ export class ServerNode {
   leavesForGood = false;
   readonly #basis: NodeBasis;
   readonly #readiness: ReadinessReporter;
+  readonly #limits: LimitsUpkeep;
   readonly #onFatal: (error: Error) => void;
   #serfRpc: AgentRpc | undefined;
   /** The part of the start that waits for other nodes. Never rejects. */
@@ -97,8 +99,13 @@ export class ServerNode {
 
     const isReady = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
     const canServe = (): boolean => group.hasLeader && member.isAvailable;
+    const limits = new LimitsUpkeep(basis, member, () => member.isAvailable && isReady());
+    this.#limits = limits;
     const diagnostics = new NodeDiagnostics(basis, context, {
-      isReady: () => member.isAvailable && isReady(),
+      isReady: () => {
+        if (!limits.hasTried) limits.run();
+        return member.isAvailable && isReady() && (limits.hasTried || !settings.followsOptions);
+      },
       servers: () => group.requests.servers(),
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
       apiServer: () => this.apiServer,
@@ -209,6 +216,7 @@ export class ServerNode {
     const { member, lifecycle } = this;
     const { localNode, group } = member;
     const founds = await member.enter(() => lifecycle.checkStarting());
+    this.#limits.start(founds);
     if (this.#basis.settings.applyMaxBytes)
       void applyMaxBytes(this.#basis, group, localNode, {
         isReady: () => this.diagnostics.isReady,

@@ -2,7 +2,10 @@ import type { NodeStatus } from '@dcache/protocol';
 import type { RaftStatus } from '@dcache/raft';
 
 /** The status of one node, for people and probes. */
-export type ServerStatus = NodeStatus;
+export type ServerStatus = NodeStatus & {
+  /** The limit for `liveBytes`. */
+  readonly maxBytes: number;
+};
 
 /** The number of committed entries that a ready node may not have applied yet: about as many as one turn applies. */
 const lagEntries = 1_000;

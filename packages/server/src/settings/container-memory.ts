@@ -1,18 +1,17 @@
-import { settingName } from '@dcache/base';
+import { containerBytes } from '@dcache/base';
 
 const mib = 1_048_576;
-
-/** The memory limit of the container or service, in bytes. Without one, Node.js reports 0 or a huge number. */
-function containerBytes(): number {
-  return process.constrainedMemory?.() || Number.POSITIVE_INFINITY;
-}
+/** The memory of a process with an empty node. */
+const processBytes = 96 * mib;
 
 /**
- * Lowers the default limit of the keys to a quarter of the container. Keys take 1.4 times their limit, and twice that during a
- * snapshot; Node.js and the application need the rest. Above the limit of the container, the system kills the process without a word.
+ * Lowers the default limit of the keys to a quarter of the container, and further if the process itself takes much of
+ * it. Keys take 1.4 times their limit, and twice that during a snapshot; requests and the application need the rest.
+ * Above the limit of the container, the system kills the process without a word.
  */
 export function fitToContainer(maxBytes: number): number {
-  return Math.min(maxBytes, Math.max(1, Math.floor(containerBytes() / 4 / mib)) * mib);
+  const bytes = Math.min(containerBytes() / 4, 0.3 * (containerBytes() - processBytes));
+  return Math.min(maxBytes, Math.max(4, Math.floor(bytes / mib)) * mib);
 }
 
 /** A warning if keys of this size cannot fit into the container even without a snapshot. */

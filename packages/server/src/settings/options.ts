@@ -1,4 +1,4 @@
-import { type Address, isUnspecified, parseAddress, settingName } from '@dcache/base';
+import { memoryShare, settingName } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
 import { fitToContainer } from './container-memory.js';
@@ -189,7 +189,12 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   readonly otherKeys?: readonly string[];
   readonly isForOneBoot?: boolean;
   /** The limits that were given, without defaults. They are needed to report that an existing cluster has others. */
-  readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined };
+  readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined } & Pick<
+    ServerOptions,
+    'slowRequestMs'
+  >;
+  /** See `ServerContext`. */
+  readonly followsOptions?: boolean;
   readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined;
   readonly serfRpc: Address | undefined;
   readonly serfAddress: Address;
@@ -238,7 +243,13 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     join: filled.join.map((text) => address('join', text)),
     advertise: advertised(options.advertise),
     maxBytes: options.maxBytes ?? fitToContainer(filled.maxBytes),
-    asked: { maxBytes: options.maxBytes, eviction: options.eviction },
+    clientMemory: options.clientMemory ?? memoryShare(1 / 4, filled.clientMemory),
+    watchBytes: options.watchBytes ?? memoryShare(1 / 64, filled.watchBytes),
+    asked: {
+      maxBytes: options.maxBytes,
+      eviction: options.eviction,
+      ...(options.slowRequestMs !== undefined && { slowRequestMs: filled.slowRequestMs }),
+    },
     skipEntry: filled.skipEntry.map(entryName),
     notifyKeyspaceEvents: events(filled.notifyKeyspaceEvents),
   };

@@ -233,7 +233,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   };
   const statusOf = (at: number): ServerStatus => {
     const entries = keyCountOf(cache.store);
-    const { liveBytes } = cache.store.stats();
+    const { liveBytes, maxBytes } = cache.store.stats();
     const all = servers();
     return {
       id: all[at]!.id,
@@ -251,6 +251,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       stampMs: cache.nowMs(),
       entries,
       liveBytes,
+      maxBytes,
       stateHash: '',
       servers: all,
     };

@@ -1,5 +1,4 @@
-import type { Clock } from '@dcache/base';
-import { FairLimit } from '@dcache/base';
+import { type Clock, FairLimit, memoryShare } from '@dcache/base';
 import {
   DcacheError,
   type WatchedChange,
@@ -32,7 +31,7 @@ export interface WatchedReplica {
 /** How often a watch reports its position if nothing changes, in milliseconds. */
 export const progressMs = 2_000;
 /** Limit for the keys and prefixes of all watches, with the overhead of each watch. */
-const maxFilterBytes = 67_108_864;
+const maxFilterBytes = memoryShare(1 / 24, 67_108_864);
 const watchOverheadBytes = 1_024;
 
 const kinds: Readonly<Record<ChangeKind, WatchedKind>> = {

@@ -8,7 +8,7 @@ import {
   valueLength,
   withLarge,
 } from '@dcache/base';
-import { type Check, ConditionType, DcacheError, databaseOf, ifAbsent } from '@dcache/protocol/commands';
+import { type Check, ConditionType, DcacheError, databaseOf, type Found, ifAbsent } from '@dcache/protocol/commands';
 import { hasExpired, type SetMeta } from '@dcache/store';
 import { type Find, type Stored, storedOf } from '../found.js';
 import { nameOf } from '../key-name.js';
@@ -25,36 +25,58 @@ export interface KeyState {
   /** The collection of `held`, if it is a private copy. */
   draft: CollectionDraft | undefined;
   isWritten: boolean;
+  readonly hasCheck: boolean;
 }
 
-/** Counts the memory of an overlay, in bytes. Both functions throw at the limit. */
+/** Whether the transaction must check that a key is still as it was found. */
+export type NeedsCheck = (key: Uint8Array, found: Found | undefined) => boolean;
+
+/** The keys that an overlay has used. An absent key counts again if the overlay has forgotten it. */
+export interface UsedKeys {
+  count: number;
+  max: number;
+  /** Each stored key raises `max` by this much. */
+  bonus: number;
+  /** The number of items in their collections. */
+  items: number;
+}
+
+/** Counts the memory of an overlay, in bytes. `keep` and `copy` throw at the limit. */
 export interface OverlayMeter {
   /** `bytes` is negative if the overlay keeps less than before. */
   keep(bytes: number): void;
   /** Counts a copy that is dropped at once. */
   copy(bytes: number): void;
+  /** Called once for each stored collection, with the memory of its items as copies. */
+  found?(bytes: number): void;
 }
 
-/** Maximum number of keys in one transaction, unless a script raises it. All are checked at once. */
+/** Maximum number of keys in one transaction, unless a script raises it. */
 const maxKeys = 100_000;
 /** V8 takes the length of a longer string as its hash, so a `Map` needs quadratic time for such keys. */
 const maxHashedBytes = 16_383;
 const maxLongKeyBytes = 8 * 1_048_576;
 
+/** The states of this many keys are kept in full before `shrink` looks at them. */
+const maxRecent = 256;
+
 /** The revision of an entry that is not in the log yet. */
 const pending = -1;
 
 /**
- * Entries that are read from `find` and changed in memory. The first read of a key adds a check of its revision. Collections are changed
- * in private copies, which `Store.attempt` deletes.
+ * Entries that are read from `find` and changed in memory. The first read of a key can add a check of its revision.
+ * Collections are changed in private copies, which `Store.attempt` deletes.
  */
 export class OverlayEntries implements EntryTable {
   /** The conditions under which the changes are valid. */
   readonly checks: Check[] = [];
   /** By the names of the keys. */
-  readonly states: Map<string, KeyState> = new Map();
-  /** The number of `states`, and its limit. */
-  readonly usedKeys: { count: number; max: number } = { count: 0, max: maxKeys };
+  readonly #states = new Map<string, KeyState>();
+  /** The states that `shrink` has not seen. */
+  #recent: KeyState[] = [];
+  /** All that is kept of the keys that `shrink` has removed. A state of the same key has priority. */
+  #shrunk: Map<string, 'read' | 'deleted'> | undefined;
+  readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0 };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
   changes = 0;
@@ -64,15 +86,48 @@ export class OverlayEntries implements EntryTable {
   readonly #nowMs: number;
   readonly #drafts: Drafts;
   readonly #meter: OverlayMeter | undefined;
+  readonly #needsCheck: NeedsCheck;
   #longKeyBytes = 0;
   #lastKey: Uint8Array | undefined;
   #last: KeyState | undefined;
 
-  constructor(find: Find, nowMs: number, drafts: Drafts, meter: OverlayMeter | undefined) {
+  constructor(find: Find, nowMs: number, drafts: Drafts, meter: OverlayMeter | undefined, needsCheck: NeedsCheck) {
+    this.#needsCheck = needsCheck;
     this.#find = find;
     this.#nowMs = nowMs;
     this.#drafts = drafts;
     this.#meter = meter;
+  }
+
+  /** The state of a key if it was written. Does not count as a use of the key. */
+  writtenState(name: string): KeyState | undefined {
+    const state = this.#states.get(name);
+    if (state) return state.isWritten ? state : undefined;
+    return this.#shrunk?.get(name) === 'deleted' ? deletedState(name) : undefined;
+  }
+
+  *writtenStates(): Iterable<KeyState> {
+    for (const state of this.#states.values()) if (state.isWritten) yield state;
+    for (const [name, use] of this.#shrunk ?? [])
+      if (use === 'deleted' && !this.#states.has(name)) yield deletedState(name);
+  }
+
+  /**
+   * Keeps only the names of keys that were read or deleted, and forgets absent keys. So a script can delete all that
+   * fits in the store (ADR 172). Call it between commands, when nothing refers to a state.
+   */
+  shrink(): void {
+    if (this.#recent.length < maxRecent) return;
+    this.#shrunk ??= new Map();
+    for (const { name, held, wasThere, isWritten, hasCheck } of this.#recent) {
+      if ((isWritten && (held || !wasThere)) || name.length > maxHashedBytes) continue;
+      const isRemembered = wasThere || hasCheck || this.#shrunk.has(name);
+      if (isRemembered) this.#shrunk.set(name, isWritten ? 'deleted' : 'read');
+      this.#states.delete(name);
+      this.#meter?.keep(-valueLength(held) - (isRemembered ? 0 : name.length));
+    }
+    this.#recent = [];
+    this.#lastKey = undefined;
   }
 
   stateOf(key: Uint8Array): KeyState {
@@ -158,12 +213,29 @@ export class OverlayEntries implements EntryTable {
   clear(database: number): void {
     this.changes++;
     this.cleared.add(database);
-    for (const state of this.states.values()) {
+    for (const state of this.#states.values()) {
       if (databaseOf(state.key) !== database) continue;
       state.held = undefined;
       state.draft = undefined;
       state.isWritten = false;
     }
+  }
+
+  #count(key: Uint8Array, found: Found | undefined): void {
+    const { usedKeys } = this;
+    // No reply of the command: an endless script that uses new keys must have no effect.
+    if (usedKeys.count >= usedKeys.max)
+      throw new DcacheError(
+        'too-large',
+        `this transaction or script reads and writes at most ${usedKeys.max} keys; nothing was done, so divide it`,
+      );
+    if (key.length > maxHashedBytes) this.#countLongKey(key);
+    usedKeys.count++;
+    if (found) usedKeys.max += usedKeys.bonus;
+    const collection = found?.collection;
+    if (!collection) return;
+    usedKeys.items += collection.size;
+    this.#meter?.found?.(collection.bytes + collection.size * objectBytes);
   }
 
   #countLongKey({ length }: Uint8Array): void {
@@ -178,27 +250,24 @@ export class OverlayEntries implements EntryTable {
   /** A key of a cleared database needs no check. */
   #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
-    const known = this.states.get(name);
+    const known = this.#states.get(name);
     if (known) return known;
-    const { usedKeys } = this;
-    // No reply of the command: an endless script that uses new keys must have no effect.
-    if (usedKeys.count >= usedKeys.max)
-      throw new DcacheError(
-        'too-large',
-        `this transaction or script reads and writes at most ${usedKeys.max} keys; nothing was done, so divide it`,
-      );
-    if (key.length > maxHashedBytes) this.#countLongKey(key);
+    const earlier = this.#shrunk?.get(name);
+    const isWritten = earlier === 'deleted';
     const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
-    const found = isCleared ? undefined : this.#find(key);
-    if (!isCleared)
+    const found = isCleared || isWritten ? undefined : this.#find(key);
+    if (!earlier) this.#count(key, found);
+    const hasCheck = !earlier && !isCleared && this.#needsCheck(key, found);
+    if (hasCheck)
       this.checks.push({
         key,
         condition: found ? { type: ConditionType.revision, revision: found.revision } : ifAbsent,
       });
     const held = found && storedOf(found);
-    this.#meter?.keep(key.length + valueLength(held));
-    const state = { key, name, wasThere: held !== undefined, held, draft: undefined, isWritten: false };
-    usedKeys.count = this.states.set(name, state).size;
+    this.#meter?.keep((earlier ? 0 : key.length) + valueLength(held));
+    const state = { key, name, wasThere: isWritten || held !== undefined, held, draft: undefined, isWritten, hasCheck };
+    this.#states.set(name, state);
+    this.#recent.push(state);
     return state;
   }
 
@@ -226,4 +295,9 @@ export class OverlayEntries implements EntryTable {
     this.changes++;
     this.changedNames.push(state.name);
   }
+}
+
+function deletedState(name: string): KeyState {
+  const key = Buffer.from(name, 'latin1');
+  return { key, name, wasThere: true, held: undefined, draft: undefined, isWritten: true, hasCheck: false };
 }

@@ -22,7 +22,7 @@ import { type Find, foundOf } from '../found.js';
 import { nameOf } from '../key-name.js';
 import type { Drafts, Keyspace, Written } from '../keyspace.js';
 import { popAndPush } from './merged-list-ends.js';
-import { type KeyState, OverlayEntries, type OverlayMeter } from './overlay-entries.js';
+import { type KeyState, type NeedsCheck, OverlayEntries, type OverlayMeter } from './overlay-entries.js';
 import { PendingWrites } from './pending-writes.js';
 
 /** A page of keys. `next` is the position of the next page, or 0 after the last one. */
@@ -43,6 +43,8 @@ export interface OverlayOptions {
   /** Whether each write keeps its own place in the log, so that Redis clients are notified of each. */
   readonly tellsEach?: boolean;
   readonly meter?: OverlayMeter | undefined;
+  /** Default: every key needs a check, because other writes can come before the transaction. */
+  readonly needsCheck?: NeedsCheck | undefined;
 }
 
 const done: Reply = { type: ReplyType.ok, revision: 0 };
@@ -63,8 +65,9 @@ export class Overlay implements Keyspace {
   #part: OverlayPart = { names: [] };
 
   /** `nowMs` is log time. */
-  constructor(find: Find, nowMs: number, drafts: Drafts, { tellsEach = false, meter }: OverlayOptions = {}) {
-    this.entries = new OverlayEntries(find, nowMs, drafts, meter);
+  constructor(find: Find, nowMs: number, drafts: Drafts, options: OverlayOptions = {}) {
+    const { tellsEach = false, meter, needsCheck = () => true } = options;
+    this.entries = new OverlayEntries(find, nowMs, drafts, meter, needsCheck);
     this.stampMs = nowMs;
     this.#log = new PendingWrites(tellsEach);
   }
@@ -73,9 +76,8 @@ export class Overlay implements Keyspace {
   size(database: number, before: number): number {
     const isCleared = this.entries.cleared.has(database);
     let size = isCleared ? 0 : before;
-    for (const { key, isWritten, held, wasThere } of this.entries.states.values())
-      if (isWritten && databaseOf(key) === database)
-        size += Number(held !== undefined) - Number(wasThere && !isCleared);
+    for (const { key, held, wasThere } of this.entries.writtenStates())
+      if (databaseOf(key) === database) size += Number(held !== undefined) - Number(wasThere && !isCleared);
     return size;
   }
 
@@ -84,13 +86,13 @@ export class Overlay implements Keyspace {
     const isCleared = this.entries.cleared.has(database);
     if (!this.isChanged) return { entries, next };
     const now = ({ key, flags }: ScannedPage['entries'][number]): ScannedPage['entries'] => {
-      const state = this.entries.states.get(nameOf(key));
-      if (!state?.isWritten) return [{ key, flags }];
+      const state = this.entries.writtenState(nameOf(key));
+      if (!state) return [{ key, flags }];
       return state.held ? [{ key, flags: state.held.flags }] : [];
     };
     const kept = isCleared ? [] : entries.flatMap(now);
     const added: { readonly key: Uint8Array; readonly flags: number }[] = [];
-    for (const { key, held, wasThere } of place === 0 ? this.entries.states.values() : [])
+    for (const { key, held, wasThere } of place === 0 ? this.entries.writtenStates() : [])
       if (held && (isCleared || !wasThere) && databaseOf(key) === database) added.push({ key, flags: held.flags });
     return { entries: [...added, ...kept], next };
   }
@@ -116,6 +118,7 @@ export class Overlay implements Keyspace {
   }
 
   readonly find: Find = (key) => {
+    this.entries.shrink();
     const held = this.entries.borrow(key);
     return held && foundOf(held);
   };
@@ -155,6 +158,7 @@ export class Overlay implements Keyspace {
 
   #write(command: KeyWrite): Reply {
     const { entries } = this;
+    entries.shrink();
     const { changes } = entries;
     const isNew = command.type === CommandType.update && !entries.borrow(command.key);
     const reply = applyWrite(this, command);

@@ -1,10 +1,12 @@
 import {
   atTime,
   CommandType,
+  CompactDelete,
   commandBytes,
   databaseOf,
   ExpireOnly,
   isLibrariesKey,
+  manyWrites,
   noTtl,
   type TransactionWrite,
   type Update,
@@ -56,7 +58,9 @@ export class PendingWrites {
   }
 
   delete(name: string, key: Uint8Array): void {
-    this.#add(this.#renewed(name), { type: CommandType.delete, key });
+    // Such a deletion has no entry in `#own`, so it stays if the key is written again. That happens once for a key.
+    if (this.#writes.length >= manyWrites && !this.#own.has(name)) this.#writes.push(new CompactDelete(name));
+    else this.#add(this.#renewed(name), { type: CommandType.delete, key });
   }
 
   /** `event` is the name of the command that has computed the value, if it is no SET. */

@@ -1,0 +1,53 @@
+/** The one budget from which caches and limits take their sizes (ADR 171). Replicated state must not depend on it. */
+
+/** Loaded on demand, because most users of this package never ask. */
+const v8 = () => process.getBuiltinModule('node:v8');
+
+let budget: number | undefined;
+let collect: (() => void) | undefined;
+
+/** The memory limit of the container or service, in bytes. Infinity or a huge number without one. */
+export function containerBytes(): number {
+  return process.constrainedMemory?.() || Number.POSITIVE_INFINITY;
+}
+
+/**
+ * A part of the memory budget, and at most `maxBytes`. The budget is the size of the container or machine, or twice
+ * the heap limit of this thread if that is less.
+ */
+export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE_INFINITY): number {
+  budget ??= Math.min(
+    containerBytes(),
+    process.getBuiltinModule('node:os').totalmem(),
+    2 * v8().getHeapStatistics().heap_size_limit,
+  );
+  return Math.min(maxBytes, Math.floor(budget * fraction));
+}
+
+/** The memory that the JavaScript heap of this thread has taken from the system, including garbage, in bytes. */
+export function heapBytes(): number {
+  return v8().getHeapStatistics().total_physical_size;
+}
+
+/**
+ * Whether a large request may continue to allocate. It must leave room to encode and apply its result, because V8 ends
+ * the process when the heap is full. Collects garbage before it says no.
+ */
+export function hasHeapRoom(): boolean {
+  const usedBytes = (): number => v8().getHeapStatistics().used_heap_size;
+  if (usedBytes() < memoryShare(0.33)) return true;
+  collectGarbage();
+  // With the same threshold, a request just below it would cause a collection at each check.
+  return usedBytes() < memoryShare(0.28);
+}
+
+/** Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
+export function collectGarbage(): void {
+  // All threads share the flag, so another one can reset it too early.
+  for (let tries = 0; !collect && tries < 3; tries++) {
+    v8().setFlagsFromString('--expose-gc');
+    collect = process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc') as typeof collect;
+    v8().setFlagsFromString('--no-expose-gc');
+  }
+  collect?.();
+}

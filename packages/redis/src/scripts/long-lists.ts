@@ -1,0 +1,30 @@
+import { spend } from '@dcache/base';
+import type { LuaWriter } from '@dcache/lua';
+import type { RespReply } from '@dcache/protocol/commands';
+import { type ReadForm, whole } from '../execution/invoke.js';
+import { itemsOf, replyOf } from '../execution/listing.js';
+import { briefly } from '../node/allowance.js';
+import { writeReply } from '../shared/lua-values.js';
+
+const sliceItems = 1_000;
+
+/**
+ * Reads for a script, with the conversions of RESP2. Many items of a collection are written to `result` in slices, and
+ * there is no reply. As a reply, each item would take 250 bytes of heap.
+ */
+export function writingLongLists(result: LuaWriter): ReadForm<RespReply> {
+  return (command, call, entries) => {
+    const listing = command.list?.(call.args, entries);
+    if (!listing) return whole(command, call, entries);
+    const { count, rankOf, toElements } = listing;
+    if (count <= sliceItems || rankOf) return replyOf(listing);
+    for (let done = 0; done < count; done += sliceItems) {
+      const before = result.length;
+      const slice = briefly(() => itemsOf(listing, done, Math.min(sliceItems, count - done)).map(toElements));
+      if (done === 0) result.list(count * slice[0]!.length);
+      for (const elements of slice) for (const element of elements) writeReply(result, element);
+      spend(result.length - before);
+    }
+    return undefined;
+  };
+}

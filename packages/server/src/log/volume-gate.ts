@@ -1,0 +1,62 @@
+import { type Command, CommandType, commandBytes, DcacheError } from '@dcache/protocol/commands';
+import { type CacheStateMachine, mayGrow } from '@dcache/state';
+
+/** A script that begins with a removal may exceed the limit by this much, so that workers can finish and trim jobs. */
+const slackBytes = 1_048_576;
+
+/** Refuses growth on the leader while the next snapshot still fits, so that deleting always works (ADR 174). */
+export class VolumeGate {
+  /** The largest state for which a majority of the voters has disk space. */
+  maxBytes: number = Number.POSITIVE_INFINITY;
+  refusals = 0;
+  readonly #state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>;
+  /** The growth that has passed since the last applied write, as that of one batch. */
+  #passedBytes = 0;
+  #revision = 0;
+
+  constructor(state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>) {
+    this.#state = state;
+  }
+
+  /** Call it periodically. */
+  update(maxBytes: number): void {
+    this.maxBytes = maxBytes;
+    this.#passedBytes = 0;
+  }
+
+  /** Throws a `DcacheError` with the code `full`. */
+  check(command: Command): void {
+    if (this.maxBytes === Number.POSITIVE_INFINITY) return;
+    const { sizeBytes, revision } = this.#state;
+    if (revision !== this.#revision) this.#passedBytes = 0;
+    this.#revision = revision;
+    const growth = this.#growthOf(command);
+    if (growth <= 0) return;
+    const hasSlack =
+      command.type === CommandType.transaction &&
+      command.atomic &&
+      (command.atomic.mayExceed || !mayGrow(command.writes[0]!));
+    if (sizeBytes + this.#passedBytes + growth <= this.maxBytes + (hasSlack ? slackBytes : 0)) {
+      this.#passedBytes += growth;
+      return;
+    }
+    this.refusals++;
+    throw new DcacheError(
+      'full',
+      'the volume of the data directory has no space for more data; nothing was done, so delete keys or enlarge it',
+    );
+  }
+
+  /** Whether these commands may use the last space of a full disk. */
+  freesSpace(commands: readonly Command[]): boolean {
+    return commands.some(({ type }) => type !== CommandType.touch) && commands.every((one) => this.#growthOf(one) <= 0);
+  }
+
+  /** An estimate. Replacing a value counts as growth, as in a full Redis. */
+  #growthOf(command: Command): number {
+    if (command.type === CommandType.transaction)
+      return command.writes.reduce((sum, write) => sum + this.#growthOf(write), 0);
+    if (command.type === CommandType.delete) return -this.#state.store.sizeOf(command.key);
+    return mayGrow(command) ? commandBytes(command) : 0;
+  }
+}
