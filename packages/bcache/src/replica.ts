@@ -20,6 +20,7 @@ import { Replicator } from './core/replicator.js';
 import type { Space } from './core/space.js';
 import type { ReplicatorOptions } from './core/state.js';
 import { LocalStore, type StoreOptions } from './core/store.js';
+import { shifted, withLag, withoutLag } from './core/stored-time.js';
 import { Suspensions } from './core/suspensions.js';
 import { compareVersions, rankOf, type Version } from './core/version.js';
 import { CacheError } from './errors.js';
@@ -74,6 +75,7 @@ export class Replica {
   readonly #onWrite: ((change: Change) => void) | undefined;
   readonly #suspensions = new Suspensions();
   #monotonicMs = 0;
+  #wallMs = 0;
   #suspendedMs = 0;
 
   constructor(options: ReplicaOptions) {
@@ -107,18 +109,29 @@ export class Replica {
   advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
     const offsetMs = suspendedMs > this.#suspendedMs ? this.replicator.nowMs - this.#monotonicMs : undefined;
     this.#monotonicMs = monotonicMs;
+    this.#wallMs = wallMs;
     this.#suspendedMs = suspendedMs;
     this.replicator.advance(wallMs, monotonicMs, suspendedMs);
     if (offsetMs !== undefined) this.#suspensions.add(this.replicator.stamp(), offsetMs);
   }
 
-  /** A record of the second tier, with a TTL that is shorter by the suspensions since. Undefined if they have also ended its grace. */
-  aged(record: Change): Change | undefined {
+  /** A record of a file or the second tier, corrected for suspensions. Undefined if they have also ended its grace. */
+  aged(stored: Change): Change | undefined {
     const { nowMs } = this.replicator;
-    const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, nowMs - this.#monotonicMs);
-    if (missedMs === 0) return record;
-    const expiresAtMs = Math.max(1, record.expiresAtMs - missedMs);
-    return expiresAtMs + record.graceMs > nowMs ? { ...record, expiresAtMs } : undefined;
+    const record = withoutLag(stored, Math.max(0, this.#wallMs - nowMs), nowMs) ?? this.shortened(stored);
+    return record.expiresAtMs >= stored.expiresAtMs || record.expiresAtMs + record.graceMs > nowMs ? record : undefined;
+  }
+
+  /** A record with a TTL that is shorter by the suspensions since it was issued. */
+  shortened(record: Change): Change {
+    const offsetMs = this.replicator.nowMs - this.#monotonicMs;
+    const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, offsetMs);
+    return missedMs === 0 ? record : shifted(record, -missedMs);
+  }
+
+  /** A record with a current TTL, in the form for a file or the second tier. */
+  toStored(record: Change): Change {
+    return this.#suspendedMs === 0 ? record : withLag(record, this.#wallMs - this.replicator.nowMs);
   }
 
   tick(): void {
@@ -275,10 +288,12 @@ export class Replica {
    * Takes a record from a saved file, and sends it to the other nodes. It keeps its stamp, so that later writes and
    * deletions win. Returns whether this node now holds its value.
    */
-  restore(record: Change): boolean {
+  restore(saved: Change): boolean {
+    this.replicator.observe(saved.dot);
+    const record = this.aged(saved);
+    if (!record) return false;
     const space = this.store.space(record.space);
     const slot = space.index.find(record.key);
-    this.replicator.observe(record.dot);
     const dot = this.replicator.stamp();
     // Another node may have loaded the same file, or may never have stopped.
     const isKnown = record.kind === ChangeKind.set && slot >= 0 && this.store.entries.stampAt(slot) >= record.stamp;

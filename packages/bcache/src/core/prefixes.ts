@@ -16,6 +16,10 @@ export class Prefixes {
   /** Number of prefixes of each length. */
   readonly #lengths = new Map<number, number>();
 
+  get isEmpty(): boolean {
+    return this.#held.size === 0;
+  }
+
   add(prefix: string): void {
     if (!this.#held.has(prefix)) this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
     this.#held.add(prefix);

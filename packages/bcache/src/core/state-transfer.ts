@@ -56,8 +56,8 @@ export class StateDonor {
     this.heardAtMs = nowMs;
   }
 
-  /** The next chunk, or undefined at the end. */
-  chunk(): Uint8Array | undefined {
+  /** The next chunk, or undefined at the end. `convert` is applied to each record. */
+  chunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
     const writer = new ByteWriter(chunkBytes + 4096);
     // Hashed tombstones go first, so that the receiver takes nothing older from another node meanwhile.
     while (writer.length < chunkBytes) {
@@ -70,7 +70,7 @@ export class StateDonor {
       if (next.done) break;
       writer.u8(part.change);
       this.#writeOrigin(writer, next.value.origin);
-      writeChange(writer, { dot: 0, space: undefined }, next.value);
+      writeChange(writer, { dot: 0, space: undefined }, convert(next.value));
     }
     if (writer.length === 0) return undefined;
     this.#credit--;

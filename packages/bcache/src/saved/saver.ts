@@ -1,5 +1,6 @@
 import { BytesError } from '@dcache/base';
 import type { Change } from '../core/change.js';
+import { isCounter } from '../core/counter.js';
 import type { HashedTombstone } from '../core/hashed-tombstones.js';
 import { StateDonor, StateReceiver } from '../core/state-transfer.js';
 import { CacheError } from '../errors.js';
@@ -51,11 +52,15 @@ export class Saver {
   }
 
   async *#chunks(): AsyncGenerator<Uint8Array> {
-    const donor = new StateDonor(0, '', this.#host.replica.store, 0);
+    const { replica } = this.#host;
+    const donor = new StateDonor(0, '', replica.store, 0);
+    // Other values get their expiry time from their deadline, which includes suspensions.
+    const toStored = (record: Change): Change =>
+      replica.toStored(isCounter(record.tags) ? replica.shortened(record) : record);
     for (;;) {
       this.#checkOpen();
       this.#host.advance();
-      const chunk = donor.chunk();
+      const chunk = donor.chunk(toStored);
       if (chunk === undefined) return;
       yield chunk;
     }

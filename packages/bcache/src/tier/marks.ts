@@ -1,25 +1,31 @@
-import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/change.js';
+import { ByteReader, ByteWriter } from '@dcache/base';
+import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../core/change.js';
 import { Prefixes } from '../core/prefixes.js';
 import { fullKey } from '../core/space.js';
+import { OldMarks } from './old-marks.js';
+import { readRecord, writeRecord } from './record.js';
 
 const maxMarks = 4_096;
+/** Begins the last part of the stored text. Versions up to 0.5.0 skip that part. */
+const oldSign = '~';
 
 /**
  * Remembers which namespaces were cleared, and which tags and prefixes were invalidated. A store cannot find the
- * entries that this concerns, so each entry is checked when it is read. The number of marks is limited. After one was
- * dropped, all entries that are as old as it count as deleted.
+ * entries that this concerns, so each entry is checked when it is read. The oldest marks move to `OldMarks`.
  */
 export class Marks {
   /** By namespace and tag, or by namespace alone if all of it was cleared. Oldest first. */
   readonly #marks = new Map<string, Change>();
   readonly #prefixes = new Map<string, Prefixes>();
+  readonly old: OldMarks = new OldMarks();
+  /** All entries up to this stamp count as deleted. */
   #floor = 0;
 
   /** Returns whether the change is newer than the known one. */
   add(change: Change): boolean {
     const name = nameOf(change);
     const known = this.#marks.get(name);
-    if (known !== undefined && known.stamp >= change.stamp) return false;
+    if ((known !== undefined && known.stamp >= change.stamp) || this.old.has(change)) return false;
     this.#marks.delete(name);
     this.#marks.set(name, change);
     const prefix = prefixOf(change.key);
@@ -29,18 +35,49 @@ export class Marks {
   }
 
   /** Whether a record was deleted by one of them. */
-  covers({ space, key, stamp, tags }: Change): boolean {
+  covers(record: Change): boolean {
+    if (this.old.covers(record)) return true;
+    const { space, key, stamp, tags } = record;
     const isMarked = (tag: string): boolean => stamp <= (this.#marks.get(fullKey(space, tag))?.stamp ?? 0);
     if (stamp <= this.#floor || stamp <= (this.#marks.get(space)?.stamp ?? 0) || tags.some(isMarked)) return true;
     return this.#prefixes.get(space)?.some(key, (prefix) => isMarked(prefixTag(prefix))) ?? false;
   }
 
-  all(): Change[] {
-    return [...this.#marks.values()];
+  /**
+   * A list of records, and then the floor with the old marks, if there are any. The stamp of the first record is the
+   * floor for a reader that does not understand the old marks.
+   */
+  toText(): string {
+    const stamp = Math.max(this.#floor, this.old.latest);
+    const rest = { expiresAtMs: 0, graceMs: 0, tags: noTags, value: noBytes };
+    const first = { kind: ChangeKind.clear, space: '', key: '', origin: '', stamp, dot: stamp, ...rest };
+    const records = [first, ...this.#marks.values()].map(writeRecord).join();
+    if (this.old.latest === 0) return records;
+    const writer = new ByteWriter().varint(this.#floor);
+    this.old.write(writer);
+    return `${records},${oldSign}${Buffer.from(writer.finish()).toString('base64')}`;
   }
 
-  get floor(): number {
-    return this.#floor;
+  /** Adds the result of `toText`. Returns its highest stamp. */
+  merge(text: string): number {
+    const parts = text.split(',');
+    const [first, ...changes] = parts.map(readRecord);
+    this.raise(this.#mergeOld(parts.at(-1)!) ?? first?.stamp ?? 0);
+    for (const change of changes) if (change) this.add(change);
+    return changes.reduce((latest, change) => Math.max(latest, change?.stamp ?? 0), first?.stamp ?? 0);
+  }
+
+  /** Returns the floor, or undefined if the part has no valid old marks. */
+  #mergeOld(part: string): number | undefined {
+    if (!part.startsWith(oldSign)) return undefined;
+    try {
+      const reader = new ByteReader(Buffer.from(part.slice(1), 'base64'));
+      const floor = reader.varint();
+      this.old.merge(reader);
+      return floor;
+    } catch {
+      return undefined;
+    }
   }
 
   raise(floor: number): void {
@@ -52,7 +89,8 @@ export class Marks {
     this.#marks.delete(name);
     const prefix = prefixOf(change.key);
     if (prefix !== undefined) this.#prefixesOf(change.space).delete(prefix);
-    this.raise(change.stamp);
+    if (this.#prefixes.get(change.space)?.isEmpty) this.#prefixes.delete(change.space);
+    this.old.add(change);
   }
 
   #prefixesOf(space: string): Prefixes {

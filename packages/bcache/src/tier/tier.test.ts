@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
 import { createCache } from '../cache.js';
@@ -206,4 +209,59 @@ test('what has expired during a suspension does not return from the store', asyn
   assert.deepEqual([await cache.getOrSet('long', fails), cache.ttl('long')], ['old', 3_600_000]);
   assert.deepEqual([await cache.getOrSet('later', fails), cache.ttl('later')], ['kept', 900_000]);
   await cache.close();
+});
+
+for (const count of [5_000, 22_000])
+  test(`${count} invalidated tags hide no unrelated value of the store, and no deleted one returns`, async () => {
+    const store = new MapStore();
+    const first = await createCache<number>({ store });
+    first.namespace('sessions').set('session', 1, { tags: ['product:0'] });
+    first.namespace('cleared').set('key', 1);
+    const tags = { plain: [], user: ['user:1'], similar: ['product:x'], deleted: ['product:0'], 'old:1': [] };
+    for (const [key, own] of Object.entries(tags)) first.set(key, 1, { tags: own });
+    await first.flush();
+    first.namespace('cleared').clear();
+    if (count < 20_000) first.deletePrefix('old:');
+    else first.delete('old:1');
+    for (let id = 0; id < count; id++) first.invalidateTags(`product:${id}`);
+    await first.flush();
+    await first.close();
+    const second = await createCache<number>({ store });
+    const found = await Promise.all(Object.keys(tags).map((key) => second.async.has(key)));
+    assert.deepEqual(found, [true, true, count < 20_000, false, false]);
+    assert.equal(await second.namespace('sessions').async.has('session'), true);
+    assert.equal(await second.namespace('cleared').async.has('key'), false);
+    await second.close();
+  });
+
+test('TTLs in the store and in files are right after a suspension, also for a new process', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'bcache-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const hourMs = 3_600_000;
+  const clock = new HandClock();
+  const store = new MapStore();
+  const writer = await createCache<number>({ store, clock });
+  const sleeper = await createCache<number>({ clock });
+  writer.set('expired', 1, '1h');
+  writer.set('before', 1, '9h');
+  writer.increment('count before', 1, { ttl: '9h' });
+  await writer.flush();
+  await writer.save(join(folder, 'evening'));
+  clock.pass(10);
+  clock.wallAheadMs += 8 * hourMs - 10;
+  writer.set('after', 1, '1h');
+  writer.increment('count after', 1, { ttl: '1h' });
+  await writer.flush();
+  await writer.save(join(folder, 'morning'));
+  await sleeper.load(join(folder, 'evening'));
+  assert.deepEqual([sleeper.has('expired'), sleeper.ttl('before')], [false, hourMs]);
+  const loader = await createCache<number>({ clock });
+  await loader.load(join(folder, 'morning'));
+  const reader = await createCache<number>({ store, clock });
+  for (const cache of [loader, reader]) {
+    assert.equal(await cache.async.get('expired'), undefined);
+    for (const key of ['before', 'count before', 'after', 'count after'])
+      assert.deepEqual([await cache.async.get(key), cache.ttl(key)], [1, hourMs], key);
+  }
+  for (const cache of [writer, sleeper, loader, reader]) await cache.close();
 });

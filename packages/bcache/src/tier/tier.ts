@@ -1,5 +1,5 @@
 import { show } from '@dcache/base';
-import { type Change, ChangeKind, noBytes, noTags } from '../core/change.js';
+import { type Change, ChangeKind, noTags } from '../core/change.js';
 import { isCounter } from '../core/counter.js';
 import { CacheError } from '../errors.js';
 import type { KeyEvent } from '../events.js';
@@ -8,7 +8,7 @@ import type { Host } from '../host.js';
 import { inNextTurn } from '../turn.js';
 import { KeepAlive, shared, withTimeout } from '../wait.js';
 import { Marks } from './marks.js';
-import { nameOf, readRecord, writeRecord } from './record.js';
+import { nameOf, readRecord } from './record.js';
 import { GuardedStore, type KeyvStore } from './store.js';
 import { writeAlone } from './write-alone.js';
 import { StoreWriter } from './writer.js';
@@ -35,6 +35,7 @@ export class Tier {
   #lostKeys: KeyEvent[] = [];
   #lostCount = 0;
   #isReporting = false;
+  #hasWarnedOfMarks = false;
   hits = 0;
   misses = 0;
 
@@ -123,6 +124,12 @@ export class Tier {
   /** Remembers that a namespace was cleared, or a tag or prefix invalidated, on any node. */
   mark(change: Change, isOwn: boolean): void {
     if (this.#marks.add(change) && isOwn) this.#saveMarks();
+    if (this.#hasWarnedOfMarks || !this.#marks.old.isWidened) return;
+    this.#hasWarnedOfMarks = true;
+    this.#host.options.logger.warn(
+      {},
+      'the store remembers the last 20,000 deleted tags, prefixes and namespaces; older values with similar ones now count as deleted. Delete by key what must not affect other values',
+    );
   }
 
   /** Resolves when the writes of a key are in the store, or after the time limit of the store. */
@@ -211,17 +218,12 @@ export class Tier {
     this.#areMarksRead = true;
   });
 
-  /** The deletions of all namespaces are one value, a list of records. The stamp of the first one is the floor. */
+  /** The deletions of all namespaces are one value. */
   async #readMarks(): Promise<void> {
     const text = await this.#store.get(this.#marksName);
     if (typeof text !== 'string') return;
-    for (const [index, line] of text.split(',').entries()) {
-      const change = readRecord(line);
-      // The next write must be newer than these deletions.
-      this.#host.replica.replicator.observe(change?.stamp ?? 0);
-      if (index === 0) this.#marks.raise(change?.stamp ?? 0);
-      else if (change !== undefined) this.#marks.add(change);
-    }
+    // The next write must be newer than these deletions.
+    this.#host.replica.replicator.observe(this.#marks.merge(text));
   }
 
   async #writeMarks(): Promise<boolean> {
@@ -229,18 +231,11 @@ export class Tier {
     try {
       // Keeps what other nodes have saved meanwhile.
       await this.#readMarks();
-      await this.#store.set({ name: this.#marksName, text: this.#marksText(), ttlMs: undefined });
+      await this.#store.set({ name: this.#marksName, text: this.#marks.toText(), ttlMs: undefined });
       return true;
     } catch {
       this.#saveMarks();
       return false;
     }
-  }
-
-  #marksText(): string {
-    const floor = this.#marks.floor;
-    const rest = { expiresAtMs: 0, graceMs: 0, tags: noTags, value: noBytes };
-    const first = { kind: ChangeKind.clear, space: '', key: '', origin: '', stamp: floor, dot: floor, ...rest };
-    return [first, ...this.#marks.all()].map(writeRecord).join();
   }
 }

@@ -226,7 +226,9 @@ export class StoreWriter {
     return store.set(this.#entryOf(name, change));
   }
 
-  #entryOf(name: string, change: Change): StoreEntry {
+  #entryOf(name: string, queued: Change): StoreEntry {
+    const { replica } = this.#options.host;
+    const change = replica.toStored(replica.shortened(queued));
     const leftMs = this.#leftMsOf(change);
     // An expired value is stored for a moment, so that it replaces an older one.
     return {

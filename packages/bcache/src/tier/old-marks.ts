@@ -1,0 +1,98 @@
+import type { ByteReader, ByteWriter } from '@dcache/base';
+import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/change.js';
+import { isOwnTag } from '../core/counter.js';
+import { tagTombstoneTag, tombstoneTag } from '../core/hashed-tombstones.js';
+
+const maxHashes = 16_384;
+const familiesOfKind = 1_024;
+const familyCount = 3 * familiesOfKind;
+/** Append only: the store has these numbers. */
+const Kind = { tag: 0, prefix: 1, clear: 2 } as const;
+
+/** `product:17` and `product:18` have the same stem. */
+const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
+
+/** A hash of a deletion. Its remainder by `familyCount` is its family. */
+function idOf(kind: number, space: string, tag: string): number {
+  const stem = tombstoneTag(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
+  return (tagTombstoneTag(space, tag) % 2 ** 36) * familyCount + kind * familiesOfKind + (stem % familiesOfKind);
+}
+
+function idOfMark({ kind, space, key }: Change): number {
+  if (kind === ChangeKind.clear) return idOf(Kind.clear, space, '');
+  return idOf(prefixOf(key) === undefined ? Kind.tag : Kind.prefix, space, key);
+}
+
+/**
+ * The marks that `Marks` has no room for, as hashes. When these are too many as well, the oldest apply to their whole
+ * family: the tags of a namespace with the same stem, the prefixes of a namespace, or the namespaces with the same
+ * stem. That can hide a valid value, and never shows a deleted one (ADR 176).
+ */
+export class OldMarks {
+  /** The highest stamp of all. */
+  latest = 0;
+  readonly #stamps = new Map<number, number>();
+  readonly #familyStamps = new Map<number, number>();
+  readonly #prefixLengths = new Set<number>();
+
+  /** Whether marks have been widened to their families. */
+  get isWidened(): boolean {
+    return this.#familyStamps.size > 0;
+  }
+
+  has(mark: Change): boolean {
+    return mark.stamp <= this.latest && mark.stamp <= this.#stampOf(idOfMark(mark));
+  }
+
+  add(mark: Change): void {
+    const prefix = prefixOf(mark.key);
+    if (prefix !== undefined) this.#prefixLengths.add(prefix.length);
+    this.#raise(this.#stamps, idOfMark(mark), mark.stamp);
+    this.#shrink();
+  }
+
+  covers({ space, key, stamp, tags }: Change): boolean {
+    if (stamp > this.latest) return false;
+    const isMarked = (kind: number, tag: string): boolean => stamp <= this.#stampOf(idOf(kind, space, tag));
+    if (isMarked(Kind.clear, '') || tags.some((tag) => isOwnTag(tag) && isMarked(Kind.tag, tag))) return true;
+    return [...this.#prefixLengths].some(
+      (length) => length <= key.length && isMarked(Kind.prefix, prefixTag(key.slice(0, length))),
+    );
+  }
+
+  /** Three lists of varints, each after its count: family and stamp, hash and stamp, and the lengths of prefixes. */
+  write(writer: ByteWriter): void {
+    for (const stamps of [this.#familyStamps, this.#stamps]) {
+      writer.varint(stamps.size);
+      for (const [id, stamp] of stamps) writer.varint(id).varint(stamp);
+    }
+    writer.varint(this.#prefixLengths.size);
+    for (const length of this.#prefixLengths) writer.varint(length);
+  }
+
+  /** Adds the result of `write`. Throws a `BytesError`. */
+  merge(reader: ByteReader): void {
+    for (const stamps of [this.#familyStamps, this.#stamps])
+      reader.many(() => this.#raise(stamps, reader.varint(), reader.varint()));
+    reader.many(() => this.#prefixLengths.add(reader.varint()));
+    this.#shrink();
+  }
+
+  #stampOf(id: number): number {
+    return Math.max(this.#stamps.get(id) ?? 0, this.#familyStamps.get(id % familyCount) ?? 0);
+  }
+
+  #raise(stamps: Map<number, number>, id: number, stamp: number): void {
+    if (stamp > this.#stampOf(id)) stamps.set(id, stamp);
+    this.latest = Math.max(this.latest, stamp);
+  }
+
+  #shrink(): void {
+    if (this.#stamps.size <= maxHashes) return;
+    const newestFirst = [...this.#stamps].sort(([, one], [, other]) => other - one);
+    for (const [id, stamp] of newestFirst.slice(maxHashes - 1_024)) {
+      this.#stamps.delete(id);
+      this.#raise(this.#familyStamps, id % familyCount, stamp);
+    }
+  }
+}
