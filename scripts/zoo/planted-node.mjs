@@ -1,5 +1,4 @@
 // The command `dcache` with the bug that the variable ZOO_BUG names.
-import { register } from 'node:module';
+import './plant.mjs';
 
-register('./plant-hooks.mjs', import.meta.url);
 await import('../../packages/server/bin/dcache.js');

@@ -9,6 +9,7 @@
 //   --jobs N      number of parallel runs (default: one per processor)
 //
 // Exits with 1 if a bug escapes.
+
 import { fork } from 'node:child_process';
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
@@ -22,10 +23,11 @@ import { commandBugs } from './command-bugs.mjs';
 import { huntWithCommands } from './command-search.mjs';
 import { raftBugs } from './raft-bugs.mjs';
 import { serverBugs } from './server-bugs.mjs';
+import { huntWithTrace, syncBugs } from './sync-bugs.mjs';
 
 const packages = join(dirname(fileURLToPath(import.meta.url)), '../..', 'packages');
 const entry = join(packages, 'sim', 'dist', 'index.js');
-const bugs = [...raftBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs];
+const bugs = [...raftBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs, ...syncBugs];
 /** These bugs are found within a few seeds. */
 const quick = new Set([
   ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
@@ -149,6 +151,7 @@ function misfits() {
 }
 
 async function hunt(bug, { seeds }, folder) {
+  if (syncBugs.includes(bug)) return huntWithTrace(bug);
   if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
   const file = join(folder, `${bug.name}.mjs`);
   await bundle(file, bug);
