@@ -12,8 +12,8 @@ export const syncBugs = [
   {
     name: 'never-syncs-a-frame',
     story: 'a write is acknowledged when it is in the page cache',
-    file: 'raft/dist/disk/write-worker.js',
-    edits: [['fdatasyncSync(fd);', ';']],
+    file: 'raft/dist/disk/file-system.js',
+    edits: [['#writeChecked(bytes, position, true)', '#writeChecked(bytes, position, false)']],
   },
   {
     name: 'never-syncs-a-directory',

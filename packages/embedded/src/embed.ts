@@ -1,7 +1,7 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
-import { type Logger, silentLogger, withSettingNames } from '@dcache/base';
+import { containerBytes, type Logger, silentLogger, withSettingNames } from '@dcache/base';
 import { Accelerator } from './accelerate/accelerator.js';
 import { type CallSite, callSiteOf } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
@@ -24,8 +24,9 @@ import { settingNamesOf } from './setting-names.js';
 import { startThread } from './start-thread.js';
 import { threadEnvironment } from './thread-environment.js';
 
-/** Without a limit, the young objects of a busy thread take 48 MiB or more. */
-const resourceLimits = { maxYoungGenerationSizeMb: 12 };
+/** A larger young generation saves a tenth of the CPU time of a BullMQ job. V8 uses three times a power of two. */
+const youngMib = [48, 24, 12].find((mib) => mib * 1_048_576 <= containerBytes() / 40) ?? 6;
+const resourceLimits = { maxYoungGenerationSizeMb: youngMib };
 
 /** Time limit for the status and the metrics, in milliseconds. */
 const answerMs = 2_000;

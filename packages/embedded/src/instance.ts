@@ -283,6 +283,8 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
   const id = idAt(plan.discovery ? '0.0.0.0:0' : addr);
   return {
     resp: true,
+    // The lease of the only member needs no clock, so its reads are linearizable without a turn of Raft.
+    ...(plan.listen === undefined && { readConsistency: 'lease' }),
     http: plan.http ?? false,
     id: folder ? await folder.id(hostname().slice(0, 64)) : id,
     addr,

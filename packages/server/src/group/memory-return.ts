@@ -1,7 +1,7 @@
-import { collectGarbage, emptyBufferPool } from '@dcache/base';
+import { collectGarbage, emptyBufferPool, memoryShare } from '@dcache/base';
 
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
-const minBytes = 32 * 1_048_576;
+const minBytes = memoryShare(1 / 32, 32 * 1_048_576);
 /** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
 const collectingLooks: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 

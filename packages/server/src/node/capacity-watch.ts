@@ -1,3 +1,4 @@
+import { settingName } from '@dcache/base';
 import { canBeFull } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import { largeVolumeBytes, maxDataBytes, maxLogBytes, measureVolume, type Volume } from '../log/volume.js';
@@ -29,7 +30,8 @@ export class CapacityWatch {
     this.#localNode = localNode;
     this.#clock = clock;
     const common = { clock, logger, largestPrefixes: () => largestPrefixes(group.stateMachine.store) };
-    const remedy = `raise the limit with ${settings.followsOptions ? '--max-bytes, a larger container or ' : ''}CONFIG SET maxmemory`;
+    const option = settings.followsOptions ? `${settingName('max-bytes')}, a larger container or ` : '';
+    const remedy = `raise the limit with ${option}CONFIG SET maxmemory`;
     this.#memory = new FillWarning({ ...common, limit: 'the memory limit', remedy }, group.stateMachine.refusals);
     const limit = 'the disk space for them on the volume of the data directory';
     this.#disk = new FillWarning({ ...common, limit, remedy: 'enlarge the volume: it must hold them twice' }, 0);

@@ -1,11 +1,18 @@
-import { containerBytes } from '@dcache/base';
+import { containerBytes, settingName } from '@dcache/base';
 import { CommandType, ConditionType, checkReply, ifAbsent, librariesKey } from '@dcache/protocol/commands';
 import { librariesIn } from '@dcache/state';
 import type { Group } from '../group/group.js';
 import { maxDataBytes, segmentBytesFor } from '../log/volume.js';
 import type { LocalNode } from '../members/local-node.js';
 import { memberTags } from '../members/member-tags.js';
-import { decide, flagOf, type OptionRecord, recordName, settingNames, type Values } from '../settings/latest-change.js';
+import {
+  decide,
+  type OptionRecord,
+  optionOf,
+  recordName,
+  settingNames,
+  type Values,
+} from '../settings/latest-change.js';
 import type { NodeBasis } from './node-basis.js';
 
 const mib = 1_048_576;
@@ -172,7 +179,10 @@ export class StoredOptions {
     // `FoundingBounds` reports the limits of a server.
     if ((name === 'maxmemory' || name === 'eviction') && !settings.followsOptions && !isRestoring) return;
     const remedy = 'the latest change wins, so change the option or use CONFIG SET';
-    logger.warn({}, `the stored setting ${name} "${stored}" overrides ${flagOf[name]} "${given}"; ${remedy}`);
+    logger.warn(
+      {},
+      `the stored setting ${name} "${stored}" overrides ${settingName(optionOf[name])} "${given}"; ${remedy}`,
+    );
   }
 }
 

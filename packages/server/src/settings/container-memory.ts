@@ -1,4 +1,4 @@
-import { containerBytes } from '@dcache/base';
+import { containerBytes, settingName } from '@dcache/base';
 
 const mib = 1_048_576;
 /** The memory of a process with an empty node. */

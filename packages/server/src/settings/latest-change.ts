@@ -4,14 +4,14 @@
  */
 
 /** The settings that have an option, by their names in `CONFIG SET`. */
-export const flagOf = {
-  eviction: '--eviction',
-  maxmemory: '--max-bytes',
-  'notify-keyspace-events': '--notify-keyspace-events',
-  'latency-monitor-threshold': '--slow-request',
+export const optionOf = {
+  eviction: 'eviction',
+  maxmemory: 'max-bytes',
+  'notify-keyspace-events': 'notify-keyspace-events',
+  'latency-monitor-threshold': 'slow-request',
 } as const;
-export type SettingName = keyof typeof flagOf;
-export const settingNames = Object.keys(flagOf) as readonly SettingName[];
+export type SettingName = keyof typeof optionOf;
+export const settingNames = Object.keys(optionOf) as readonly SettingName[];
 export type Values = { [Name in SettingName]?: string | undefined };
 
 /** The name of the stored setting that has the `OptionRecord`, as JSON. Earlier versions ignore it. */

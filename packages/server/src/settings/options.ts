@@ -1,4 +1,4 @@
-import { memoryShare, settingName, type Address, isUnspecified, parseAddress } from '@dcache/base';
+import { type Address, isUnspecified, memoryShare, parseAddress, settingName } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
 import { fitToContainer } from './container-memory.js';
