@@ -19,6 +19,8 @@ const files = {
   'fake-timers.test.mjs': textOf('test/programs/fake-timers.test.mjs'),
   'accelerate.test.mjs': textOf('test/programs/accelerate.test.mjs'),
   'tutorial.test.mjs': textOf('test/programs/tutorial.test.mjs'),
+  'aging.test.mjs': textOf('test/programs/aging.test.mjs'),
+  'retained-jobs.mjs': textOf('test/programs/retained-jobs.mjs'),
   'tutorial.md': textOf('docs/tutorial.md'),
   'README.md': textOf('README.md'),
   'free-port.mjs': textOf('test/programs/free-port.mjs'),
@@ -54,7 +56,7 @@ try {
     const reply = run(process.execPath, [outfile], join(folder, 'bundled'));
     if (reply !== ':1\n') throw new Error(`the bundle ${name} has answered ${reply}`);
   }
-  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'tutorial', 'application'])
+  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'aging', 'tutorial', 'application'])
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
 } catch (error) {
   console.error(error.message);

@@ -3,6 +3,8 @@
 /** Loaded on demand, because most users of this package never ask. */
 const v8 = () => process.getBuiltinModule('node:v8');
 
+const machineBytes = (): number => process.getBuiltinModule('node:os').totalmem() || Number.POSITIVE_INFINITY;
+
 let budget: number | undefined;
 let collect: (() => void) | undefined;
 
@@ -16,11 +18,7 @@ export function containerBytes(): number {
  * the heap limit of this thread if that is less.
  */
 export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE_INFINITY): number {
-  budget ??= Math.min(
-    containerBytes(),
-    process.getBuiltinModule('node:os').totalmem(),
-    2 * v8().getHeapStatistics().heap_size_limit,
-  );
+  budget ??= Math.min(containerBytes(), machineBytes(), 2 * v8().getHeapStatistics().heap_size_limit);
   return Math.min(maxBytes, Math.floor(budget * fraction));
 }
 

@@ -284,7 +284,7 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
   return {
     resp: true,
     // The lease of the only member needs no clock, so its reads are linearizable without a turn of Raft.
-    ...(plan.listen === undefined && { readConsistency: 'lease' }),
+    ...(plan.listen === undefined && !plan.discovery && { readConsistency: 'lease' }),
     http: plan.http ?? false,
     id: folder ? await folder.id(hostname().slice(0, 64)) : id,
     addr,

@@ -67,3 +67,30 @@ test('a snapshot brings its functions to a cluster that has stored settings, and
     assert.match(String(await one.call('MEMORY', 'STATS')), /keys\.count,0,/);
   });
 });
+
+test('a snapshot adds its libraries to others, and counts one whose name is taken as left out', async (t) => {
+  const port = await freePort();
+  const client = (verb: string) =>
+    promisify(execFile)(process.execPath, [clientBin, '--addr', `127.0.0.1:${port}`, verb, join(folder, 'libraries')]);
+  const one = new Application(t, { port });
+  const other = (result: number): string =>
+    `#!lua name=other\nredis.register_function('other', function() return ${result} end)`;
+  for (const code of [library, other(2)]) await one.call('FUNCTION', 'LOAD', code);
+  await client('snapshot-save');
+  await one.call('FUNCTION', 'FLUSH');
+  await one.call('FUNCTION', 'LOAD', other(3));
+  const { stdout, stderr } = await client('snapshot-restore');
+  assert.match(stdout + stderr, /1 were left out/);
+  assert.deepEqual([await one.call('FCALL', 'one', '0'), await one.call('FCALL', 'other', '0')], [1, 3]);
+});
+
+test('at a start from the backup, only a changed option replaces what CONFIG SET has stored', async (t) => {
+  const options = { backup: pathToFileURL(join(folder, 'latest')).href, maxBytes: '16mb', notifyKeyspaceEvents: 'gK' };
+  const first = new Application(t, options);
+  await first.call('CONFIG', 'SET', 'maxmemory', '20000000', 'notify-keyspace-events', 'xE');
+  await first.stop();
+  const second = new Application(t, { ...options, notifyKeyspaceEvents: 'lK' });
+  const expected = ['maxmemory', '20000000', 'notify-keyspace-events', 'lK'];
+  assert.deepEqual(await second.call('CONFIG', 'GET', 'maxmemory', 'notify-*'), expected);
+  assert.match(second.output, /the stored setting maxmemory "20000000" overrides maxBytes/);
+});

@@ -133,6 +133,11 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
     else this.#options.defer(run);
   }
 
+  /** Whether this leader refuses proposals because of full disks. */
+  get isOutOfSpace(): boolean {
+    return this.#state === 'running' && this.#driver.fullDisk.refusal() !== undefined;
+  }
+
   /** Takes snapshots so early that the log and deleted data in the last snapshot stay within about `maxBytes`. */
   limitLog(maxBytes: number): void {
     if (this.#state === 'running') this.#driver.compactor.limit(maxBytes);

@@ -1,16 +1,18 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync, statfsSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmdirSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { eventually } from '@dcache/testing';
+import { Redis } from 'ioredis';
 import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.js';
 
 const mebibyte = 1_048_576;
 /** There are always at least two log files of 16 MiB. A third one does not fit on this disk. */
 const smallBytes = 40 * mebibyte;
-const largeBytes = 400 * mebibyte;
+const largeBytes = 4_096 * mebibyte;
 
 /** Returns a folder where disks can be mounted; undefined if this system does not allow it. */
 function mountable(): string | undefined {
@@ -41,11 +43,12 @@ describe('full disks', { skip }, () => {
     cluster = await Cluster.start(3, (name) => {
       const path = diskOf(name);
       mkdirSync(path);
-      // The founder is the first leader. It gets the small disk.
-      mountDisk(path, disks.length === 0 ? smallBytes : largeBytes);
+      mountDisk(path, largeBytes);
       disks.push(path);
-      return ['--in-memory=false', '--data-dir', join(path, 'data')];
+      return ['--resp', '--grpc', '--in-memory=false', '--data-dir', join(path, 'data')];
     });
+    // The founder is the first leader. Its disk shrinks after the start, at which it would choose smaller files.
+    mountDisk(disks[0]!, smallBytes, 'remount');
   });
 
   after(async () => {
@@ -132,7 +135,14 @@ describe('full disks', { skip }, () => {
     const [first, second, third] = cluster.nodes as [Node, Node, Node];
     const { bsize, blocks, bfree } = statfsSync(diskOf(second.name));
     resize(second, (blocks - bfree) * bsize + mebibyte);
-    await writeAt(third, () => isFull(second));
+    // Writes that add data are refused before the disk is full. Deletions of long keys still fill the log.
+    const client = new Redis(third.rpcPort, '127.0.0.1').on('error', () => {});
+    const absent = Array.from({ length: 8 }, (_, at) => String(at).repeat(60_000));
+    await eventually('growth is refused', async () =>
+      /no space for more data/.test((await third.set('key1', value)).text),
+    );
+    for (let i = 0; i < 400 && !(await isFull(second)); i++) await client.del(absent).catch(() => {});
+    client.disconnect();
     const answer = await eventually('a refusal that names both', async () => {
       const answered = await third.set('key1', value);
       return answered.text.includes(second.name) && answered.text.includes(first.name) && answered;
@@ -166,4 +176,34 @@ describe('full disks', { skip }, () => {
     assert.deepEqual([code, stderr], [0, '']);
     assert.doesNotMatch(stdout, /disk/);
   });
+});
+
+test('a single node refuses growth while a snapshot fits, and deletes even on a full volume', { skip }, async (t) => {
+  const path = mkdtempSync(join(tmpdir(), 'dcache-test-'));
+  mountDisk(path, smallBytes);
+  const flags = ['--resp', '--in-memory=false', '--data-dir', join(path, 'data'), '--max-bytes', '1gb'];
+  const cluster = await Cluster.start(1, () => flags);
+  const node = cluster.nodes[0]!;
+  const client = new Redis(node.rpcPort, '127.0.0.1').on('error', () => {});
+  t.after(async () => {
+    client.disconnect();
+    await cluster.destroy();
+    execFileSync('umount', [path]);
+    rmdirSync(path);
+  });
+  const value = 'x'.repeat(50_000);
+  await assert.rejects(async () => {
+    for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
+  }, /OOM the volume/);
+  assert.equal(await client.del('blob:0'), 1);
+
+  const other = join(path, 'other');
+  await eventually('other files have filled the volume', async () => {
+    await appendFile(other, Buffer.alloc(smallBytes)).catch(() => {});
+    await client.del(value);
+    return (await node.status()).isDiskFull;
+  });
+  truncateSync(other, statSync(other).size - mebibyte / 4);
+  assert.equal(await client.flushall(), 'OK');
+  await eventually('writes work again', async () => (await node.set('again', value)).status === 200);
 });

@@ -7,7 +7,7 @@ import { SharedReader, type SharingMessage } from '@dcache/store';
 import {
   type ApplicationReport,
   type ApplicationStart,
-  collectGarbage,
+  freeUnused,
   KeyFrequencies,
   LeaseView,
   logTimeMarginMs,
@@ -73,7 +73,7 @@ export class ApplicationCache {
   /** Call it when another cache replaces this one. The listener of the port would keep the whole store alive. */
   close(): void {
     this.#storePort.off('message', this.#onMessage);
-    this.#storePort.once('close', collectGarbage).close();
+    this.#storePort.once('close', freeUnused).close();
   }
 
   /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */

@@ -43,13 +43,14 @@ test('a job is given back only if its entry was not appended, and never runs aga
   }
 });
 
-test('a job whose checks have failed runs again on the new state', async () => {
+test('a job runs again on the new state if its own entry evicts a key that it has read', async () => {
   const { node, results, run } = make();
-  run("EVAL return\tredis.call('SET','copy',redis.call('GET','a')\tor\t'none','GET') 0");
+  node.apply({ type: CommandType.set, key: utf8('a'), value: new Uint8Array(2_000), ttlMs: 0, flags: 0 });
+  node.machine.store.setMaxBytes(1_000, 0);
+  run("EVAL return\tredis.call('SET','length',redis.call('STRLEN','a'),'GET') 0");
   await turn(3);
-  node.apply({ type: CommandType.set, key: utf8('a'), value: utf8('new'), ttlMs: 0, flags: 0 });
   await node.commitAll();
-  assert.deepEqual([results, node.entries, shown(node.find(utf8('copy'))!.value)], [['$-1'], 2, 'new']);
+  assert.deepEqual([results, node.entries, shown(node.find(utf8('length'))!.value)], [['$-1'], 2, '0']);
 });
 
 test('if a full cache refuses a batch, each job gets its own transaction', async () => {

@@ -27,9 +27,9 @@ test('an endless loop ends after the timeout, and other nodes are told that this
   );
 });
 
-test('work on new keys does not count, but saves no time for later', () => {
-  assert.equal(endOf((ms) => 100 * Math.min(ms, 6_000)).endMs, 7_000);
-  assert.equal(endOf((ms) => 5_000 * Math.min(ms, 200)).endMs, 1_200);
+test('work on new keys does not count, and earns at most as much time again for what follows', () => {
+  assert.equal(endOf((ms) => 100 * Math.min(ms, 6_000)).endMs, 13_000);
+  assert.equal(endOf((ms) => 5_000 * Math.min(ms, 200)).endMs, 1_400);
 });
 
 test('a script cannot extend its time by using a new key now and then', () => {

@@ -1,7 +1,7 @@
 /** What the application's thread uses. It must stay small, because every application loads it. */
 
 export type { BackupStatus } from '../backup/hooks.js';
-export { collectGarbage, MemoryReturn } from '../group/memory-return.js';
+export { freeUnused, MemoryReturn } from '../group/memory-return.js';
 export {
   type ApplicationReport,
   type ApplicationStart,

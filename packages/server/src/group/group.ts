@@ -248,7 +248,8 @@ export class Group {
       checkReadable: (command) => {
         gate.checkMembers(command);
         options.checkWrite?.(command);
-        volume.check(command);
+        // Raft's own refusal names the nodes whose disks are full.
+        if (volume.maxBytes < Number.POSITIVE_INFINITY && !log.node.isOutOfSpace) volume.check(command);
       },
       delay: (command) => longWrites.delay(command),
       conflict: (command) => longWrites.conflict(command),

@@ -54,7 +54,8 @@ export class MemoryReturn {
   }
 }
 
-function freeUnused(): void {
+/** Returns spare buffers and garbage to the system. */
+export function freeUnused(): void {
   emptyBufferPool();
   collectGarbage();
 }

@@ -26,7 +26,6 @@ export class VolumeGate {
 
   /** Throws a `DcacheError` with the code `full`. */
   check(command: Command): void {
-    if (this.maxBytes === Number.POSITIVE_INFINITY) return;
     const { sizeBytes, revision } = this.#state;
     if (revision !== this.#revision) this.#passedBytes = 0;
     this.#revision = revision;

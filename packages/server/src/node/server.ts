@@ -12,7 +12,7 @@ import type {
 import { WaitingClients } from '../api/waiting-clients.js';
 import type { Restart } from '../backup/failover-state.js';
 import { setLogAside } from '../backup/replaced-log.js';
-import { collectGarbage } from '../group/memory-return.js';
+import { freeUnused } from '../group/memory-return.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from '../settings/program-options.js';
@@ -212,7 +212,7 @@ export class Server implements CommandHandler {
     while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
     if (lifecycle.isLeaving) return;
     // The store of the replaced node is outside the heap, so V8 sees no reason to free it.
-    collectGarbage();
+    freeUnused();
     if (restart.isNewProcess) return;
     logger.warn({}, `this node serves again, in cluster ${member.localNode.openLog.cluster}`);
     this.#context.backup?.onResumed?.();

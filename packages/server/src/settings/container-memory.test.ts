@@ -6,10 +6,12 @@ import { resolveOptions } from './options.js';
 
 const mib = 1_048_576;
 
-test('the default limit of the keys is a quarter of a small container, and a given one stays', (t) => {
+test('the default limit of the keys is at most a quarter of a small container, and a given one stays', (t) => {
   const limit = t.mock.method(process, 'constrainedMemory');
   for (const [container, keys] of [
-    [256, 64],
+    [256, 48],
+    [512, 124],
+    [2_048, 512],
     [2, 1],
     [8_192, 1_024],
     [0, 1_024],
@@ -27,5 +29,5 @@ test('a node warns once if the limit of its cluster exceeds its container', (t) 
   const logger = { ...silentLogger, warn: (_: object, text: string) => void warnings.push(text) };
   const bounds = new FoundingBounds(resolveOptions({ resp: true }), logger);
   for (const keys of [64, 1_024, 1_024]) bounds.are({ maxBytes: keys * mib, eviction: 'none' });
-  assert.match(warnings.join('\n'), /^the keys may take 1024 MiB .* has 256 MiB .* maxmemory 64mb$/);
+  assert.match(warnings.join('\n'), /^the keys may take 1024 MiB .* has 256 MiB .* maxmemory 48mb$/);
 });

@@ -10,8 +10,8 @@ const processBytes = 96 * mib;
  * Above the limit of the container, the system kills the process without a word.
  */
 export function fitToContainer(maxBytes: number): number {
-  const bytes = Math.min(containerBytes() / 4, 0.3 * (containerBytes() - processBytes));
-  return Math.min(maxBytes, Math.max(4, Math.floor(bytes / mib)) * mib);
+  const bytes = Math.min(containerBytes() / 4, Math.max(4 * mib, 0.3 * (containerBytes() - processBytes)));
+  return Math.min(maxBytes, Math.max(1, Math.floor(bytes / mib)) * mib);
 }
 
 /** A warning if keys of this size cannot fit into the container even without a snapshot. */

@@ -62,7 +62,7 @@ export type RunOptions = ServerOptions & { readonly logLevel: string; readonly l
 export function toOptions(effective: readonly Effective[]): RunOptions {
   const options: Record<string, unknown> = {};
   for (const { setting, written, place, source } of effective) {
-    if (written === undefined || (setting.isFounders && source === 'default')) continue;
+    if (written === undefined || (setting.isOnlyIfGiven && source === 'default')) continue;
     try {
       options[optionName(setting)] = parseSetting(setting, written);
     } catch (error) {

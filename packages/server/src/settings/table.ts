@@ -30,11 +30,8 @@ export interface Setting {
   readonly byDefaultOnDisk?: string;
   /** Describes the default if it has no written form. Default none. */
   readonly otherwise?: string;
-  /**
-   * Only the node that founds the cluster uses it. The server receives only given values, so that it can report those
-   * without effect.
-   */
-  readonly isFounders?: boolean;
+  /** The server gets no value unless one was given: its default depends on the host, or on what the cluster stores. */
+  readonly isOnlyIfGiven?: boolean;
   /** The value is never printed. */
   readonly isSecret?: boolean;
   /** The section of the help. */
@@ -267,7 +264,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       kind: 'bytes',
       range: [1_048_576, Number.MAX_SAFE_INTEGER],
       byDefault: '1gb',
-      isFounders: true,
+      isOnlyIfGiven: true,
       description:
         'memory limit of all entries, set by the node that bootstraps the cluster; by default at most a quarter of its container',
     },
@@ -276,7 +273,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       placeholder: 'policy',
       byDefault: 'sieve',
       choices: evictionPolicies,
-      isFounders: true,
+      isOnlyIfGiven: true,
       description: `eviction policy, set by the node that bootstraps the cluster: ${evictionPolicies.join(', ')}`,
     },
     {
@@ -302,6 +299,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
     },
     {
       name: 'watch-bytes',
+      isOnlyIfGiven: true,
       kind: 'bytes',
       range: [262_144, 2 ** 32],
       byDefault: '16mb',
@@ -309,6 +307,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
     },
     {
       name: 'client-memory',
+      isOnlyIfGiven: true,
       kind: 'bytes',
       range: [16 * 1_048_576, 2 ** 40],
       byDefault: '512mb',
@@ -437,6 +436,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
   log: [
     {
       name: 'slow-request',
+      isOnlyIfGiven: true,
       kind: 'duration',
       range: [0, maxDurationMs],
       byDefault: '100ms',
