@@ -1,5 +1,7 @@
 // Runs examples/embedded and the tutorial with the installed package, and tests what only the published
 // bundles of `dcache/embedded` and `dcache/testing` have. Installs into a temporary folder. Exits with 1 if a test fails.
+// With --platform, it runs only test/programs/platform/check.mjs, with the arguments that follow.
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
@@ -24,6 +26,9 @@ const files = {
   'tutorial.md': textOf('docs/tutorial.md'),
   'README.md': textOf('README.md'),
   'free-port.mjs': textOf('test/programs/free-port.mjs'),
+  'check.mjs': textOf('test/programs/platform/check.mjs'),
+  'platform.mjs': textOf('test/programs/platform/platform.mjs'),
+  'application.mjs': textOf('test/programs/platform/application.mjs'),
   'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
   'script.mjs': `import { embedRedis } from 'dcache/embedded';
     import { connect } from 'node:net';
@@ -38,6 +43,16 @@ const files = {
 };
 const folder = installPacked('embedded', files, packages);
 if (isInstallOnly) process.exit();
+if (process.argv[2] === '--platform') {
+  const { status } = spawnSync(process.execPath, ['check.mjs', ...process.argv.slice(3)], {
+    cwd: folder,
+    stdio: 'inherit',
+  });
+  process.exit(status ?? 1);
+}
+const platformRuns = process.argv.includes('--quick')
+  ? [['deployment', 'new-killed']]
+  : [[], ['--disks', '--client', 'redis']];
 
 // Otherwise the tests would report to the test that runs this script.
 delete process.env.NODE_TEST_CONTEXT;
@@ -58,6 +73,7 @@ try {
   }
   for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'aging', 'tutorial', 'application'])
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
+  for (const args of platformRuns) console.log(run(process.execPath, ['check.mjs', '--untimed', ...args], folder));
 } catch (error) {
   console.error(error.message);
   process.exit(1);

@@ -4,13 +4,13 @@ export const backupBugs = [
     name: 'never-resumes',
     story: 'the old instance refuses requests for ever after a failed deployment',
     file: 'server/dist/members/cluster-action.js',
-    edits: [['if (isUnresponsive || (', 'if ((']],
+    edits: [['backup.isUnresponsive || isVacant', 'isVacant']],
   },
   {
     name: 'ignores-a-release',
     story: 'a standby waits for silence although a one-off command has released the backup',
     file: 'server/dist/members/cluster-action.js',
-    edits: [[' || (last?.isReleased && !isRequested)', '']],
+    edits: [[' || isVacant(backup)', '']],
   },
   {
     name: 'standby-stays-apart',
@@ -40,13 +40,13 @@ export const backupBugs = [
     name: 'never-fails-over',
     story: 'the survivor of two instances waits for ever',
     file: 'server/dist/members/cluster-action.js',
-    edits: [["backup.isUnresponsive ? 'fail-over' : 'probe'", "'probe'"]],
+    edits: [['mayFailOver && backup.isUnresponsive', 'false']],
   },
   {
     name: 'minority-takes-over',
     story: 'a node without a leader fails over, although one answers through the backup',
     file: 'server/dist/members/cluster-action.js',
-    edits: [["backup.isUnresponsive ? 'fail-over' : 'probe'", "'fail-over'"]],
+    edits: [['mayFailOver && backup.isUnresponsive', 'mayFailOver']],
   },
   {
     name: 'disks-fail-over',
@@ -58,19 +58,19 @@ export const backupBugs = [
     name: 'copy-serves-on',
     story: 'a copy of a data folder serves beside the original',
     file: 'server/dist/members/cluster-action.js',
-    edits: [['if (backup.hasDiverged)', 'if (false)']],
+    edits: [['backup.hasDiverged || ', '']],
   },
   {
     name: 'forgets-that-it-wrote',
     story: 'a writer serves on after a pause of 17 takeovers',
-    file: 'server/dist/backup/failover-controller.js',
-    edits: [['this.#hasWritten ||=', 'this.#hasWritten =']],
+    file: 'server/dist/backup/chain.js',
+    edits: [['this.#knownWriter = cluster;', 'return true;']],
   },
   {
     name: 'old-disk-replaces-the-backup',
     story: 'a disk that has lost its end overwrites the later state of its backup',
-    file: 'server/dist/backup/uploader.js',
-    edits: [['!this.#precedesBuffer(head)', 'false']],
+    file: 'server/dist/backup/upload-plan.js',
+    edits: [['!precedesBuffer(head, view)', 'false']],
   },
   {
     name: 'survivor-drops-its-tail',
@@ -81,8 +81,8 @@ export const backupBugs = [
   {
     name: 'writes-without-a-lease',
     story: 'a writer without the storage serves beside the standby that has resumed',
-    file: 'server/dist/backup/node-backup.js',
-    edits: [['if (lease.hasExpired)', 'if (false)']],
+    file: 'server/dist/backup/writer-lease.js',
+    edits: [['this.remainingMs <= 0', 'false']],
   },
   {
     name: 'no-sign-of-life',
@@ -106,7 +106,7 @@ export const backupBugs = [
     name: 'waits-for-a-stalled-request',
     story: 'one stalled request costs the last upload',
     file: 'backup/dist/hedged-storage.js',
-    edits: [['!isUrgent()', 'true']],
+    edits: [['isBulk && !isUrgent()', 'true']],
   },
   {
     name: 'inherits-a-wrong-clock',
@@ -124,6 +124,27 @@ export const backupBugs = [
     name: 'inherits-the-silence',
     story: 'the silence of a dead writer counts against its successor',
     file: 'server/dist/backup/liveness-probe.js',
-    edits: [['this.#heard?.hash === this.#chain.head?.hash', 'true']],
+    edits: [
+      [' || last.writer !== head?.cluster', ''],
+      ['last.hash === head?.hash', 'true'],
+    ],
+  },
+  {
+    name: 'two-voters',
+    story: 'with discovery, the second instance votes, so that its crash stops the first',
+    file: 'server/dist/members/voters.js',
+    edits: [['candidates < 3', 'false']],
+  },
+  {
+    name: 'impatient-newcomer',
+    story: 'a late route makes a new instance replace a healthy cluster',
+    file: 'server/dist/backup/failover-policy.js',
+    edits: [['joinMs = 15_000', 'joinMs = 0']],
+  },
+  {
+    name: 'no-addresses',
+    story: 'a new instance does not contact the addresses in the backup',
+    file: 'server/dist/members/discovery.js',
+    edits: [['void seeker.start();', '']],
   },
 ].map((bug) => ({ ...bug, simulation: 'backups' }));

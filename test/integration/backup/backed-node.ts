@@ -33,13 +33,18 @@ export class Site {
 
   /** Resolves when the node is ready. Without `join`, it is a cluster of its own. */
   async start(id: string, options: WrittenOptions = {}, clockAheadMs = 0): Promise<BackedNode> {
+    const node = await this.create(id, options, clockAheadMs);
+    await node.start();
+    return node;
+  }
+
+  async create(id: string, options: WrittenOptions = {}, clockAheadMs = 0): Promise<BackedNode> {
     const addr = `127.0.0.1:${await freePort()}`;
     const defaults = { id, addr, rpcPort: 0, resp: true, grpc: true, standalone: !options.join && !options.bootstrap };
     // No test waits for this takeover, however slow its machine is.
     const backup = { backup: this.s3.url('p'), backupIntervalMs: 50, backupTakeoverMs: 600_000 };
     const node = new BackedNode({ ...defaults, ...backup, ...options }, clockAheadMs);
     this.#nodes.push(node);
-    await node.start();
     return node;
   }
 

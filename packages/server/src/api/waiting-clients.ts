@@ -22,15 +22,16 @@ export class WaitingClients {
     this.#limitMs = limitMs;
   }
 
-  /** Returns the function that accepts connections for the present node, which `serve` belongs to. */
-  before(serve: (socket: Socket) => void): (socket: Socket) => void {
+  /** Sets the function by which the present node takes a connection. */
+  serveWith(serve: (socket: Socket) => void): void {
     this.#serve = serve;
-    return (socket) => {
-      if (this.#state !== 'holding' || this.#sockets.size >= maxWaiting) return serve(socket);
-      this.#sockets.add(socket.pause());
-      socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket));
-    };
   }
+
+  readonly accept = (socket: Socket): void => {
+    if (this.#state !== 'holding' || this.#sockets.size >= maxWaiting) return this.#serve(socket);
+    this.#sockets.add(socket.pause());
+    socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket));
+  };
 
   hold(): void {
     if (this.#state !== 'open') return;

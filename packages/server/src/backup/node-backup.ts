@@ -27,6 +27,8 @@ import { WriterLease } from './writer-lease.js';
 const finishMs = 10_000;
 /** Time limit for a request whose result the node can do without, in milliseconds. */
 const optionalMs = 1_500;
+/** Time limit for undoing a claim, which takes several requests. In milliseconds. */
+const abandonMs = 4_000;
 
 /** The backup in the metrics and on the page. Only the leader knows its age. */
 export interface BackupStats extends Omit<BackupStatus, 'ageMs'> {
@@ -155,7 +157,8 @@ export class NodeBackup implements RespBackup {
   /** Call it if `cluster` does not start after all. It also works after `close`. Never rejects. */
   async abandonClaim(cluster: string): Promise<void> {
     const ending = new AbortController();
-    await this.#ifInTime(abandonClaim(new Archive(this.#openStorage(ending.signal)), cluster));
+    const undone = abandonClaim(new Archive(this.#openStorage(ending.signal)), cluster);
+    await inTime(this.#basis.clock, abandonMs, undone, () => new Error('late')).catch(() => {});
     ending.abort();
   }
 

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { eventually, freePort } from '@dcache/testing';
+import { Redis } from 'ioredis';
+import { Application } from '#test/application.js';
+
+const root = mkdtempSync(join(tmpdir(), 'dcache-failover-'));
+after(() => rmSync(root, { recursive: true, force: true }));
+const newDirectory = (): string => mkdtempSync(join(root, 'd'));
+const newBackup = (): string => pathToFileURL(newDirectory()).href;
+
+test('two instances that start together find each other, and commands wait when the only voter is killed', async (t) => {
+  const options = { backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' } as const;
+  const code = "redis.on('data-lost', () => console.log('event data-lost'));";
+  const start = (): Application => new Application(t, { ...options, dataDir: newDirectory() }, code);
+  const both = [start(), start()];
+  await Promise.all(both.map((one) => one.call('INCR', 'n')));
+  const voter = both.find(({ output }) => output.includes('bootstrapped cluster'))!;
+  const learner = both.find((one) => one !== voter)!;
+  const client = new Redis(await learner.ready()).on('error', () => {});
+  t.after(() => client.disconnect());
+  assert.equal(await client.get('n'), '2');
+  const disconnected = new Promise((resolve) => client.once('close', resolve));
+  await voter.signal('SIGKILL');
+  await disconnected;
+  // The second connection has no ready check and no retries.
+  assert.deepEqual(await Promise.all([client.incr('n'), learner.call('EXISTS', 'n')]), [3, 1]);
+  await eventually('the application is told', () => learner.output.includes('event data-lost'));
+  assert.doesNotMatch(voter.output + learner.output, /requests a handover/);
+});
+
+test('after three applications have crashed, any two of their disks start again', async (t) => {
+  const peers = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await freePort()}`));
+  const options = peers.map((listen) => ({ listen, peers, expect: 3, dataDir: newDirectory() }));
+  const crash = "process.on('SIGALRM', () => { throw new Error('crash'); });";
+  const first = options.map((one) => new Application(t, one, crash));
+  for (const one of first) await one.call('INCR', 'n');
+  for (const one of first) await one.call('GET', 'n');
+  for (const one of first) assert.equal(await one.signal('SIGALRM'), 1);
+  const again = options.slice(0, 2).map((one) => new Application(t, one));
+  assert.equal(await again[0]!.call('GET', 'n'), '3');
+});
+
+test('a promotion frees the previous store, also in the thread of an accelerated client', async (t) => {
+  const options = { backup: newBackup(), backupIntervalMs: 200, drainMs: 0 };
+  // Watches the memory that the first store shares with this thread, which includes the index of its keys.
+  const code = `const { Redis } = await import(${JSON.stringify(import.meta.resolve('ioredis'))});
+    let shared;
+    const { on } = MessagePort.prototype;
+    MessagePort.prototype.on = function (...args) {
+      on.call(this, 'message', (message) => { if (message?.directory) shared ??= new WeakRef(message.directory); });
+      return on.apply(this, args);
+    };
+    redis.accelerate(new Redis(redis.url).on('error', () => {}));
+    setInterval(() => shared && console.log(shared.deref() ? 'store kept' : 'store freed'), 100);`;
+  const old = new Application(t, options, code);
+  await eventually('the store is shared', () => old.output.includes('store kept'));
+  const command = new Application(t, options);
+  await command.ready();
+  assert.doesNotMatch(old.output, /store freed/);
+  await command.stop();
+  await eventually('the old store is freed', () => old.output.includes('store freed'));
+});

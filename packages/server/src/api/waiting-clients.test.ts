@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { Socket } from 'node:net';
+import { test } from 'node:test';
+import { HandClock } from '@dcache/testing';
+import { WaitingClients } from './waiting-clients.js';
+
+test('connections wait for the next node, within limits of number and time', () => {
+  const clock = new HandClock();
+  const waiting = new WaitingClients(clock, 1_000);
+  const served = { old: 0, next: 0 };
+  waiting.serveWith(() => served.old++);
+  waiting.hold();
+  for (let n = 0; n < 1_025; n++) waiting.accept(new Socket());
+  waiting.serveWith(() => served.next++);
+  assert.deepEqual(served, { old: 1, next: 0 });
+  clock.pass(1_000);
+  // The same failover does not get the time again.
+  waiting.hold();
+  waiting.accept(new Socket());
+  assert.deepEqual(served, { old: 1, next: 1_025 });
+});
