@@ -97,15 +97,17 @@ test('the tutorial keeps its data from a laptop to a backup and to three instanc
   await stop(single);
 
   const ports = [await freePort(), await freePort(), await freePort()];
-  reader.save(
-    'redis.mjs',
-    three.replace(/:700([123])/g, (_, number) => `:${ports[number - 1]}`),
-  );
-  const instances = [];
-  for (const [at, port] of ports.entries())
-    instances.push(await start({ ...shared, LISTEN: `127.0.0.1:${port}`, ...(at > 0 && { DATA: `./data${at + 1}` }) }));
+  reader.save('redis.mjs', three);
+  const directories = ['data', 'data2', 'data3'];
+  const startAll = () =>
+    Promise.all(ports.map((port, at) => start({ ...shared, LISTEN: `127.0.0.1:${port}`, DATA: directories[at] })));
+  const instances = await startAll();
   for (const instance of instances) await reader.sees(instance, '1 sent');
   await instances[0].end('SIGKILL');
   await reader.signsUp(instances[1], 'grace');
   await reader.sees(instances[2], '2 sent');
+
+  for (const instance of instances.slice(1)) await stop(instance);
+  for (const directory of directories) rmSync(join(reader.folder, directory), { recursive: true });
+  for (const instance of await startAll()) await reader.sees(instance, '2 sent');
 });

@@ -47,12 +47,12 @@ test('after three applications have crashed, any two of their disks start again'
 
 test('a promotion frees the previous store, also in the thread of an accelerated client', async (t) => {
   const options = { backup: newBackup(), backupIntervalMs: 200, drainMs: 0 };
-  // Watches the memory that the first store shares with this thread, which includes the index of its keys.
+  // Watches the header of the first store, which lives as long as this thread's reader of that store.
   const code = `const { Redis } = await import(${JSON.stringify(import.meta.resolve('ioredis'))});
     let shared;
     const { on } = MessagePort.prototype;
     MessagePort.prototype.on = function (...args) {
-      on.call(this, 'message', (message) => { if (message?.directory) shared ??= new WeakRef(message.directory); });
+      on.call(this, 'message', (message) => { if (message?.store) shared ??= new WeakRef(message.store.header); });
       return on.apply(this, args);
     };
     redis.accelerate(new Redis(redis.url).on('error', () => {}));

@@ -301,6 +301,8 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
       dataDir: folder.path,
       fsync: plan.fsync ?? (folder.isTemporary ? 'everysec' : 'always'),
     }),
+    // A killed instance rarely returns, and while it is a member, a single survivor syncs each write.
+    ...(plan.discovery && { removeFailedAfterMs: 10_000 }),
     ...passedOptions(plan),
     ...(advertise === undefined ? {} : { advertise }),
     ...(maxBytes === undefined ? {} : { maxBytes }),

@@ -10,7 +10,8 @@ async function observe({ server, redis }: BackedNode): Promise<(reason: RegExp) 
   const listeners = [1, 2, 3].map(() => redis.duplicate().on('error', () => {}));
   await listeners[0]!.subscribe('news');
   await listeners[1]!.call('CLIENT', 'TRACKING', 'ON');
-  listeners[2]!.blpop('list', 0).catch(() => {});
+  // A follower may get the error of its leader before it disconnects this client.
+  listeners[2]!.blpop('list', 0).catch(() => listeners[2]!.disconnect());
   await eventually('a client is blocked', async () => (await redis.info('clients')).includes('blocked_clients:1'));
   return async (reason) => {
     await eventually('PING fails', async () => reason.test(await redis.ping().catch(String)));

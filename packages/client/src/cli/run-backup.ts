@@ -69,7 +69,7 @@ class BackupRun {
       throw new BackupError('not-found', `${this.#archive.url} has no backup`);
     if (this.#surroundings.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
     for (const { kind, timeMs, cluster, bytes = 0, isReleased } of states) {
-      const writer = isReleased ? 'which has stopped in order' : 'which runs or has crashed';
+      const writer = isReleased ? 'which has shut down cleanly' : 'which runs or has crashed';
       line(
         `${formatTime(timeMs)}  ${kind.padEnd(8)}  cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
       );
@@ -98,7 +98,9 @@ class BackupRun {
     if (!replace && (await target.lastSequence()) > 0)
       throw new BackupError('foreign', `${target.url} has a backup; --replace continues it with the restored state`);
     const { machine, timeMs, entries } = await this.#rebuild(atMs);
-    await rewind(target, machine, { onWait: (writer) => this.progress.show(`asks cluster ${writer} to give way`) });
+    await rewind(target, machine, {
+      onWait: (writer) => this.progress.show(`requests a handover from cluster ${writer}`),
+    });
     const time = formatTime(timeMs);
     const text = `the next cluster that starts from ${target.url} has the state of ${time}, with ${counted(entries)}`;
     this.#print({ time, entries, to: target.url }, text);

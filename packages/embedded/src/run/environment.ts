@@ -76,8 +76,10 @@ export function commandEnvironment(
 
 /** Throws if this node would take the backup over from a `dcache run` above it. With one directory, they share a node. */
 export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.ProcessEnv): void {
-  const [outerBackup, outerDirectory] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
+  const [outerBackup, outerDirectory, outerDiscovery] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
   const [backup, directory] = backupMark(options);
+  // It joins the outer node.
+  if (options.discovery && outerDiscovery) return;
   if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
   throw new TypeError(
     'this command already runs under a dcache run with the same backup, and would take the data away from it; ' +
@@ -85,7 +87,7 @@ export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.Pro
   );
 }
 
-function backupMark({ backup = '', dataDir = '' }: EmbeddedOptions): string[] {
-  const locations = [backup.replace(/\/*(\?.*)?$/, ''), dataDir && resolve(dataDir)];
+function backupMark({ backup = '', dataDir = '', discovery }: EmbeddedOptions): string[] {
+  const locations = [backup.replace(/\/*(\?.*)?$/, ''), dataDir && resolve(dataDir), ...(discovery ? [discovery] : [])];
   return locations.map((text) => createHash('sha256').update(text).digest('hex').slice(0, 16));
 }

@@ -240,6 +240,8 @@ export class FailoverController {
     const { kind } = action;
     if (kind === 'enter-standby') return void this.enterStandbyIfReplaced();
     if (kind === 'hand-over') return leads ? this.#handover.release() : undefined;
+    // A cluster that waits for its majority can still be replaced by a new instance.
+    if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
     if (kind === 'continue' || kind === 'refuse') return this.#keepServing(leads);
     if (this.#isStopping) return;
     const { name } = this.#state;
@@ -257,7 +259,7 @@ export class FailoverController {
   }
 
   async #probeWriter(): Promise<void> {
-    const { chain, uploader, machine, localNode, tasks } = this.#basis;
+    const { chain, localNode, tasks } = this.#basis;
     if (this.isStandby && !hasUnsavedTail(this.#state) && !chain.head)
       throw new BackupError(
         'not-found',
@@ -265,10 +267,14 @@ export class FailoverController {
           'restore its objects, or restart the node to begin without data',
       );
     // Another survivor may fail over first, with less of the log. A record restarts the timeout, so it comes first.
-    const isAhead = machine.revision > (chain.head?.position.revision ?? 0);
-    if (!this.isStandby && isAhead && this.#probe.result.unansweredMs === 0) await uploader.upload();
+    if (this.#probe.result.unansweredMs === 0) await this.#uploadCommitted();
     await this.#probe.repeat();
     if (localNode.action().kind !== 'probe') tasks.wake('handover');
+  }
+
+  async #uploadCommitted(): Promise<void> {
+    const { chain, uploader, machine } = this.#basis;
+    if (!this.isStandby && machine.revision > (chain.head?.position.revision ?? 0)) await uploader.upload();
   }
 
   #retire(cause: RetirementCause): void {

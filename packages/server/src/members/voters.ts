@@ -63,7 +63,9 @@ export function leavingVoter(view: MembershipView): MembershipChange | undefined
     return { type: 'promote', id: choose(view, ready) };
   const id = ids.find((one) => keepsQuorum(view, one, confirmed));
   if (id !== undefined) return { type: 'remove', id, why: 'it leaves' };
-  if (view.isDurable && ready.length === 0) return undefined;
+  // An instance with discovery rarely returns: its platform starts another one.
+  const mayReturn = view.isDurable && !view.gossip.some((one) => ids.includes(one.raftId) && one.usesDiscovery);
+  if (mayReturn && ready.length === 0) return undefined;
   return demotion(view, view.silent, 'it is silent, and the voters that stay would have no majority');
 }
 

@@ -46,6 +46,13 @@ export const withDiscovery: Readonly<Record<string, Episode>> = {
       next.kill();
     }
   }),
+  'aborted deployment': seamless(async (site) => {
+    await scaleTo(site, 1);
+    const [, killed, stopped] = await scaleTo(site, 3);
+    killed!.kill();
+    await site.sleep(site.scheduler.between(0, 4_000));
+    await stopped!.stop();
+  }),
   rollback: seamless(async (site) => {
     const [old] = await scaleTo(site, 1);
     const [next] = await startReady(site, 1);

@@ -151,6 +151,7 @@ export class Instance implements BucketUser {
       backupIntervalMs: 1_500,
       backupRetentionMs: 8_000,
       backupTakeoverMs: takeoverMs,
+      ...(usesDiscovery && { removeFailedAfterMs: 10_000 }),
       backupMaxAgeMs: world.maxAgeMs,
     };
     const agent = new PoolAgent(name, host, process);
