@@ -73,6 +73,7 @@ export { mergeSort } from './merge-sort.js';
 export { currentMeter, type Meter, objectBytes, spend, withMeter } from './meter.js';
 export { Pulse } from './pulse.js';
 export { type Random, SeededRandom, systemRandom } from './random.js';
+export { redactKey } from './redact-key.js';
 export { markReusable } from './reused-memory.js';
 export { secretText, tokenMistake, withoutSecrets } from './secret-text.js';
 export { type SettingNames, settingAdvice, settingName, useSettingNames, withSettingNames } from './setting-names.js';

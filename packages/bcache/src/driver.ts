@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
-import { unreachable } from '@dcache/base';
+import { isLoopback, parseAddress, unreachable } from '@dcache/base';
 import { readClock } from './clock.js';
 import type { Limits } from './core/budget.js';
 import type { ReplicatorEvent } from './core/effects.js';
@@ -106,6 +106,9 @@ export class Driver implements ReadySource, Host {
       this.#stopTicks();
       throw error;
     }
+    const { listen, keyring, tls } = this.options;
+    if (listen !== undefined && !keyring && !isLoopback(parseAddress(listen)?.host ?? ''))
+      this.reporter.unprotected(listen, tls !== undefined);
     // A node whose clock is ahead takes the time of the others before it writes. Otherwise it would advance theirs.
     await withTimeout(this.options.clock, firstAnswerMs, this.#answered);
     this.reporter.started();

@@ -1,5 +1,5 @@
 import { type InspectOptions, inspect } from 'node:util';
-import { ArgumentError, show } from '@dcache/base';
+import { ArgumentError, redactKey, show } from '@dcache/base';
 import { checkWellFormed, kindOf } from './argument.js';
 import type { Entries } from './core/entries.js';
 import type { Space, SpaceMode } from './core/space.js';
@@ -97,7 +97,7 @@ export class MemoryNamespace<V> {
   set(key: string, value: V, options?: SetOptions | Duration): this {
     this.check(key);
     if (value === undefined)
-      throw new ArgumentError(`the value of '${key}' is undefined, which means a miss; null is a value`);
+      throw new ArgumentError(`the value of '${redactKey(key)}' is undefined, which means a miss; null is a value`);
     const write = this.#writeOptions(options);
     if (typeof value === 'object' && !Object.isExtensible(value)) this.#checkChanged(key, value);
     this.#change((replica) => {
@@ -122,7 +122,7 @@ export class MemoryNamespace<V> {
     const sum = this.#change((replica) => replica.increment(this.#space, key, by, ttlMs));
     if (sum === undefined)
       throw new ArgumentError(
-        `increment takes a key whose value and sum are safe numbers; '${key}' holds ${kindOf(this.peek(key))}`,
+        `increment takes a key whose value and sum are safe numbers; '${redactKey(key)}' holds ${kindOf(this.peek(key))}`,
       );
     return sum;
   }
@@ -164,7 +164,7 @@ export class MemoryNamespace<V> {
     this.check(key);
     if (this.#driver.replica.store.counters.has(this.#entries.findFresh(this.#space, key)))
       throw new ArgumentError(
-        `touch does not accept a counter, because its time starts with the first change; '${key}' is one`,
+        `touch does not accept a counter, because its time starts with the first change; '${redactKey(key)}' is one`,
       );
     const ttlMs = ttl === undefined ? this.#defaults.ttlMs : toTtlMs(ttl, 'ttl');
     return this.#change((replica) =>

@@ -1,4 +1,4 @@
-import { ArgumentError, show } from '@dcache/base';
+import { ArgumentError, redactKey, show } from '@dcache/base';
 import { checkWellFormed, kindOf, oneOf } from './argument.js';
 import { AsyncNamespace } from './async-namespace.js';
 import type { Duration } from './duration.js';
@@ -75,7 +75,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     this.driver.advance();
     const counted = await this.driver.parts.coordinator.count(this.name, key, change);
     if (counted === undefined)
-      throw new ArgumentError(`a rate limit needs a key that holds a number; '${key}' holds ${kindOf(this.peek(key))}`);
+      throw new ArgumentError(
+        `a rate limit needs a key that holds a number; '${redactKey(key)}' holds ${kindOf(this.peek(key))}`,
+      );
     return counted;
   }
 

@@ -1,4 +1,4 @@
-import { show } from '@dcache/base';
+import { redactKey, show } from '@dcache/base';
 import { minProtocol, waitProtocol } from './bus.js';
 import { CacheError } from './errors.js';
 import { decodeLease } from './fill/lease.js';
@@ -59,7 +59,7 @@ export class Parts {
       },
       onWrite: tier && ((change) => tier.write(change)),
       onUnreadable: (namespace, key, cause) => {
-        const message = `the codec of this node cannot decode the value of ${show(key)} from another node, which may run other code. The key has no value here`;
+        const message = `the codec of this node cannot decode the value of ${show(redactKey(key))} from another node, which may run other code. The key has no value here`;
         reporter.report(new CacheError('unreadable', message, { cause }), { namespace, key });
       },
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),

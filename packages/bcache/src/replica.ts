@@ -1,3 +1,4 @@
+import { redactKey } from '@dcache/base';
 import type { Limits } from './core/budget.js';
 import { type Change, ChangeKind, noTags, prefixTag } from './core/change.js';
 import {
@@ -374,7 +375,7 @@ export class Replica {
     if (!this.store.fits(key, bytes))
       throw new CacheError(
         'too-large',
-        `the value of '${key.slice(0, 100)}' has ${bytes.length} bytes; at most ${this.store.maxEntryBytes} are allowed`,
+        `the value of '${redactKey(key)}' has ${bytes.length} bytes; at most ${this.store.maxEntryBytes} are allowed`,
       );
   }
 }

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, show, silentLogger } from '@dcache/base';
+import { type Clock, type Logger, redactKey, show, silentLogger } from '@dcache/base';
 import type { BusMember } from './bus.js';
 import type { CacheError, CacheErrorCode } from './errors.js';
 import type { Events } from './events.js';
@@ -64,7 +64,8 @@ export class Reporter {
   }
 
   log(error: Error, fields: object): void {
-    this.#options.logger.warn({ ...fields, code: codeOf(error), error: error.message }, 'cache error');
+    const redacted = 'key' in fields && typeof fields.key === 'string' ? { key: redactKey(fields.key) } : {};
+    this.#options.logger.warn({ ...fields, ...redacted, code: codeOf(error), error: error.message }, 'cache error');
   }
 
   started(): void {
@@ -85,7 +86,20 @@ export class Reporter {
     const code = 'unchanged-value';
     if (this.#warned.has(code)) return;
     this.#warned.add(code);
-    const message = `set(${show(key)}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the TTL, use touch`;
+    const message = `set(${show(redactKey(key))}) got the frozen object that the cache has returned. Changes to it have no effect: store a copy such as { ...value }, or use the option copy: 'clone'. To extend only the TTL, use touch`;
+    this.#advise(code, message);
+  }
+
+  /** Other machines can reach this node, and it has no key for its gossip. */
+  unprotected(address: string, hasTls: boolean): void {
+    const risk = hasTls ? 'add and remove members' : 'read and change all values';
+    this.#advise(
+      'no-keyring',
+      `the cache listens on ${address} without a key, so any host that reaches this address can ${risk}. Give all nodes the option keyring; \`openssl rand -base64 32\` generates a key`,
+    );
+  }
+
+  #advise(code: string, message: string): void {
     const { logger } = this.#options;
     if (logger === silentLogger) warn(code, message);
     else logger.warn({ code }, message);
@@ -106,7 +120,7 @@ export class Reporter {
     const isSeen = this.#isSeen;
     this.#options.events.tell('error', error);
     if (!isSeen && warnedCodes.has(codeOf(error)))
-      this.#warn(error, key === undefined ? '' : `. The key is ${show(key)}`);
+      this.#warn(error, key === undefined ? '' : `. The key is ${show(redactKey(key))}`);
   }
 
   /** Whether the application gets to know of errors. */

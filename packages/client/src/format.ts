@@ -36,6 +36,11 @@ export function formatStatus(
   const disks = views.filter((view) => !('error' in view) && view.isDiskFull);
   return [
     ...table,
+    ...views.flatMap((view) =>
+      'error' in view || !view.unencryptedPeers
+        ? []
+        : `the connections of ${view.id} to ${view.unencryptedPeers.join(', ')} are not encrypted: upgrade these nodes`,
+    ),
     ...disks.map(
       ({ id }) =>
         `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,

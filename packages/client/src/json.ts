@@ -1,4 +1,4 @@
-import { ArgumentError, show, tryFromUtf8 } from '@dcache/base';
+import { ArgumentError, redactKey, show, tryFromUtf8 } from '@dcache/base';
 import { isInteger64 } from '@dcache/protocol';
 import { ClientError } from './errors.js';
 
@@ -17,7 +17,8 @@ export function fromJson(value: Uint8Array, key: unknown): unknown {
   try {
     return JSON.parse(tryFromUtf8(value) ?? '');
   } catch (cause) {
-    throw new ClientError('bad-argument', `the value of ${show(key)} is not valid JSON; use get to read its bytes`, {
+    const shown = show(typeof key === 'string' ? redactKey(key) : key);
+    throw new ClientError('bad-argument', `the value of ${shown} is not valid JSON; use get to read its bytes`, {
       cause,
     });
   }

@@ -1,4 +1,4 @@
-import { fromLatin1 } from '@dcache/base';
+import { fromLatin1, redactKey } from '@dcache/base';
 import { type Command, databaseOf, keyWithoutDatabase, maxLimits } from '@dcache/protocol/commands';
 import type { Damage } from '@dcache/store';
 
@@ -12,20 +12,27 @@ const maxShownBytes = 100;
 
 export function damageMessage({ kind, key, revision }: Damage): string {
   return kind === 'long-key'
-    ? `${describeKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes. Clients can only read and delete it, and restoring a backup leaves it out`
-    : `left out the entry with revision ${revision} of ${describeKey(key)}: SWAPDB has given this key to two entries, and the older one is kept`;
+    ? `${loggedKey(key)} exceeds the limit of ${maxLimits.maxKeyBytes} bytes. Clients can only read and delete it, and restoring a backup leaves it out`
+    : `left out the entry with revision ${revision} of ${loggedKey(key)}: SWAPDB has given this key to two entries, and the older one is kept`;
 }
 
 export function leftOutMessage(index: number, command: Command, fault: string): string {
-  const write = 'key' in command ? `a write of ${describeKey(command.key)}` : 'a transaction';
+  const write = 'key' in command ? `a write of ${loggedKey(command.key)}` : 'a transaction';
   return `left out ${write} in log entry ${index}: ${fault}. No client was told that it has succeeded`;
 }
 
 export function lostCollectionMessage(key: Uint8Array): string {
-  return `the cache is full and has evicted a collection without a TTL: ${describeKey(key)}. If it holds queues or other data that must stay, evict only keys with a TTL: CONFIG SET maxmemory-policy volatile-lru. Further cases are only counted, in store_evicted_collections_total`;
+  return `the cache is full and has evicted a collection without a TTL: ${loggedKey(key)}. If it holds queues or other data that must stay, evict only keys with a TTL: CONFIG SET maxmemory-policy volatile-lru. Further cases are only counted, in store_evicted_collections_total`;
 }
 
-/** Names a stored key in ASCII. */
+/** Names a stored key for the log of the node, without the ids in it. */
+function loggedKey(stored: Uint8Array): string {
+  const key = keyWithoutDatabase(stored);
+  const size = key.length > maxShownBytes ? ` (${key.length} bytes)` : '';
+  return `the key "${redactKey(fromLatin1(key))}"${size} in database ${databaseOf(stored)}`;
+}
+
+/** Names a stored key in ASCII, for a client that may read it. */
 export function describeKey(stored: Uint8Array): string {
   const key = keyWithoutDatabase(stored);
   const escaped = (one: string): string => `\\x${one.charCodeAt(0).toString(16).padStart(2, '0')}`;

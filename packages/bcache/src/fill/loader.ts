@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, redactKey } from '@dcache/base';
 import type { Stored } from '../core/entry.js';
 import { fullKey, type Space } from '../core/space.js';
 import { CacheError } from '../errors.js';
@@ -235,7 +235,7 @@ export class Loader {
     const expired = isBackground ? this.#options.expiredOf(space.name, key) : undefined;
     const cancel = isBackground
       ? this.#clock.after(Math.min(options.hardTimeoutMs, defaultLeaseMs), () =>
-          flight.abort(new CacheError('fill-timeout', `the refresh of '${key}' did not settle in time`)),
+          flight.abort(new CacheError('fill-timeout', `the refresh of '${redactKey(key)}' did not settle in time`)),
         )
       : () => {};
     flight.run(async () => {

@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, redactKey } from '@dcache/base';
 import type { Stored } from '../core/entry.js';
 import { CacheError } from '../errors.js';
 import { afterWait } from '../wait.js';
@@ -251,7 +251,8 @@ function settleAfter<T>(
 }
 
 function fillTimeout(hardTimeoutMs: number): (key: string) => Error {
-  return (key) => new CacheError('fill-timeout', `the filler of '${key}' did not settle within ${hardTimeoutMs} ms`);
+  return (key) =>
+    new CacheError('fill-timeout', `the filler of '${redactKey(key)}' did not settle within ${hardTimeoutMs} ms`);
 }
 
 function recursion(asking: string, asked: string): CacheError {

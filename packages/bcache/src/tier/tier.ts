@@ -1,4 +1,4 @@
-import { show } from '@dcache/base';
+import { redactKey, show } from '@dcache/base';
 import { type Change, ChangeKind, noTags } from '../core/change.js';
 import { isCounter } from '../core/counter.js';
 import { CacheError } from '../errors.js';
@@ -61,7 +61,7 @@ export class Tier {
       },
       onRefused: ({ space, key, value }, cause) => {
         const message = 'the store refuses this value; only the memory of the nodes holds it';
-        logger.warn({ namespace: space, key: key.slice(0, 100), bytes: value.length, error: cause.message }, message);
+        logger.warn({ namespace: space, key: redactKey(key), bytes: value.length, error: cause.message }, message);
       },
     });
   }

@@ -1,4 +1,4 @@
-import { ArgumentError } from '@dcache/base';
+import { ArgumentError, redactKey } from '@dcache/base';
 import { type Change, ChangeKind, noBytes, noTags } from '../core/change.js';
 import { isOwnTag } from '../core/counter.js';
 import type { Space } from '../core/space.js';
@@ -65,7 +65,7 @@ export class Updates {
     const late = (): Error =>
       new CacheError(
         'update-timeout',
-        `the update of '${key}' did not end within ${hardTimeoutMs} ms: its function, or another update of the key, takes longer, or the node that coordinates the key does not answer`,
+        `the update of '${redactKey(key)}' did not end within ${hardTimeoutMs} ms: its function, or another update of the key, takes longer, or the node that coordinates the key does not answer`,
       );
     const held = (await flight.join({ hardTimeoutMs, signal, isAwaited: true, late }, asker)) as Held | undefined;
     if (held === undefined) return undefined;
@@ -146,7 +146,7 @@ export class Updates {
     const { copier } = this.#options.host.replica;
     if (Buffer.compare(copier.encode(old), copier.encode(draft)) !== 0)
       throw new ArgumentError(
-        `the function that updates '${key}' changed the old value and returned undefined: return the changed value. To delete the key, return undefined without a change`,
+        `the function that updates '${redactKey(key)}' changed the old value and returned undefined: return the changed value. To delete the key, return undefined without a change`,
       );
   }
 
@@ -175,20 +175,20 @@ function lockOf(space: Space, key: string): WaitedLock {
 function recursion(key: string): CacheError {
   return new CacheError(
     'recursive-update',
-    `the function that updates '${key}' updates '${key}' itself, and would wait forever`,
+    `the function that updates '${redactKey(key)}' updates '${redactKey(key)}' itself, and would wait forever`,
   );
 }
 
 function crossing(key: string): CacheError {
   return new CacheError(
     'recursive-update',
-    `another function updates '${key}' and waits for the function that makes this call, so both would wait forever. Update several keys in the same order everywhere`,
+    `another function updates '${redactKey(key)}' and waits for the function that makes this call, so both would wait forever. Update several keys in the same order everywhere`,
   );
 }
 
 function unconfirmed(key: string): CacheError {
   return new CacheError(
     'update-unconfirmed',
-    `the node that coordinates '${key}' failed before it confirmed the update, and another node has changed the value since; read it to find out whether it contains this update`,
+    `the node that coordinates '${redactKey(key)}' failed before it confirmed the update, and another node has changed the value since; read it to find out whether it contains this update`,
   );
 }

@@ -47,6 +47,8 @@ export interface NodeStatus {
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
   readonly servers: readonly ServerInfo[];
+  /** The nodes whose connection is plain text despite a shared key, because they run an old version. Missing if none. */
+  readonly unencryptedPeers?: readonly string[];
 }
 
 /** The result of a restore, in numbers of entries. */
@@ -90,6 +92,7 @@ export function grpcStatus(status: NodeStatus, version: string): StatusResponse 
     leader: leader ?? '',
     ready: isReady,
     diskFull: rest.isDiskFull,
+    unencryptedPeers: [...(rest.unencryptedPeers ?? [])],
     commitIndex: BigInt(commitIndex),
     appliedIndex: BigInt(appliedIndex),
     revision: BigInt(rest.revision),
@@ -119,6 +122,7 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
     leader: message.leader || undefined,
     isReady: message.ready,
     isDiskFull: message.diskFull,
+    ...(message.unencryptedPeers.length > 0 && { unencryptedPeers: message.unencryptedPeers }),
     commitIndex: Number(message.commitIndex),
     appliedIndex: Number(message.appliedIndex),
     revision: Number(message.revision),

@@ -198,6 +198,11 @@ export class PeerConnection {
     this.#stream.uncork();
   }
 
+  /** Restarts the silence timeout, because the peer was heard on another connection. */
+  noteAlive(): void {
+    this.#lastHeardMs = this.#clock.monotonicMs();
+  }
+
   /** Closes the connection when all written data was sent. */
   close(): void {
     if (!this.#isOpen) return;

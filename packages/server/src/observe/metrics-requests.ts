@@ -1,4 +1,4 @@
-import { type Logger, settingAdvice } from '@dcache/base';
+import { type Logger, settingAdvice, redactKey } from '@dcache/base';
 import type { DcacheError, ErrorCode } from '@dcache/protocol';
 import { KeyFrequencies } from './key-frequencies.js';
 import { printableKey, type SlowLog } from './slow-log.js';
@@ -247,7 +247,13 @@ export class RequestMetrics {
   }
 
   #tell(debug: Logger, { protocol, verb }: RequestSeries, ms: number, { id, key, error }: RequestDetails): void {
-    const fields = { request: id, protocol, verb, key: printableKey(key), ms: Math.round(ms * 1_000) / 1_000 };
+    const fields = {
+      request: id,
+      protocol,
+      verb,
+      key: redactKey(printableKey(key)),
+      ms: Math.round(ms * 1_000) / 1_000,
+    };
     debug.debug(error ? { ...fields, error: error.code } : fields, 'request');
   }
 }

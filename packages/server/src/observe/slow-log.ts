@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '@dcache/base';
+import { type Clock, type Logger, redactKey } from '@dcache/base';
 
 /** One slow request. */
 export interface SlowRequest {
@@ -108,7 +108,7 @@ export class SlowLog {
       this.#second = second;
       this.#said.clear();
     }
-    const request = `${slow.protocol} ${slow.verb} ${slow.error} ${slow.key}`;
+    const request = `${slow.protocol} ${slow.verb} ${slow.error} ${redactKey(slow.key)}`;
     if (this.#said.has(request) || this.#said.size >= linesPerSecond) {
       this.#unsaid++;
       return;
@@ -118,6 +118,7 @@ export class SlowLog {
     this.#logger.warn(
       {
         ...fields,
+        key: redactKey(slow.key),
         ms: Math.round(slow.ms * 10) / 10,
         ...(error === undefined ? {} : { error }),
         ...(this.#unsaid > 0 ? { unsaid: this.#unsaid } : {}),

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { type Address, type Clock, formatAddress, type Logger } from '@dcache/base';
 import type { NodeId } from '@dcache/raft';
+import { busyProtocol } from './handshake.js';
 import { type Dialled, dialPeer, type PeerIdentity, PeerRefusal, type PeerSecurity } from './peer-socket.js';
 
 export interface DialsOptions {
@@ -90,6 +91,18 @@ export class Dials {
     dial.directAtMs = nowMs + directRetryMs;
     const direct = this.#options.directAddressOf?.(id);
     this.#begin(id, dial, () => (direct ? this.#connectDirect(id, direct) : this.#connectRpc(id)));
+  }
+
+  /** Opens a connection for `BusyLinks`. Undefined if that fails. */
+  async dialBusyLink(id: NodeId, address: Address): Promise<Dialled | undefined> {
+    const { identity, security, logger } = this.#options;
+    const protocols = { min: busyProtocol, max: busyProtocol };
+    try {
+      return await dialPeer(address, id, identity(), this.#stopping.signal, security, protocols);
+    } catch (error) {
+      logger.debug({ peer: id, err: error }, 'the connection for announcements of long work could not be opened');
+      return undefined;
+    }
   }
 
   stop(): void {

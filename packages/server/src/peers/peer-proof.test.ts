@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, test } from 'node:test';
+import type { TLSSocket } from 'node:tls';
 import { oldestLevel } from '../log/feature-gate.js';
 import { decodeHelloAnswer, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
 import { isProof, newNonce, prove } from './peer-proof.js';
@@ -153,4 +154,31 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
   );
   assert.match(told[0]!.message, /^a runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/);
   assert.equal(told[1]!.message, 'this node belongs to another cluster than x');
+});
+
+test('peers with a key use TLS 1.3, unless one of them only speaks the protocol of version 0.5.0', async () => {
+  const { address } = await host(keyed(k1));
+  assert.equal(((await dial(address, keyed(k1))) as TLSSocket).getProtocol(), 'TLSv1.3');
+  const old = await dialPeer(address, 2, self, undefined, keyed(k1), { min: 1, max: 1 });
+  open.push(old.socket);
+  assert.equal('encrypted' in old.socket, false);
+});
+
+test('a relay without the key cannot force a plain connection', async () => {
+  const { address, ends } = await host(keyed(k1));
+  const protocolMaxOffset = 11;
+  const relay = createServer((socket) => {
+    const onward = connect(address.port, address.host);
+    open.push(socket, onward);
+    socket.once('data', (hello: Buffer) => {
+      hello[protocolMaxOffset] = 1;
+      onward.write(hello);
+      socket.pipe(onward).pipe(socket);
+    });
+  });
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  open.push({ destroy: () => void relay.close() });
+  const { port } = relay.address() as { port: number };
+  await assert.rejects(dial({ host: '127.0.0.1', port }, keyed(k1)), /does not know the Serf key/);
+  assert.match(await ends[0]!, /closed during the handshake/);
 });

@@ -9,11 +9,19 @@ export const proofBytes = 32;
 /** Keys that peers share. Proofs are made with the first one, and accepted with any. */
 export type PeerKeys = readonly Uint8Array[];
 
+/** The random values of both sides of one handshake. */
+export interface Nonces {
+  readonly dialNonce: Uint8Array;
+  readonly answerNonce: Uint8Array;
+}
+
 /** Each direction has its own label, so that a proof cannot be sent back. */
-type Direction = 'answer' | 'dial';
+type Direction = 'answer' | 'dial' | 'answer-busy' | 'dial-busy';
 const words: Readonly<Record<Direction, Uint8Array>> = {
   answer: utf8('dcache peer answer 1'),
   dial: utf8('dcache peer dial 1'),
+  'answer-busy': utf8('dcache busy answer 1'),
+  'dial-busy': utf8('dcache busy dial 1'),
 };
 
 export function newNonce(): Uint8Array {

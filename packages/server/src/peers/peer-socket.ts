@@ -1,8 +1,9 @@
 import { connect, type Socket } from 'node:net';
-import { type Address, concatBytes, settingName } from '@dcache/base';
+import { type Address, concatBytes, settingName, equalBytes } from '@dcache/base';
 import type { Tls } from '../security/tls.js';
 import {
   answerHello,
+  busyProtocol,
   decodeHello,
   decodeHelloAnswer,
   encodeAnswerFields,
@@ -19,10 +20,12 @@ import {
   type RefuserGossip,
   refusalWith,
   takeHandshake,
+  tlsProtocol,
   tooOldMessage,
   withLength,
 } from './handshake.js';
-import { isProof, newNonce, type PeerKeys, prove } from './peer-proof.js';
+import { isProof, type Nonces, newNonce, type PeerKeys, prove } from './peer-proof.js';
+import { startTls } from './peer-tls.js';
 import { demandToken, proveToken } from './token-proof.js';
 
 /** The identity of this node in a handshake. */
@@ -83,15 +86,29 @@ export class PeerRefusal extends Error {
   }
 }
 
-/** A connection that this node dialled. */
-export interface Dialled {
+/** A connection after its handshake. */
+interface Opened {
   /** Paused, and ready for frames. */
   readonly socket: Socket;
+  /** Set if both sides have proved a Serf key. */
+  readonly nonces?: Nonces;
+  /** Whether the connection uses TLS with certificates from the Serf key. */
+  readonly hasDerivedTls?: boolean;
+}
+
+/** A connection that this node dialled. */
+export interface Dialled extends Opened {
   readonly time: PeerTime | undefined;
   /** The other side's `featureLevel`. */
   readonly feature: number;
   /** Whether the other side has proved that it has a key or token of this node. */
   readonly isProven: boolean;
+}
+
+/** The range of protocol numbers that a hello offers. */
+interface Protocols {
+  readonly min: number;
+  readonly max: number;
 }
 
 /** Dials a peer and introduces this node. Rejects with the reason, which may be `signal`. */
@@ -101,6 +118,7 @@ export async function dialPeer(
   self: PeerIdentity,
   signal?: AbortSignal,
   security: PeerSecurity = {},
+  protocols: Protocols = peerProtocol,
 ): Promise<Dialled> {
   const { cluster } = self;
   if (cluster === undefined) throw new Error('this node has not joined a cluster yet');
@@ -112,7 +130,7 @@ export async function dialPeer(
   const abort = (): void => void socket.destroy(new Error('given up'));
   signal?.addEventListener('abort', abort, { once: true });
   try {
-    return { socket, ...(await introduce(socket, to, { ...self, cluster }, security)) };
+    return await introduce(socket, to, { ...self, cluster }, security, protocols);
   } catch (error) {
     socket.destroy();
     throw dialFault(error as NodeJS.ErrnoException, security.tls !== undefined);
@@ -143,12 +161,13 @@ async function introduce(
   to: number,
   self: PeerIdentity & { readonly cluster: string },
   security: PeerSecurity,
-): Promise<Omit<Dialled, 'socket'>> {
+  protocols: Protocols,
+): Promise<Dialled> {
   const keys = security.keys?.();
   const nonce = newNonce();
   const hello = encodeHello({
-    protocolMin: peerProtocol.min,
-    protocolMax: peerProtocol.max,
+    protocolMin: protocols.min,
+    protocolMax: protocols.max,
     feature: featureLevel,
     cluster: self.cluster,
     from: self.id,
@@ -174,16 +193,35 @@ async function introduce(
       demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from, 0)));
     const refusal = isProven || !tokenKeys ? undefined : security.refusalOf?.(security.nameOf?.(to));
     if (refusal !== undefined) throw new Error(`not accepted: ${refusal}`);
-    return { time, feature, isProven };
+    return { socket, time, feature, isProven };
   }
   if (!isProof(proof, keys, 'answer', nonce, answer.nonce, concatBytes([said, fields])))
     throw new Error('the peer does not know the Serf key of this node');
   socket.write(withLength(prove(keys[0]!, 'dial', nonce, answer.nonce, concatBytes([said, body]))));
-  return { time, feature, isProven: true };
+  const nonces = { dialNonce: nonce, answerNonce: answer.nonce };
+  return { ...(await encrypt(socket, 'server', answer.protocol, nonces, security)), time, feature, isProven: true };
+}
+
+/** Continues with TLS after both proofs, if the selected protocol has it and the connection is not encrypted yet. */
+async function encrypt(
+  socket: Socket,
+  role: 'client' | 'server',
+  protocol: number,
+  nonces: Nonces,
+  security: PeerSecurity,
+): Promise<Opened> {
+  if (security.tls || protocol < tlsProtocol || protocol === busyProtocol) return { socket, nonces };
+  const secure = await startTls(socket, role, security.keys!()!, handshakeTimeoutMs);
+  // All nodes have the same certificate. Without this check, a relay could join the TLS sessions of two handshakes.
+  const binding = concatBytes([nonces.dialNonce, nonces.answerNonce]);
+  secure.write(withLength(binding));
+  if (!equalBytes(await readHandshake(secure, 0), binding))
+    throw new Error('the TLS session belongs to another handshake; something between the nodes alters their traffic');
+  return { socket: secure, nonces, hasDerivedTls: true };
 }
 
 /** The hello of the dialler, and why it was refused, if it was. */
-export interface Accepted {
+export interface Accepted extends Opened {
   readonly hello: Hello;
   readonly refusal: string | undefined;
   /** Whether it has proved that it has a key or token of this node. */
@@ -204,13 +242,15 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
     const answer = fault === undefined ? answerHello(hello, self) : refusalWith(HelloStatus.notPeer, fault);
     const keys = security.keys?.();
     if (answer.status === HelloStatus.ok && keys !== undefined) {
-      await demandProof(socket, said, hello, { ...answer, nonce: newNonce() }, keys, self.time);
-      return { hello, refusal: undefined, isProven: true };
+      const nonces = { dialNonce: hello.nonce, answerNonce: newNonce() };
+      await demandProof(socket, said, hello, { ...answer, nonce: nonces.answerNonce }, keys, self.time);
+      const opened = await encrypt(socket, 'client', answer.protocol, nonces, security);
+      return { ...opened, hello, refusal: undefined, isProven: true };
     }
     const { isProven, refusal } = await answerWithoutKeys(socket, said, hello, { answer, self, security });
     // This node reads nothing more from the socket, so it would not see that the other side ends it.
     if (refusal !== undefined) socket.destroySoon();
-    return { hello, refusal, isProven };
+    return { socket, hello, refusal, isProven };
   } catch (error) {
     socket.destroy();
     throw error;
@@ -223,7 +263,7 @@ async function answerWithoutKeys(
   said: Uint8Array,
   hello: Hello,
   how: { readonly answer: HelloAnswer; readonly self: PeerIdentity; readonly security: PeerSecurity },
-): Promise<Omit<Accepted, 'hello'>> {
+): Promise<Omit<Accepted, 'hello' | 'socket'>> {
   const { self, security } = how;
   const tokenKeys = how.answer.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
   const answer = tokenKeys ? { ...how.answer, nonce: newNonce() } : how.answer;

@@ -1,5 +1,6 @@
+import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
-import { type Address, formatAddress, parseAddress } from '@dcache/base';
+import { type Address, formatAddress, parseAddress, pause } from '@dcache/base';
 import { shareReadBuffer } from '@dcache/mux';
 import {
   type Message,
@@ -14,9 +15,10 @@ import {
 } from '@dcache/raft';
 import { InputGuard } from '../security/input-guard.js';
 import { RepeatFilter } from '../security/repeat-filter.js';
+import { BusyLinks } from './busy-links.js';
 import { Dials, type DialsOptions } from './dials.js';
 import type { FrameSender } from './forwarder.js';
-import type { PeerTime } from './handshake.js';
+import { busyProtocol, type PeerTime } from './handshake.js';
 import { acceptPeer, type PeerSecurity } from './peer-socket.js';
 import { UnprovenPeers, type UnprovenPeersOptions } from './unproven-peers.js';
 
@@ -55,6 +57,9 @@ const maxLinks = 4;
 /** Limit for peers whose features are stored. Each start of a node in memory has a new id. */
 const maxFeatures = 256;
 
+/** Interval at which a missing connection of `BusyLinks` is dialled again, in milliseconds. */
+const busyRetryMs = 2_000;
+
 /** What the handshake tells about the other side. */
 interface Introduced {
   /** Undefined if it was dialled and did not have to prove its name. */
@@ -65,6 +70,7 @@ interface Introduced {
   readonly isProven: boolean;
   /** Whether an I/O thread of either side passes all bytes on. Such a connection is slower, and used only if there is no other. */
   readonly isRelayed: boolean;
+  readonly hasDerivedTls?: boolean | undefined;
 }
 
 /** An open connection to a peer. */
@@ -85,13 +91,14 @@ export class Peers implements Transport, FrameSender {
   /** What each peer has told at its last connection, the newest last. */
   readonly #last = new Map<NodeId, Introduced>();
   readonly #dials: Dials;
+  readonly #busyLinks: BusyLinks;
+  readonly #stopping = new AbortController();
   readonly #refusals: RepeatFilter;
   readonly #guard: InputGuard;
   readonly #security: PeerSecurity | undefined;
   /** Undefined if nodes do not prove themselves with tokens. */
   readonly #unproven: UnprovenPeers | undefined;
   #handler: TransportHandler | undefined;
-  #isStopped = false;
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -103,12 +110,22 @@ export class Peers implements Transport, FrameSender {
       new UnprovenPeers({ ...members, hasProved: (id) => this.#last.get(id)?.isProven === true, clock, logger });
     this.#unproven = unproven;
     this.#security = unproven ? { ...security, refusalOf: (name) => unproven.refusal(name) } : security;
+    this.#busyLinks = new BusyLinks({
+      keys: () => security!.keys!()!,
+      onMessages: (from, messages) => {
+        for (const { connection } of this.#links.get(from) ?? []) connection.noteAlive();
+        this.#handler?.onMessages(from, messages);
+      },
+      clock,
+    });
+    setMaxListeners(0, this.#stopping.signal);
     this.#dials = new Dials({
       ...options,
       security: this.#security,
       onOpen: (id, { socket, address, ...dialled }) => {
         const name = security?.tls?.provesNames ? security.nameOf?.(id) : undefined;
         this.#open(id, socket, { ...dialled, name }, placeOf(address));
+        if (dialled.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
       },
       onRefusal: (id, { isStranger, gossip }, { host }) => {
         if (isStranger) options.onStranger?.(id, gossip && { ...gossip, host });
@@ -125,6 +142,11 @@ export class Peers implements Transport, FrameSender {
     return this.#last.get(id)?.feature;
   }
 
+  /** The peers with a plain connection although this node has a Serf key. They run version 0.5.0 or an earlier one. */
+  unencryptedPeers(): readonly NodeId[] {
+    return [...this.#links].filter(([, links]) => links.some((link) => this.#lacksTls(link))).map(([id]) => id);
+  }
+
   start(handler: TransportHandler): void {
     this.#handler = handler;
   }
@@ -137,6 +159,7 @@ export class Peers implements Transport, FrameSender {
 
   sendAtOnce(message: Message): void {
     this.#linkTo(message.to)?.sendAtOnce(message);
+    this.#busyLinks.send(message);
   }
 
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean {
@@ -179,13 +202,16 @@ export class Peers implements Transport, FrameSender {
   /** Takes over a socket whose first bytes are the peer preface. `isRelayed` if an I/O thread has accepted it. */
   accept(socket: Socket, onProven: () => void = () => {}, isRelayed = false): void {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
-      ({ hello, refusal, isProven }) => {
+      ({ socket: opened, hello, refusal, isProven, nonces, hasDerivedTls }) => {
         if (refusal !== undefined) {
           this.#sayRefused(socket, `${hello.name.slice(0, 64)}: ${refusal}`);
           return;
         }
         onProven();
-        this.#open(hello.from, socket, { ...hello, isProven, isRelayed });
+        if (hello.protocolMin !== busyProtocol)
+          this.#open(hello.from, opened, { ...hello, isProven, isRelayed, hasDerivedTls });
+        else if (nonces && !this.#stopping.signal.aborted) this.#busyLinks.add(hello.from, opened, nonces, 'answer');
+        else opened.destroy();
       },
       (error: Error) => {
         this.#sayRefused(socket, error.message);
@@ -195,10 +221,27 @@ export class Peers implements Transport, FrameSender {
   }
 
   async stop(): Promise<void> {
-    this.#isStopped = true;
+    this.#stopping.abort();
+    this.#busyLinks.close();
     this.#dials.stop();
     this.#unproven?.stop();
     for (const { connection } of [...this.#links.values()].flat()) connection.close();
+  }
+
+  /** Keeps a connection of `BusyLinks` open for as long as the encrypted connection that this node has dialled. */
+  async #keepBusyLink(id: NodeId, address: Address, encrypted: Socket): Promise<void> {
+    const { signal } = this.#stopping;
+    const isNeeded = (): boolean => !signal.aborted && !encrypted.destroyed;
+    while (isNeeded()) {
+      const dialled = this.#busyLinks.has(id) ? undefined : await this.#dials.dialBusyLink(id, address);
+      if (dialled && isNeeded()) this.#busyLinks.add(id, dialled.socket, dialled.nonces!, 'dial');
+      else dialled?.socket.destroy();
+      await pause(this.#options.clock, busyRetryMs, signal);
+    }
+  }
+
+  #lacksTls({ hasDerivedTls }: Introduced): boolean {
+    return !hasDerivedTls && !this.#security?.tls && this.#security?.keys?.() !== undefined;
   }
 
   #sayRefused({ remoteAddress }: Socket, fault: string): void {
@@ -215,7 +258,7 @@ export class Peers implements Transport, FrameSender {
 
   #open(id: NodeId, socket: Socket, told: Introduced, place?: string): void {
     const handler = this.#handler;
-    if (!handler || this.#isStopped) {
+    if (!handler || this.#stopping.signal.aborted) {
       socket.destroy();
       return;
     }
@@ -239,6 +282,11 @@ export class Peers implements Transport, FrameSender {
       },
       { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
     );
+    if (this.#lacksTls(told) && this.#refusals.isNew(`unencrypted ${id}`))
+      this.#options.logger.warn(
+        { peer: told.name ?? this.#security?.nameOf?.(id) ?? id },
+        'the connection to a peer is not encrypted, because that node runs a version before 0.6.0; upgrade it',
+      );
     this.#last.delete(id);
     this.#last.set(id, told);
     if (this.#last.size > maxFeatures) this.#last.delete(this.#last.keys().next().value!);
@@ -259,7 +307,10 @@ export class Peers implements Transport, FrameSender {
     const at = links?.findIndex(({ connection }) => connection === link) ?? -1;
     if (!links || at === -1) return;
     links.splice(at, 1);
-    if (links.length === 0) this.#links.delete(id);
+    if (links.length === 0) {
+      this.#links.delete(id);
+      this.#busyLinks.close(id);
+    }
     // Frames that cannot be decoded. The guard has logged the errors of handlers.
     if (error instanceof RaftError && error.code === 'corrupt') this.#guard.report('peer frame', error);
     this.#options.logger.debug({ peer: id, err: error }, 'a peer connection ended');

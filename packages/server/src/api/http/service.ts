@@ -1,3 +1,4 @@
+import { redactKey } from '@dcache/base';
 import {
   allowedMethods,
   type Command,
@@ -98,7 +99,8 @@ export class HttpService {
     const error = toDcacheError(thrown);
     // A query can contain a token, and the path of a command contains values.
     const url = isRestTarget(exchange.target) ? restPath : pathOf(exchange.target);
-    if (error.code === 'internal') this.#options.logger.error({ err: thrown, url }, 'a request failed');
+    if (error.code === 'internal')
+      this.#options.logger.error({ err: thrown, url: `/${redactKey(url?.slice(1) ?? '')}` }, 'a request failed');
     refuse(exchange, error, id);
     return error;
   }

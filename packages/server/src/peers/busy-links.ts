@@ -1,0 +1,93 @@
+import type { Socket } from 'node:net';
+import { ByteWriter, type Clock, concatBytes } from '@dcache/base';
+import { decodeMessages, encodeMessages, FrameKind, type Message, type NodeId, PeerConnection } from '@dcache/raft';
+import { isProof, type Nonces, type PeerKeys, proofBytes, prove } from './peer-proof.js';
+
+export interface BusyLinksOptions {
+  readonly keys: () => PeerKeys;
+  readonly onMessages: (from: NodeId, messages: readonly Message[]) => void;
+  readonly clock: Clock;
+}
+
+interface BusyLink {
+  readonly peer: NodeId;
+  readonly connection: PeerConnection;
+  readonly send: (message: Message) => void;
+}
+
+/** An announcement has about 60 bytes. */
+const maxFrameBytes = 1_024;
+
+/**
+ * Connections that carry only the announcements of long work (ADR 110), beside encrypted peer connections.
+ *
+ * A node announces from within a script, while its event loop is blocked. A TLS socket holds every write until the event
+ * loop has confirmed the previous one, so the announcements would arrive after the script, and the node would lose its
+ * leadership. These connections are therefore plain TCP. An announcement has only Raft ids and a term. A proof of the
+ * shared key covers its position on the connection, so it cannot be forged or replayed:
+ *
+ *   frame   proof:32 bytes | Raft message
+ */
+export class BusyLinks {
+  readonly #options: BusyLinksOptions;
+  #links: readonly BusyLink[] = [];
+
+  constructor(options: BusyLinksOptions) {
+    this.#options = options;
+  }
+
+  has(peer: NodeId): boolean {
+    return this.#links.some((link) => link.peer === peer);
+  }
+
+  /** Takes a socket on which both sides have proved their key. */
+  add(peer: NodeId, socket: Socket, { dialNonce, answerNonce }: Nonces, side: 'dial' | 'answer'): void {
+    const { keys, onMessages, clock } = this.#options;
+    const otherSide = side === 'dial' ? 'answer' : 'dial';
+    let sent = 0;
+    let received = 0;
+    const refuse = (): void => connection.destroy();
+    const receive = (_kind: number, frame: Uint8Array): void => {
+      const body = new Uint8Array(frame.subarray(proofBytes));
+      const covered = numbered(received++, body);
+      if (isProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, covered))
+        onMessages(peer, decodeMessages(body));
+      else refuse();
+    };
+    const connection: PeerConnection = new PeerConnection(
+      socket,
+      {
+        onApplicationFrame: receive,
+        onMessages: refuse,
+        onSnapshotPiece: refuse,
+        onSnapshotAck: refuse,
+        onDropped: refuse,
+        onClose: () => {
+          this.#links = this.#links.filter((link) => link.connection !== connection);
+        },
+      },
+      { clock, maxFrameBytes, maxOutboundBytes: 2 * maxFrameBytes },
+    );
+    const send = (message: Message): void => {
+      if (!connection.isOpen || connection.outboundBytes > maxFrameBytes) return;
+      const body = encodeMessages([message]);
+      const proof = prove(keys()[0]!, `${side}-busy`, dialNonce, answerNonce, numbered(sent++, body));
+      connection.sendApplicationFrame(FrameKind.application, concatBytes([proof, body]));
+    };
+    this.#links = [...this.#links, { peer, connection, send }];
+  }
+
+  /** Writes the message before this call returns, if there is a connection. */
+  send(message: Message): void {
+    for (const link of this.#links) if (link.peer === message.to) link.send(message);
+  }
+
+  /** Closes the connections to one node, or all. */
+  close(peer?: NodeId): void {
+    for (const link of this.#links) if ((peer ?? link.peer) === link.peer) link.connection.destroy();
+  }
+}
+
+function numbered(position: number, body: Uint8Array): Uint8Array {
+  return new ByteWriter(8 + body.length).u64(position).raw(body).finish();
+}

@@ -1,0 +1,47 @@
+import type { Socket } from 'node:net';
+import { connect, createServer, type TLSSocket } from 'node:tls';
+import { deriveCertificate, deriveRoot } from '../security/derived-certificate.js';
+import type { PeerKeys } from './peer-proof.js';
+
+/** The name in the certificates of all nodes. It is never resolved. */
+const peerName = 'peer.dcache.invalid';
+
+/**
+ * Starts mutual TLS 1.3 on a connection whose handshake has ended (ADR 190). A node shows the certificate of its first
+ * key and trusts the roots of all keys, so keys rotate as they do for gossip.
+ *
+ * The node that has accepted the connection is the TLS client. It receives the last part of the plain handshake and
+ * speaks next, so no TLS record can arrive before its receiver is ready for it.
+ */
+export function startTls(
+  socket: Socket,
+  role: 'client' | 'server',
+  keys: PeerKeys,
+  timeoutMs: number,
+): Promise<Socket> {
+  const options = {
+    ...deriveCertificate(keys[0]!, 'peer', [peerName]),
+    ca: keys.map((key) => deriveRoot(key, 'peer')),
+    minVersion: 'TLSv1.3',
+    rejectUnauthorized: true,
+  } as const;
+  let timer: NodeJS.Timeout;
+  return new Promise<Socket>((resolve, reject) => {
+    const fail = (cause: Error): void => reject(new Error(`the TLS handshake failed: ${cause.message}`, { cause }));
+    const open = (secure: TLSSocket): void => {
+      secure.on('error', fail);
+      if (secure.authorized) resolve(secure);
+      else fail(new Error('the certificate of the peer does not belong to a key of this node'));
+    };
+    timer = setTimeout(() => fail(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+    socket.once('close', () => fail(new Error('the connection closed')));
+    if (role === 'server') {
+      createServer({ ...options, requestCert: true }, open)
+        .on('tlsClientError', fail)
+        .emit('connection', socket);
+    } else {
+      const secure: TLSSocket = connect({ ...options, socket, servername: peerName }, () => open(secure));
+      secure.on('error', fail);
+    }
+  }).finally(() => clearTimeout(timer));
+}
