@@ -53,9 +53,7 @@ export class Servers {
     const cluster = place === 'threads' ? this.#withThreads! : this.#cluster!;
     const nodes = [await cluster.leader(), ...(await cluster.followers())];
     const [leader, follower, otherPort] = [nodes[0]!.rpcPort, nodes[1]?.rpcPort, nodes.at(-1)!.rpcPort];
-    // Between two followers, messages of scripts keep their order only if the receiver answers within 250 ms (ADR 129).
-    const ports = place === 'follower' ? { port: follower!, subscriberPort: leader } : { port: leader };
-    return { ...ports, otherPort, converged: () => cluster.converged() };
+    return { port: place === 'follower' ? follower! : leader, otherPort, converged: () => cluster.converged() };
   }
 
   /** Returns the port of a new Redis, or of a solo node without a pool. */

@@ -20,6 +20,8 @@ export const atomicLevel = 8;
 export const timeProbeLevel = 9;
 /** Feature level for `SealCommand`. */
 const sealLevel = 9;
+/** Feature level of nodes that take part in the leader's stream of pub/sub messages. It is that of version 0.6.0. */
+export const messageStreamLevel = 10;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = 10;
 

@@ -1,10 +1,11 @@
 import { atOnce, ByteReader, ByteWriter, equalBytes, finish, type Steps, TextSet } from '@dcache/base';
-import { RelayTopic, RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
+import { RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { overheadBytes } from '../node/reply-bytes.js';
 import { switchChannel } from '../shared/master-watch.js';
+import type { Message } from '../shared/message-batch.js';
 import { checkChannel, type SubscriptionKind, subscriptionKinds } from '../shared/subscriptions.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
@@ -12,6 +13,8 @@ import { misused } from '../syntax/subcommands.js';
 
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
 const switchBytes = bytesOf(switchChannel);
+/** Begins a question for the leader about the subscriptions of all nodes. */
+const allNodes = bytesOf('all-nodes');
 /** Confirmations that are created in one step. */
 const stepReplies = 5_000;
 /** The size of the names that PUBSUB handles in one step. */
@@ -104,19 +107,6 @@ function* unsubscribe(
   return new RespReplies(replies);
 }
 
-/** Resolves when the other nodes that answer know the present subscriptions. Undefined if there is nothing to wait for. */
-export function announceSubscriptions({
-  remoteSubscribers,
-  relay,
-  resources,
-}: RespServer): Promise<unknown> | undefined {
-  if (!remoteSubscribers || !relay.links?.others().length) return undefined;
-  return (async () => {
-    for (const _ of remoteSubscribers.feed.sending()) await resources.slices.next();
-    await relay.confirm?.();
-  })();
-}
-
 /** Runs the first step at once, and each further one in a later turn of the event loop. */
 function inTurns(steps: Steps<RespReply | Promise<RespReply>>, { server }: RespClient): RespReply | Promise<RespReply> {
   const { done, value } = steps.next();
@@ -131,51 +121,59 @@ function inTurns(steps: Steps<RespReply | Promise<RespReply>>, { server }: RespC
 }
 
 function publishing(name: string, kind: 'channel' | 'shard'): Definition {
-  const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
-  /** `revision` is that of the last write of the publisher. */
-  const publish = ([, channel, message]: Arguments, server: RespServer, revision: number): number => {
-    const { subscriptions, relay, messages } = server;
-    checkChannel(channel!);
-    // Copied, because small arguments share the memory of the received data.
-    const parts = [new Uint8Array(channel!), new Uint8Array(message!)] as const;
-    relay.send({ topic, parts: revision === 0 ? parts : [...parts, new ByteWriter(8).varint(revision).copy()] });
-    if (messages.isDue(revision)) return subscriptions.deliver(kind, ...parts);
-    messages.add(revision, message!.length, () => subscriptions.deliver(kind, ...parts));
-    return subscriptions.receivers(kind, parts[0]);
+  const toMessage = (args: Arguments, revision: number): Message => {
+    checkChannel(args[1]!);
+    return { kind, revision, channel: args[1]!, payload: args[2]! };
   };
-  const elsewhere = (args: Arguments, server: RespServer): number =>
-    server.remoteSubscribers?.receivers(kind, args[1]!) ?? 0;
   return {
     syntax: `${name} ${nameOfKind[kind]} message`,
     flags: 'pubsub loading stale fast',
     summary: 'Sends a message to the subscribers on all nodes.',
     outlivesClient: true,
     right: 'write',
+    toMessage,
     session: (args, client) => {
+      const { publisher, remoteSubscribers } = client.server;
+      const message = toMessage(args, client.revision);
+      if (publisher.usesStream) return publisher.publish([message]).then(([count]) => count);
       const send = (): number => {
         client.hasPublished = true;
-        return publish(args, client.server, client.revision) + elsewhere(args, client.server);
+        return publisher.publishDirectly(message);
       };
       // The count comes first, because a subscriber may unsubscribe as soon as it has the message.
-      return client.server.remoteSubscribers?.update()?.then(send) ?? send();
+      return remoteSubscribers?.update()?.then(send) ?? send();
     },
     // A script may run again, so its messages are sent only after the last run.
     runInScript: (args, { server, later }) => {
-      checkChannel(args[1]!);
-      later(() => publish(args, server, server.cache.revision), true);
-      return server.subscriptions.receivers(kind, args[1]!) + elsewhere(args, server);
+      const count = server.publisher.receivers(toMessage(args, 0));
+      later(() => server.publisher.publishAsEffect(toMessage(args, server.cache.revision)), true);
+      return count;
     },
   };
 }
 
-/** Answers PUBSUB of another node. The question contains the subcommand and, for counts, the names. */
-export function answerPubsub({ subscriptions }: Pick<RespServer, 'subscriptions'>, parts: Arguments): Arguments {
-  const [kind, ...names] = parts;
+/**
+ * Answers PUBSUB of another node. If the question begins with `allNodes`, so does the answer, because a node without
+ * Redis clients gives an empty answer to every question.
+ */
+export function answerPubsub(server: RespServer, parts: Arguments): Arguments {
+  const isForAll = parts[0] !== undefined && equalBytes(parts[0], allNodes);
+  return isForAll
+    ? [allNodes, ...subscriptionsOf(server, parts.slice(1), true)]
+    : subscriptionsOf(server, parts, false);
+}
+
+/** The question contains the kind and, for counts, the names. */
+function subscriptionsOf(server: RespServer, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
   const asked = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
   // The question of a later version.
   if (!subscriptionKinds.includes(asked)) return [];
-  if (names.length === 0) return subscriptions.names(asked).map(bytesOf);
-  return names.map((name) => new ByteWriter(8).varint(subscriptions.count(asked, nameOf(name))).copy());
+  const own = server.subscriptions;
+  const remote = isForAll ? server.remoteSubscribers : undefined;
+  if (names.length === 0) return [...own.names(asked), ...(remote?.names(asked) ?? [])].map(bytesOf);
+  return names
+    .map(nameOf)
+    .map((name) => new ByteWriter(8).varint(own.count(asked, name) + (remote?.count(asked, name) ?? 0)).copy());
 }
 
 /** The question of PUBSUB for each node, and the reply for their answers. */
@@ -234,7 +232,14 @@ function inquiryOf(args: Arguments): Inquiry {
 async function pubsub(args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
   const { question, toReply } = inquiryOf(args);
-  return inTurns(toReply([answerPubsub(server, question), ...(await server.relay.ask(question))]), client);
+  const { relay, publisher } = server;
+  if (!publisher.usesStream)
+    return inTurns(toReply([answerPubsub(server, question), ...(await relay.ask(question))]), client);
+  // Each node has the counts of all nodes, but only the leader has them before a subscriber gets its reply.
+  const leader = relay.stream!.remoteLeader;
+  const forAll = [allNodes, ...question];
+  const answer = leader === undefined ? undefined : await relay.links!.ask(leader, forAll);
+  return inTurns(toReply([answer?.length ? answer.slice(1) : subscriptionsOf(server, question, true)]), client);
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
@@ -255,10 +260,9 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
     summary: 'Returns the subscriptions on all nodes.',
     right: 'read',
     session: pubsub,
-    // A script cannot wait for other nodes.
     runInScript: (args, { server }) => {
       const { question, toReply } = inquiryOf(args);
-      return finish(toReply([answerPubsub(server, question)]));
+      return finish(toReply([subscriptionsOf(server, question, true)]));
     },
   },
 ]);

@@ -41,7 +41,7 @@ export class ClientState {
   isPaused = false;
   /** The revision of the cache after the last write of this client. */
   revision = 0;
-  /** It has published a message since its last write. Its next write waits until the other nodes have that message. */
+  /** It has published without the leader's stream since its last write. Its next write waits for the other nodes. */
   hasPublished = false;
   /** It has changed its subscriptions since its last replies were sent. The next ones wait until the other nodes know that. */
   hasChangedSubscriptions = false;

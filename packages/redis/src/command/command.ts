@@ -26,10 +26,11 @@ import type { CutOff } from '../shared/cut-off.js';
 import type { EncodingLimits } from '../shared/encodings.js';
 import type { GetFastPath } from '../shared/get-fast-path.js';
 import type { MasterWatch } from '../shared/master-watch.js';
-import type { MessageOrder } from '../shared/message-order.js';
+import type { Message } from '../shared/message-batch.js';
 import type { Monitors } from '../shared/monitors.js';
 import type { Notifications } from '../shared/notifications.js';
 import type { Pause } from '../shared/pause.js';
+import type { Publisher } from '../shared/publisher.js';
 import type { RemoteSubscribers } from '../shared/remote-subscribers.js';
 import type { RespRole } from '../shared/roles.js';
 import type { Scripts } from '../shared/scripts.js';
@@ -227,6 +228,8 @@ export interface SessionCommand extends CommandSpec {
   readonly run: (args: Arguments, client: RespClient) => RespReply | Promise<RespReply>;
   /** In a transaction, it runs after the other commands. This is called before them. */
   readonly beforeExec?: (args: Arguments, client: RespClient) => void;
+  /** Set if the command publishes. In a cluster it becomes a step, so that it can be pipelined. Throws a `RespError`. */
+  readonly toMessage?: (args: Arguments, revision: number) => Message;
   /** Needed unless the flags have `noscript`. */
   readonly runInScript?: (args: Arguments, entries: Pick<Entries, 'server' | 'later'>) => RespReply;
 }
@@ -407,7 +410,7 @@ export interface RespServer extends Topology {
   readonly subscriptions: Subscriptions;
   /** Undefined if the relay has no links. */
   readonly remoteSubscribers: RemoteSubscribers | undefined;
-  readonly messages: MessageOrder;
+  readonly publisher: Publisher;
   readonly tracking: Tracking;
   readonly notifications: Notifications;
   readonly masters: MasterWatch;

@@ -31,6 +31,8 @@ export interface StarterHost {
   readonly memory: ConnectionMemory;
   /** Whether a command does not run, because its client has gone. */
   readonly isDropped: (command: RespCommand) => boolean;
+  /** See `SubscriptionSync.mayRun`. */
+  readonly maySubscribe: (command: RespCommand, args: Arguments) => boolean;
   /** These three concern the `FailedPipeline`. */
   readonly refusal: () => ReturnType<FailedPipeline['refusalAt']>;
   readonly extendFailure: () => void;
@@ -118,6 +120,7 @@ export class CommandStarter {
       server.pause.afterwards(this.#host.schedule);
       return false;
     }
+    if (command?.group === 'pubsub' && !this.#host.maySubscribe(command, args)) return false;
     if (command && args.length > stepKeys && !this.#hasPrefixes(command, args)) return false;
     // Building the write can take longer than followers wait for a silent leader. Reads have a limit, or run in steps.
     if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();

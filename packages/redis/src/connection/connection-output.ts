@@ -52,6 +52,7 @@ export class ConnectionOutput {
     const unreadBytes = this.unreadBytes + this.replies.pushedBytes;
     if (unreadBytes <= maxPushedBytes && !this.#memory.unread.isOverdrawn) return true;
     this.#server.logger.warn({ client, address, unreadBytes }, 'disconnected a client that does not read its messages');
+    this.#server.metrics.disconnectedSubscribers.slow++;
     this.#socket.destroy();
     return false;
   }

@@ -7,7 +7,6 @@ import {
   type RespRequestReader,
   RespTooLargeError,
 } from '@dcache/protocol/commands';
-import { announceSubscriptions } from '../admin/pubsub.js';
 import { type Arguments, RespClient, type RespCommand, type RespServer } from '../command/command.js';
 import { StepQueue } from '../execution/step-queue.js';
 import { requestReader, tooLarge } from '../syntax/sizes.js';
@@ -18,6 +17,7 @@ import { FailedPipeline } from './failed-pipeline.js';
 import { isPlain, type QuickConnection, QuickGets } from './quick-gets.js';
 import type { ReplyQueue } from './reply-queue.js';
 import { isTooLate, nextReplies, outlives } from './run-rules.js';
+import { SubscriptionSync } from './subscription-sync.js';
 import { isOnlyQueued } from './transactions.js';
 import { maxAheadBytes } from './unread-replies.js';
 
@@ -67,8 +67,8 @@ export class RespConnection implements QuickConnection {
   /** Input has arrived since the last call of `endHalf`. */
   #hasNewInput = false;
   #isScheduled = false;
-  /** See `#announce`. Nothing is sent meanwhile. Nothing is admitted either, or further subscriptions could hold the replies without end. */
-  #isAnnouncing = false;
+  /** Created at the first pub/sub command. */
+  #sync: SubscriptionSync | undefined;
   /** A command that waits for those before it. */
   #next: Arguments | undefined;
   #hasInputEnded = false;
@@ -115,6 +115,7 @@ export class RespConnection implements QuickConnection {
       reader: this.#reader,
       memory: this.#memory,
       isDropped: (command) => this.#isDropped(command),
+      maySubscribe: (command, args) => this.#openSync().mayRun(command, args),
       refusal: () => this.#failed?.refusalAt(this.#receivedBytes - this.#reader.heldBytes) ?? 'none',
       extendFailure: () => this.#failed!.extend(),
       failPipeline: () => this.failPipeline(),
@@ -244,7 +245,7 @@ export class RespConnection implements QuickConnection {
     const steps = this.#steps;
     this.#quick.release();
     this.#starter.forgetTime();
-    while (steps.mayBegin && !this.#starter.isRunning && !this.#isAnnouncing) {
+    while (steps.mayBegin && !this.#starter.isRunning && !this.#sync?.isAnnouncing) {
       this.#admit();
       const { next } = steps;
       if (!next || this.#starter.isRunning) break;
@@ -261,7 +262,7 @@ export class RespConnection implements QuickConnection {
     this.#hold();
     // Stop reading from a client that does not read. A little more is read, because only reading shows that a client has
     // disconnected. Otherwise it would keep its place while others wait for memory.
-    const isBusy = this.#next || steps.first || this.#starter.isRunning || this.#isAnnouncing || !this.#hasRoom();
+    const isBusy = this.#next || steps.first || this.#starter.isRunning || this.#sync?.isAnnouncing || !this.#hasRoom();
     const isFull = this.#reader.heldBytes >= maxAheadBytes && isBusy;
     if (isFull || this.#givesWay || this.#memory.waitsForRequests) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
@@ -348,9 +349,9 @@ export class RespConnection implements QuickConnection {
     this.#replies.write();
     this.#failed?.look();
     const steps = this.#steps;
-    if (this.client.hasChangedSubscriptions && !this.#isAnnouncing) this.#announce();
+    this.#sync?.announce();
     if (
-      this.#isAnnouncing ||
+      this.#sync?.isAnnouncing ||
       this.#failed?.isWaiting ||
       steps.holdsReplies ||
       (steps.isRunning && isOnlyQueued(steps.first, this.#output.writer.length))
@@ -360,20 +361,17 @@ export class RespConnection implements QuickConnection {
     if (this.#isEnding) this.#output.end(this.#hasInputEnded);
   }
 
-  /**
-   * Holds the replies until the other nodes know the subscriptions. A PUBLISH there right after a reply would otherwise return the old
-   * count. The wait is here and not in the command, so that a pipeline of subscriptions takes one round trip.
-   */
-  #announce(): void {
-    this.client.hasChangedSubscriptions = false;
-    const announced = announceSubscriptions(this.client.server);
-    this.#isAnnouncing = announced !== undefined;
-    const release = (): void => {
-      this.#isAnnouncing = false;
-      if (!this.#isGone) this.#flush();
-      this.#schedule();
-    };
-    announced?.then(release).catch(this.destroy);
+  #openSync(): SubscriptionSync {
+    this.#sync ??= new SubscriptionSync({
+      client: this.client,
+      input: () => ({ receivedBytes: this.#receivedBytes, heldBytes: this.#reader.heldBytes }),
+      resume: () => {
+        if (!this.#isGone) this.#flush();
+        this.#schedule();
+      },
+      destroy: this.destroy,
+    });
+    return this.#sync;
   }
 
   #push(reply: RespReply): boolean {

@@ -1,7 +1,9 @@
 import { queued, type RespReply } from '@dcache/protocol/commands';
-import type { Arguments, RespClient, RespCommand } from '../command/command.js';
+import type { Arguments, RespClient, RespCommand, SessionCommand } from '../command/command.js';
+import { forLeader, usesStream } from '../execution/publishing.js';
 import { classify, Step, type StepOwner } from '../execution/step.js';
 import { lacksLeader, overtaking } from '../execution/unavailable.js';
+import { sizeOfMessage } from '../shared/message-batch.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { tellMonitors } from '../types/databases.js';
 import { checked } from './admission.js';
@@ -16,8 +18,16 @@ export function mayFollow(command: RespCommand | undefined, client: RespClient):
   const { transaction, server } = client;
   // Monitors see a command when it is admitted, and a fault concerns one command.
   if (server.monitors.isOn || server.faults?.isPlanned) return false;
-  if (command?.kind !== 'session' || command.name === 'multi') return true;
+  if (command?.kind !== 'session' || command.name === 'multi' || usesStream(command, client)) return true;
   return command.name === 'exec' ? isShared(client) : transaction !== undefined && !command.isImmediate;
+}
+
+function messageStep(command: SessionCommand, args: Arguments, owner: StepOwner): Step {
+  const step = new Step(owner, command, args, 0);
+  step.kind = 'message';
+  step.message = command.toMessage!(args, owner.client.revision);
+  step.bytes = sizeOfMessage(step.message);
+  return step;
 }
 
 /** Whether a command of a failed pipeline must not run. */
@@ -53,6 +63,7 @@ export function dispatch(
   }
   if (!client.isNoTouch) server.accounting.usesKeys(known, stored);
   if (transaction && !(known.kind === 'session' && known.isImmediate)) {
+    if (usesStream(known, client)) stored = forLeader(stored);
     addToTransaction(transaction, { command: known, args: stored, given: args, database }, server);
     return queued;
   }
@@ -69,6 +80,7 @@ export function dispatch(
     if (!known.canWait && !engine.isCluster) step.kind = 'engine';
     return step;
   }
-  if (known.kind === 'session') return known.run(stored, client);
+  if (known.kind === 'session')
+    return usesStream(known, client) ? messageStep(known, stored, owner) : known.run(stored, client);
   return classify(new Step(owner, known, stored, database, server.tracking.reader(client)));
 }

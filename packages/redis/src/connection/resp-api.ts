@@ -19,10 +19,12 @@ import { CutOff } from '../shared/cut-off.js';
 import { defaultLimits } from '../shared/encodings.js';
 import { GetFastPath } from '../shared/get-fast-path.js';
 import { MasterWatch } from '../shared/master-watch.js';
+import { disconnectAfterGap } from '../shared/message-gaps.js';
 import { MessageOrder } from '../shared/message-order.js';
 import { Monitors } from '../shared/monitors.js';
 import { Notifications } from '../shared/notifications.js';
 import { Pause } from '../shared/pause.js';
+import { Publisher } from '../shared/publisher.js';
 import { RemoteSubscribers } from '../shared/remote-subscribers.js';
 import type { RespRole } from '../shared/roles.js';
 import { Scripts } from '../shared/scripts.js';
@@ -78,6 +80,13 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
   const listen = (listener: ChangeListener): (() => void) => cache?.listen(listener) ?? (() => {});
   const subscriptions = new Subscriptions();
   const role = options.role ?? 'mixed';
+  const { stream } = relay;
+  const remoteSubscribers = relay.links && new RemoteSubscribers(subscriptions, relay.links, clock);
+  const onGap = (): void => disconnectAfterGap(server, 'messages');
+  const order = new MessageOrder(cache, clock, {
+    maxBytes: 2 * (stream?.backlogBytes ?? Number.POSITIVE_INFINITY),
+    onDropped: onGap,
+  });
   let wasReady = false;
   const server: RespServer = {
     ...options,
@@ -97,9 +106,13 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     gets: new GetFastPath(options.metrics.frequencies),
     tracking: new Tracking(clients, { listen }),
     subscriptions,
-    remoteSubscribers: relay.links && new RemoteSubscribers(subscriptions, relay.links, clock),
-    messages: new MessageOrder(cache, clock),
-    notifications: new Notifications(subscriptions, listen),
+    remoteSubscribers,
+    publisher: new Publisher({ relay, stream, subscriptions, remoteSubscribers, order, onGap }),
+    notifications: new Notifications(
+      subscriptions,
+      listen,
+      stream && (() => disconnectAfterGap(server, 'notifications')),
+    ),
     scripts: new Scripts({
       monotonicMs: () => clock.monotonicMs(),
       cpuMs: threadCpuMs,
@@ -140,7 +153,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
 
 /** Handles a message of another node. Topics of later versions are ignored. */
 function hear(
-  { masters, messages, notifications, remoteSubscribers, scripts, subscriptions }: RespServer,
+  { masters, publisher, notifications, remoteSubscribers, scripts }: RespServer,
   { topic, parts }: RelayMessage,
   from: number | undefined,
 ): void {
@@ -153,9 +166,8 @@ function hear(
   else if (topic === RelayTopic.script && first) receive(first, undefined, scripts);
   else if (topic === RelayTopic.readerScript && first && second?.length) receive(first, second, scripts);
   else if ((topic === RelayTopic.publish || topic === RelayTopic.publishShard) && first && second) {
-    const deliver = (): void =>
-      void subscriptions.deliver(topic === RelayTopic.publish ? 'channel' : 'shard', first, second);
-    messages.add(third ? new ByteReader(third).varint() : 0, second.length, deliver);
+    const kind = topic === RelayTopic.publish ? 'channel' : 'shard';
+    publisher.deliver({ kind, revision: third ? new ByteReader(third).varint() : 0, channel: first, payload: second });
   } else if (topic === RelayTopic.masterName && first && second && textOf(first) === masters.role)
     masters.hear(textOf(second));
 }

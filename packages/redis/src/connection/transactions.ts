@@ -11,6 +11,7 @@ import {
 import { maxReadBytes, nameOf } from '@dcache/state';
 import type { Arguments, Queued, RespClient, RespCommand, RespEngine, SessionCommand } from '../command/command.js';
 import { define } from '../command/define.js';
+import { isForLeader } from '../execution/publishing.js';
 import { runStep } from '../execution/run-step.js';
 import { classifyTransaction, Step, type StepOwner } from '../execution/step.js';
 import { bytesOf } from '../node/reply-bytes.js';
@@ -53,7 +54,7 @@ function sessionsOf(client: RespClient): (command: SessionCommand, args: Argumen
 /** Whether EXEC is one step among those of its neighbours. Otherwise it has more to do after its step. */
 export function isShared({ transaction, server }: RespClient): boolean {
   if (!transaction || transaction.isBroken || server.engine || server.monitors.isOn) return false;
-  return transaction.queue.every(({ command }) => command.kind !== 'session');
+  return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isForLeader(command, args));
 }
 
 /**
@@ -93,7 +94,9 @@ async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
   const runSession = sessionsOf(client);
   const replies: RespReply[] = [];
   for (const [at, { command, args }] of queue.entries())
-    replies.push(command.kind === 'session' ? await runSession(command, args) : results[at]);
+    replies.push(
+      command.kind === 'session' && !isForLeader(command, args) ? await runSession(command, args) : results[at],
+    );
   return replies;
 }
 

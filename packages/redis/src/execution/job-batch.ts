@@ -105,6 +105,8 @@ export class JobBatch {
   /** To be called when the writes are in the log. */
   effects: (() => void)[] = [];
   writes: Overlay['writes'] = [];
+  /** Whether a step has published, and the transaction has the receipt of the message stream. */
+  usesStream = false;
   /** The number of steps with an outcome. */
   stepCount = 0;
   #maxSteps: number;
@@ -187,9 +189,13 @@ export class JobBatch {
     this.writes = overlay.writes;
     // Without a receipt, another node would send its job again after a failure, and the messages would arrive twice.
     const needsReceipt = this.taken.some(({ queued, hasPublished }) => hasPublished && queued.job.guest);
-    if (!overlay.isChanged && !needsReceipt)
+    const { publisher, relay } = this.#server;
+    this.usesStream = this.taken.some(({ hasPublished }) => hasPublished) && publisher.usesStream;
+    if (!overlay.isChanged && !needsReceipt && !this.usesStream)
       return this.taken.some(({ outcomes }) => outcomes.length > 0) ? 'read' : 'nothing';
-    const atomic = { mayExceed: this.#mayExceed, receipts: receiptsOf(this.taken, this.#server) };
+    const ofJobs = receiptsOf(this.taken, this.#server);
+    const receipts = this.usesStream ? [...ofJobs, relay.stream!.receipt] : ofJobs;
+    const atomic = { mayExceed: this.#mayExceed, receipts };
     return { type: CommandType.transaction, checks: overlay.checks, writes: this.writes, atomic };
   }
 

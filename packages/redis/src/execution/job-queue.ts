@@ -149,8 +149,12 @@ export class JobQueue {
     const isAllRefused = refused.size > 0 && results.every(isRefused);
     // A full cache decides by the first write. A later step may only delete, so each gets its own chance.
     if (isAllRefused && batch.stepCount > 1) return this.#again(batch, batch.stepCount);
-    const { guard, cache, relay } = this.#server();
-    if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
+    const { guard, cache, publisher } = this.#server();
+    const runEffects = (): void => {
+      if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
+    };
+    if (batch.usesStream) publisher.commit(runEffects);
+    else runEffects();
     const revision = reply?.revision ?? cache.revision;
     for (const { queued, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.taken) {
       if (refused.size > 0)
@@ -158,7 +162,7 @@ export class JobQueue {
       const revisions = queued.job.isAlone ? results.map((one) => one.revision) : undefined;
       const result = { outcomes, neededBytes, lacksScript, revision, revisions };
       // The client's next command can run on another node, and must not overtake the messages.
-      const confirmed = hasPublished ? relay.confirm?.() : undefined;
+      const confirmed = hasPublished ? publisher.confirm() : undefined;
       if (confirmed) void confirmed.then(() => this.#settle(queued, result));
       else this.#settle(queued, result);
     }

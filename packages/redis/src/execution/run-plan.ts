@@ -68,7 +68,7 @@ export class RunPlan {
 
   #takes(step: Step): boolean {
     const { kind, members } = step;
-    if (kind === 'alone' || kind === 'engine' || this.#isClosed) return false;
+    if (kind === 'alone' || kind === 'engine' || kind === 'message' || this.#isClosed) return false;
     if (this.#count > 0 && this.#bytes + step.bytes > maxRunBytes) return false;
     if (kind === 'read' && !this.#takesRead(step)) return false;
     if (kind === 'job') this.#isJob = true;

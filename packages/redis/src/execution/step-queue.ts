@@ -1,6 +1,7 @@
 import type { Reply, WriteOrder } from '@dcache/protocol/commands';
 import { isOfOneWrite } from '../syntax/errors.js';
 import { type JobHints, runJob } from './job-run.js';
+import { publishTogether } from './publishing.js';
 import { readTogether } from './reads.js';
 import { runAlone } from './run-alone.js';
 import { maxRunBytes, RunPlan } from './run-plan.js';
@@ -131,13 +132,14 @@ export class StepQueue {
     const { client } = first.owner;
     if (client.hasPublished && this.#waiting.some(mayWrite)) {
       client.hasPublished = false;
-      const confirmed = client.server.relay.confirm?.();
+      const confirmed = client.server.publisher.confirm();
       // The step has not ended afterwards, so it waits again.
       if (confirmed) return this.#start(1, () => confirmed);
     }
     if (this.#singles > 0) this.#singles--;
     if (first.kind === 'alone') return this.#start(1, () => runAlone(first));
     if (first.kind === 'write' && steps.length === 1 && !first.members) return this.#write(1);
+    if (first.kind === 'message') return this.#start(leading(steps, 'message'), publishTogether);
     if (first.kind === 'engine')
       return this.#start(leading(steps, 'engine'), (group) => Promise.all(group.map(runAlone)));
     const reads = leading(steps, 'read');

@@ -8,9 +8,11 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, Division, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
 import type { ReplyRoom } from '../node/resources.js';
+import type { Message } from '../shared/message-batch.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { checkWrite } from '../syntax/sizes.js';
 import type { Remember } from './invoke.js';
+import { isForLeader } from './publishing.js';
 import { isShareable } from './single-write.js';
 
 /** A write with more arguments runs alone. */
@@ -78,11 +80,12 @@ export class Step {
   readonly startMs: number;
   /**
    * A `read` needs no log. A `write` is known before anything is read. A `job` reads before it writes. A step that runs `alone`
-   * shares nothing with its neighbours. Those of an `engine` are sent together.
+   * shares nothing with its neighbours. Those of an `engine` are sent together, and so are those with a `message`.
    *
    * This tells how the step could run by itself, not how it has run: a `read` or a `write` can join the job of a neighbour.
    */
-  kind: 'read' | 'write' | 'job' | 'alone' | 'engine' = 'alone';
+  kind: 'read' | 'write' | 'job' | 'alone' | 'engine' | 'message' = 'alone';
+  message: Message | undefined = undefined;
   /** For a step that runs alone or on an engine. Default: as the kind of its command demands. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
   write: Command | undefined = undefined;
@@ -199,7 +202,8 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
   let hasRead = false;
   for (const member of members) {
     try {
-      if (member.asked.kind === 'session') member.end(undefined);
+      if (isForLeader(member.asked, member.args)) member.kind = 'job';
+      else if (member.asked.kind === 'session') member.end(undefined);
       else if (classify(member).write) checkWrite(member.write!, limits);
     } catch (error) {
       member.end(failureOf(error));

@@ -1,7 +1,9 @@
 /** What happens to a pipeline when the cluster is not available for one of its commands. */
+
 import { DcacheError } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import { isUnavailable } from '../syntax/errors.js';
+import { isForLeader } from './publishing.js';
 import type { Step } from './step.js';
 
 /** The error of a command behind one that has failed. A write would overtake it, and a read would wait for a leader again. */
@@ -11,8 +13,9 @@ export const overtaking = (): DcacheError =>
     'the cluster was not available for an earlier command of this pipeline, so this one was not run; send both again',
   );
 
-/** Whether a step can change entries. */
-export function mayWrite({ command, members }: Step): boolean {
+/** Whether a step can change entries, or publishes through the leader. */
+export function mayWrite({ command, members, kind, args }: Step): boolean {
+  if (kind === 'message' || isForLeader(command, args)) return true;
   return members?.some(mayWrite) ?? (command.kind === 'write' || command.kind === 'change');
 }
 

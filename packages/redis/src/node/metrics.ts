@@ -13,6 +13,8 @@ export interface Metrics {
   readonly tellsEach: boolean;
   hits: number;
   misses: number;
+  /** The clients that were disconnected because their node had missed messages, or because they did not read them. */
+  readonly disconnectedSubscribers: Record<'gap' | 'slow', number>;
   of(protocol: string, verb: string): Series;
   nextId(): number | undefined;
   /** A request that began at `startMs` of `performance.now()` has ended, by default now. */

@@ -7,13 +7,15 @@ export interface RespRelay {
   send(message: RelayMessage): void;
   /** Resolves with the answers of the nodes that have given one in time. */
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
-  /** Resolves when the nodes that answer have received all earlier messages. Undefined if there is nothing to wait for. */
+  /** Without the `stream`: resolves when the nodes that answer have all earlier messages. Undefined if there are none. */
   confirm?(): Promise<unknown> | undefined;
   /** `from` is the id of the sender among the `links`. */
   onMessage: (message: RelayMessage, from?: number) => void;
   onQuestion: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[];
   /** Undefined if the nodes have no connections to each other. */
   readonly links?: RelayLinks;
+  /** Undefined if the nodes have no leader. */
+  readonly stream?: RespStream | undefined;
 }
 
 /** Messages to single nodes. */
@@ -53,4 +55,34 @@ export interface JobLink {
   onBreak: () => void;
   /** A receipt may be missing, for example after a snapshot. */
   onGap: () => void;
+}
+
+/** Gives batches of pub/sub messages one order on all nodes, without reading them. (ADR 191) */
+export interface RespStream {
+  /** False while this node is alone, or a member runs version 0.5.0. True before it has joined, so that messages wait. */
+  readonly isUsed: boolean;
+  /** The id of the node that numbers the batches, among the `RelayLinks`. Undefined if it is this node, or unknown. */
+  readonly remoteLeader: number | undefined;
+  /** The memory for batches that other nodes may still need, in bytes. */
+  readonly backlogBytes: number;
+  /** A log entry whose jobs publish must have this receipt. A new leader then notices if their messages were lost. */
+  readonly receipt: Uint8Array;
+  listener: StreamListener;
+  /** Asks the leader to add a batch. Do not call it again before the listener has got that batch or a failure. */
+  send(body: Uint8Array): void;
+  /** On the leader: adds the messages of the last applied entry that has the `receipt`. */
+  sendCommitted(bodies: readonly Uint8Array[]): void;
+}
+
+/** The batch is not in the stream and should be sent again, or no leader has taken it in time, or it may be in the stream. */
+export type StreamFailure = 'retry' | 'unsent' | 'unknown';
+
+export interface StreamListener {
+  /** On the leader: encodes the numbers of subscribers for a batch. */
+  count(body: Uint8Array): Uint8Array;
+  /** Called in the order of the stream. `body` never changes. `ownCounts` is set for the batch of the last `send`. */
+  deliver(body: Uint8Array, ownCounts: Uint8Array | undefined): void;
+  fail(failure: StreamFailure): void;
+  /** Batches may be missing before the next one. */
+  gap(): void;
 }

@@ -15,7 +15,7 @@ function make() {
       return () => void listeners.delete(listener);
     },
   };
-  const order = new MessageOrder(cache, clock);
+  const order = new MessageOrder(cache, clock, { maxBytes: 1_000, onDropped: () => seen.push('dropped') });
   const write = (): void => {
     seen.push(`write ${++cache.revision}`);
     for (const listener of listeners) listener({ revision: cache.revision } as Change);
@@ -34,11 +34,14 @@ test('a message is delivered between the earlier and the later writes of its pub
   assert.deepEqual([listeners.size, clock.pendingTimers], [0, 0]);
 });
 
-test('a node that is far behind delivers a message after a second', () => {
-  const { clock, seen, hear } = make();
-  hear('late', 5);
-  clock.pass(999);
+test('a node that is far behind reports a loss, and never delivers a message before its write', () => {
+  const { clock, seen, hear, write } = make();
+  hear('late', 1);
+  clock.pass(9_999);
   assert.deepEqual(seen, []);
   clock.pass(1);
-  assert.deepEqual(seen, ['late']);
+  assert.deepEqual(seen, ['dropped']);
+  for (const name of 'abcde') hear(name, 1);
+  write();
+  assert.deepEqual(seen, ['dropped', 'dropped', 'write 1', 'e']);
 });

@@ -1,10 +1,8 @@
 import type { Clock } from '@dcache/base';
 import type { RespCache } from '../node/cache.js';
 
-/** Time for which a message waits at most, in milliseconds. A node that is further behind sends it all the same. */
-const maxWaitMs = 1_000;
-/** The same limit for the size of all waiting messages, in bytes. */
-const maxBytes = 16_777_216;
+/** A node that needs longer to apply the writes before a message drops its waiting messages. In milliseconds. */
+const maxWaitMs = 10_000;
 const overheadBytes = 256;
 
 interface Waiting {
@@ -12,6 +10,14 @@ interface Waiting {
   readonly bytes: number;
   readonly untilMs: number;
   readonly deliver: () => void;
+  /** It is no message, and is also called if the messages before it are dropped. */
+  readonly isBarrier: boolean;
+}
+
+export interface MessageOrderLimit {
+  /** The waiting messages are dropped if another one arrives while they exceed this size. */
+  readonly maxBytes: number;
+  readonly onDropped: () => void;
 }
 
 /**
@@ -21,13 +27,19 @@ interface Waiting {
 export class MessageOrder {
   readonly #cache: Pick<RespCache, 'revision' | 'listen'> | undefined;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>;
+  readonly #limit: MessageOrderLimit;
   #waiting: Waiting[] = [];
   #bytes = 0;
   /** Set while this looks for due messages. */
   #stopListening: (() => void) | undefined;
 
   /** `cache` is undefined with an engine. */
-  constructor(cache: Pick<RespCache, 'revision' | 'listen'> | undefined, clock: Pick<Clock, 'monotonicMs' | 'after'>) {
+  constructor(
+    cache: Pick<RespCache, 'revision' | 'listen'> | undefined,
+    clock: Pick<Clock, 'monotonicMs' | 'after'>,
+    limit: MessageOrderLimit,
+  ) {
+    this.#limit = limit;
     this.#cache = cache;
     this.#clock = clock;
   }
@@ -38,20 +50,32 @@ export class MessageOrder {
   }
 
   /** Calls `deliver` when the message is due. */
-  add(revision: number, bytes: number, deliver: () => void): void {
+  add(revision: number, bytes: number, deliver: () => void, isBarrier = false): void {
+    if (!isBarrier && this.#bytes > this.#limit.maxBytes) this.#drop();
     if (this.isDue(revision)) return deliver();
     const untilMs = this.#clock.monotonicMs() + maxWaitMs;
     this.#bytes += bytes + overheadBytes;
-    this.#waiting.push({ revision, bytes, untilMs, deliver });
+    this.#waiting.push({ revision, bytes, untilMs, deliver, isBarrier });
     if (this.#stopListening) return;
     this.#stopListening = this.#cache!.listen((change) => this.#deliverWhile((one) => one.revision <= change.revision));
     this.#clock.after(1, this.#look);
   }
 
-  /** Checks the limits. The revision can also grow without a change. */
+  /** Resolves when the messages that wait now are delivered or dropped. */
+  drained(): Promise<void> {
+    return new Promise((resolve) => this.add(0, 0, resolve, true));
+  }
+
+  #drop(): void {
+    this.#bytes = 0;
+    for (const { isBarrier, deliver } of this.#waiting.splice(0)) if (isBarrier) deliver();
+    this.#limit.onDropped();
+  }
+
+  /** Checks the time limit. The revision can also grow without a change. */
   readonly #look = (): void => {
-    const [applied, nowMs, isFull] = [this.#cache!.revision, this.#clock.monotonicMs(), this.#bytes > maxBytes];
-    this.#deliverWhile(({ revision, untilMs }) => isFull || revision <= applied || untilMs <= nowMs);
+    this.#deliverWhile(({ revision }) => revision <= this.#cache!.revision);
+    if (this.#waiting[0] && this.#waiting[0].untilMs <= this.#clock.monotonicMs()) this.#drop();
     if (this.#waiting.length > 0) return void this.#clock.after(1, this.#look);
     this.#stopListening!();
     this.#stopListening = undefined;

@@ -44,6 +44,8 @@ const waitingOverheadBytes = 160;
 export class Notifications {
   readonly #subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>;
   readonly #listen: (listener: (change: Change) => void) => () => void;
+  /** Called when a snapshot replaces the state, so that the changes in it get no notifications. */
+  readonly #onGap: (() => void) | undefined;
   /** Those of the last notification of each event. One write can cause thousands. */
   readonly #texts = new Map<string, EventTexts>();
   readonly #deliveries = new PacedQueue<Notification>((one) => this.#deliver(one), maxInTurn, maxWaitingBytes);
@@ -53,7 +55,9 @@ export class Notifications {
   constructor(
     subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>,
     listen: (listener: (change: Change) => void) => () => void,
+    onGap?: () => void,
   ) {
+    this.#onGap = onGap;
     this.#subscriptions = subscriptions;
     this.#listen = listen;
   }
@@ -86,6 +90,8 @@ export class Notifications {
 
   #changed(change: Change): void {
     if (this.#subscriptions.isEmpty) return;
+    // Later, because a listener must not use the cache.
+    if (change.kind === 'replaced' && this.#onGap) queueMicrotask(this.#onGap);
     const database = databaseOf(change.key);
     for (const event of eventsOf(change)) {
       if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;

@@ -79,7 +79,12 @@ export class RemoteSubscribers {
     if (this.#peers.size === 0) return 0;
     const name = nameOf(channel);
     const patterns = kind === 'shard' ? [] : this.#patterns.match(name, channel, shortestFirst).matching;
-    return patterns.reduce((sum, pattern) => sum + this.#count('pattern', pattern), this.#count(kind, name));
+    return patterns.reduce((sum, pattern) => sum + this.count('pattern', pattern), this.count(kind, name));
+  }
+
+  /** The names with subscribers on the other nodes. A name can occur once for each node. */
+  names(kind: SubscriptionKind): readonly string[] {
+    return [...this.#peers.values()].flatMap(({ counts }) => [...counts[kind].keys()]);
   }
 
   /** Asks the members whose counts are not known. Undefined if there is nothing to wait for, which is the rule. Never rejects. */
@@ -151,7 +156,7 @@ export class RemoteSubscribers {
     return peer;
   }
 
-  #count(kind: SubscriptionKind, name: string): number {
+  count(kind: SubscriptionKind, name: string): number {
     let sum = 0;
     for (const { counts } of this.#peers.values()) sum += counts[kind].get(name) ?? 0;
     return sum;
@@ -165,7 +170,7 @@ export class RemoteSubscribers {
   }
 
   #set({ counts }: Peer, [kind, name, count]: Counted): void {
-    const isPattern = (): boolean => kind === 'pattern' && this.#count(kind, name) > 0;
+    const isPattern = (): boolean => kind === 'pattern' && this.count(kind, name) > 0;
     const wasPattern = isPattern();
     if (count === 0) counts[kind].delete(name);
     else counts[kind].set(name, count);

@@ -32,7 +32,7 @@ export interface GroupOptions<Owner> {
     | 'inMemory'
     | 'lostMajority'
   > &
-    Partial<Pick<ResolvedOptions, 'skipEntry' | 'backup'>>;
+    Partial<Pick<ResolvedOptions, 'skipEntry' | 'clientMemory' | 'backup'>>;
   /** The identity of this node, and the members that gossip knows. */
   readonly localNode: Pick<LocalNode, 'identity' | 'setQuorumLost'> & {
     readonly openLog: Pick<LocalLog, 'storage' | 'raftId' | 'cluster'>;

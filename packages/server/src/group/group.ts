@@ -22,6 +22,8 @@ import type { GossipMember } from '../members/membership-view.js';
 import { NearbyLog } from '../members/nearby-log.js';
 import { lostVoters, QuorumWatch } from '../members/quorum-watch.js';
 import { Recovery, whyNotRenew } from '../members/recovery.js';
+import { backlogBytesOf } from '../messages/backlog.js';
+import { MessageStream } from '../messages/message-stream.js';
 import { NearCaches } from '../near/near-caches.js';
 import { Forwarder } from '../peers/forwarder.js';
 import { isTooOld, type PeerTime } from '../peers/handshake.js';
@@ -64,6 +66,7 @@ export class Group {
   readonly changes: ChangeFeed;
   readonly links: Links;
   readonly relay: Relay;
+  readonly messages: MessageStream;
   readonly forwarder: Forwarder;
   readonly membership: Membership;
   readonly departure: Departure;
@@ -135,12 +138,17 @@ export class Group {
     const links = options.connect(this);
     this.links = links;
     this.timeProbe = new TimeProbe({ links, log, time, clock: timeSource });
-    this.relay = new Relay({
-      sendInOrder: (to, kind, payload) => links.sendInOrder(to, kind, payload),
-      others: () => log.others(),
-      clock,
-      guard: options.guard,
-    });
+    const backlogBytes = backlogBytesOf(settings.clientMemory);
+    this.messages = new MessageStream({ log, links, backlogBytes, requestTimeoutMs, clock });
+    this.relay = new Relay(
+      {
+        sendInOrder: (to, kind, payload) => links.sendInOrder(to, kind, payload),
+        others: () => log.others(),
+        clock,
+        guard: options.guard,
+      },
+      this.messages,
+    );
     const forwarder = new Forwarder(links, clock, requestTimeoutMs);
     this.forwarder = forwarder;
     const membership = new Membership({
@@ -225,7 +233,10 @@ export class Group {
       clock,
     });
     this.jobs = jobs;
-    stateMachine.onReceipt = (content) => jobs.receipt(content);
+    stateMachine.onReceipt = (content) => {
+      jobs.receipt(content);
+      if (content) this.messages.applied(content, stateMachine.appliedIndex);
+    };
     const longWrites = new LongWrites({
       state: stateMachine,
       append: (command) => this.groupCommit.append(command),
@@ -305,6 +316,7 @@ export class Group {
     node.on('fatal', onFatal);
     node.on('leader-change', ({ leader, term }) => this.#led(leader, term));
     node.on('membership-change', ({ change }) => membership.changed(change));
+    node.on('membership-change', () => this.messages.membersChanged());
     await node.start();
     this.#isStarted = true;
     // A single voter becomes leader without an election timeout. Before its restart, it may have lent a part of its
@@ -371,6 +383,7 @@ export class Group {
     this.membership.withdraw();
     for (const stop of this.#stops.splice(0)) stop();
     const result = await this.departure.leave();
+    await this.messages.handedOver();
     this.membership.stop();
     // A node with a log on disk can be started again.
     if (this.#options.settings.inMemory) this.farewells.say(this.recovery.hasRecovered);
@@ -379,6 +392,7 @@ export class Group {
 
   /** Stops the Raft node, and closes its log and connections. Undefined if the group has not started. */
   stop(): Promise<void> | undefined {
+    this.messages.stop();
     return this.#node?.stop();
   }
 
@@ -426,6 +440,7 @@ export class Group {
       this.time.hear(told.logMs);
     }
     this.relay.linkUp(id);
+    this.messages.membersChanged(id);
     this.farewells.linkUp(id);
     this.#options.onLinkChange?.();
     this.membership.look();
@@ -457,6 +472,7 @@ export class Group {
     if (!this.log.isLeader) this.near.leave();
     this.groupCommit.led();
     this.jobs.led();
+    this.messages.led();
     this.membership.look();
   }
 }

@@ -7,7 +7,20 @@ import type { Group } from './group.js';
 
 /** Gives a frame that does not belong to Raft to the part that it is for. Throws a `BytesError` for an unknown one. */
 export function handlePeerFrame(
-  { groupCommit, membership, departure, forwarder, relay, recovery, farewells, jobs, log, nearbyLog, timeProbe }: Group,
+  {
+    groupCommit,
+    membership,
+    departure,
+    forwarder,
+    relay,
+    recovery,
+    farewells,
+    jobs,
+    log,
+    nearbyLog,
+    timeProbe,
+    messages,
+  }: Group,
   from: number,
   kind: number,
   payload: Uint8Array,
@@ -40,6 +53,9 @@ export function handlePeerFrame(
       return;
     case ForwardFrame.relay:
       relay.receive(payload, reply, from);
+      return;
+    case ForwardFrame.messages:
+      messages.receive(from, payload);
       return;
     case ForwardFrame.dataRequest:
       void reply(ForwardFrame.dataResponse, recovery.answer(payload));

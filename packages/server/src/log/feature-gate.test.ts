@@ -20,18 +20,18 @@ function gateOf(levels: Record<number, number>, appliedLevel = 1): FeatureGate {
 
 test('a new command is refused until every member is known to read it, including learners', () => {
   const refusal = { code: 'unsupported', message: /node3 runs an earlier one.*finish the upgrade/ };
-  assert.throws(() => gateOf({ 2: 9, 3: 8 }).checkMembers(newer), refusal);
-  assert.throws(() => gateOf({ 2: 9 }).checkMembers(newer), refusal);
-  assert.doesNotThrow(() => gateOf({ 2: 9, 3: 9 }).checkMembers(newer));
+  assert.throws(() => gateOf({ 2: latestLevel, 3: 8 }).checkMembers(newer), refusal);
+  assert.throws(() => gateOf({ 2: latestLevel }).checkMembers(newer), refusal);
+  assert.doesNotThrow(() => gateOf({ 2: latestLevel, 3: latestLevel }).checkMembers(newer));
 });
 
 test('a command of the last release, or of a level that the log has used, needs no connected member', () => {
   assert.doesNotThrow(() => gateOf({}, 7).checkMembers(old));
-  assert.doesNotThrow(() => gateOf({}, 9).checkMembers(newer));
-  assert.equal(gateOf({}, 9).refusalOf(2, newer), undefined);
+  assert.doesNotThrow(() => gateOf({}, latestLevel).checkMembers(newer));
+  assert.equal(gateOf({}, latestLevel).refusalOf(2, newer), undefined);
 });
 
 test('a follower sends no command that its leader cannot read', () => {
   assert.equal(gateOf({ 2: 8 }).refusalOf(2, newer)?.code, 'unsupported');
-  assert.equal(gateOf({ 2: 9 }).refusalOf(2, newer), undefined);
+  assert.equal(gateOf({ 2: latestLevel }).refusalOf(2, newer), undefined);
 });

@@ -102,7 +102,7 @@ test('with request logging, each request has a number in the log and in its resp
   assert.ok(id > 0);
   const line = lines.find(({ fields }) => 'request' in fields && fields.request === id);
   assert.equal(line?.message, 'request');
-  assert.deepEqual({ ...line.fields, ms: 0 }, { request: id, protocol: 'http', verb: 'set', key: 'b\\u{a}', ms: 0 });
+  assert.deepEqual({ ...line.fields, ms: 0 }, { request: id, protocol: 'http', verb: 'set', key: '*', ms: 0 });
   assert.ok(await server.read(utf8('b\n')));
 });
 

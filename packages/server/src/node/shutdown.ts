@@ -34,6 +34,7 @@ export async function depart(
   } else if (log?.isDurable && !leavesForGood) {
     group.rest();
     await group.departure.transferLeadership();
+    await group.messages.handedOver();
     logger.info({ id: name }, hasCluster ? 'stops and stays a member' : noCluster);
     await backup?.finish();
   } else {

@@ -80,6 +80,7 @@ export class RequestMetrics {
   readonly frequencies: KeyFrequencies;
   hits: number = 0;
   misses: number = 0;
+  readonly disconnectedSubscribers: Record<'gap' | 'slow', number> = { gap: 0, slow: 0 };
   /** The reads of accelerated clients, by the thread that has answered them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 

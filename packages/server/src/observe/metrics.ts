@@ -78,6 +78,11 @@ export function requestFamilies(requests: RequestMetrics): Family[] {
     counter('dcache_read_hits_total', 'Keys that reads found.', requests.hits),
     counter('dcache_read_misses_total', 'Keys that reads did not find.', requests.misses),
     counter(
+      'dcache_subscribers_disconnected_total',
+      'Subscribers that were disconnected because their node had missed messages (gap), or they did not read them (slow).',
+      ...Object.entries(requests.disconnectedSubscribers).map(([reason, value]) => ({ labels: { reason }, value })),
+    ),
+    counter(
       'dcache_accelerated_reads_total',
       'Reads of the clients that were given to accelerate(), by the thread that answered.',
       ...Object.entries(requests.accelerated).map(([by, value]) => ({ labels: { by }, value })),

@@ -41,6 +41,8 @@ export const ForwardFrame = {
   /** A follower asks for the log time of the leader: see `TimeProbe`. */
   timeRequest: 80,
   timeResponse: 81,
+  /** The order of pub/sub messages: see `MessageStream`. */
+  messages: 82,
 } as const;
 
 /** The methods of the peer connections that the forwarder needs. */

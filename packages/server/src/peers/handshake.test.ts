@@ -86,7 +86,7 @@ test('another cluster, another node and another protocol are refused with the re
   assert.equal(answerHello(hello, { id: 6, cluster: 'c2' }).status, HelloStatus.foreignCluster);
   assert.equal(answerHello(hello, { id: 7, cluster: 'c1' }).status, HelloStatus.otherNode);
   assert.equal(answerHello(hello, { id: 6, cluster: undefined }).status, HelloStatus.noCluster);
-  const newer = answerHello({ ...hello, protocolMin: 2, protocolMax: 3 }, { id: 6, cluster: 'c1' });
+  const newer = answerHello({ ...hello, protocolMin: 3, protocolMax: 4 }, { id: 6, cluster: 'c1' });
   assert.equal(newer.status, HelloStatus.protocol);
   assert.match(newer.message, /2 to 3 asked, 1 to 1 spoken/);
 });

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, type Clock } from '@dcache/base';
 import { decodeRelayMessages, encodeRelayMessages, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
-import type { RelayLinks } from '@dcache/redis';
+import type { RelayLinks, RespStream } from '@dcache/redis';
 import type { InputGuard } from '../security/input-guard.js';
 import { ForwardFrame } from './forwarder.js';
 
@@ -71,7 +71,10 @@ export class Relay {
     onChange: () => {},
   };
 
-  constructor(peers: RelayPeers) {
+  readonly stream: RespStream | undefined;
+
+  constructor(peers: RelayPeers, stream?: RespStream) {
+    this.stream = stream;
     this.#peers = peers;
   }
 

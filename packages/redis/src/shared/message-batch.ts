@@ -1,0 +1,65 @@
+import { ByteReader, ByteWriter } from '@dcache/base';
+
+/*
+ * The body of a batch in the message stream, and the subscriber counts that the leader adds to it:
+ *
+ *   body     any number of (isShard:u8 | revision:varint | channel:bytes | payload:bytes)
+ *   counts   one varint for each message. Empty if the leader serves no Redis clients, and so knows no subscribers
+ */
+
+export interface Message {
+  readonly kind: 'channel' | 'shard';
+  /** The revision after the last write of the publisher. */
+  readonly revision: number;
+  readonly channel: Uint8Array;
+  readonly payload: Uint8Array;
+}
+
+/** A batch takes no further messages at this size, in bytes. */
+export const maxBatchBytes = 262_144;
+
+/** An upper limit for the encoded size. */
+export const sizeOfMessage = ({ channel, payload }: Message): number => channel.length + payload.length + 20;
+
+export const sizeOfMessages = (messages: readonly Message[]): number =>
+  messages.reduce((sum, one) => sum + sizeOfMessage(one), 0);
+
+export function encodeBatch(messages: readonly Message[]): Uint8Array {
+  const writer = new ByteWriter(sizeOfMessages(messages));
+  for (const { kind, revision, channel, payload } of messages)
+    writer
+      .u8(Number(kind === 'shard'))
+      .varint(revision)
+      .bytes(channel)
+      .bytes(payload);
+  return writer.finish();
+}
+
+/** Divides messages into batches. There is at least one. */
+export function encodeBatches(messages: readonly Message[]): readonly Uint8Array[] {
+  const batches: Message[][] = [[]];
+  let bytes = 0;
+  for (const message of messages) {
+    if (bytes >= maxBatchBytes) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)!.push(message);
+    bytes += sizeOfMessage(message);
+  }
+  return batches.map(encodeBatch);
+}
+
+/** The channels and payloads are views of `body`. Throws a `BytesError`. */
+export function decodeBatch(body: Uint8Array): readonly Message[] {
+  const reader = new ByteReader(body);
+  const messages: Message[] = [];
+  while (reader.remaining > 0)
+    messages.push({
+      kind: reader.u8() === 1 ? 'shard' : 'channel',
+      revision: reader.varint(),
+      channel: reader.bytes(),
+      payload: reader.bytes(),
+    });
+  return messages;
+}

@@ -1,0 +1,48 @@
+import type { Logger } from '@dcache/base';
+import type { Metrics } from '../node/metrics.js';
+import { switchChannel } from './master-watch.js';
+import type { Subscriber, Subscriptions } from './subscriptions.js';
+
+/** What a node can miss: published messages, or the changes from which it makes keyspace notifications. */
+export type Missed = 'messages' | 'notifications';
+
+interface GapContext {
+  readonly clients: ReadonlyMap<number, Subscriber>;
+  readonly subscriptions: Subscriptions;
+  readonly metrics: Metrics;
+  readonly logger: Logger;
+}
+
+const keyspacePrefix = '__key';
+
+/** Disconnects the subscribers that may have missed something. As with Redis, that is how a client learns of a loss. */
+export function disconnectAfterGap({ clients, subscriptions, metrics, logger }: GapContext, missed: Missed): void {
+  const affected = [...clients.values()].filter(missed === 'messages' ? awaitsMessages : awaitsNotifications);
+  if (affected.length === 0) return;
+  for (const client of affected) {
+    subscriptions.deleteAll(client);
+    client.end();
+  }
+  metrics.disconnectedSubscribers.gap += affected.length;
+  logger.warn(
+    { subscribers: affected.length },
+    `disconnected subscribers that may have missed ${missed}, because this node was too far behind or other nodes have failed; they must subscribe again`,
+  );
+}
+
+/** Whether each node creates the messages of this channel or pattern itself. */
+function isLocal(name: string): boolean {
+  return /^__key(space|event|\*)/.test(name) || name === '__redis__:invalidate' || name === switchChannel;
+}
+
+function awaitsMessages({ subscriptions: { channel, pattern, shard } }: Subscriber): boolean {
+  return shard.size > 0 || ![...channel, ...pattern].every(isLocal);
+}
+
+function awaitsNotifications({ subscriptions: { channel, pattern } }: Subscriber): boolean {
+  const literalStart = (glob: string): string => glob.slice(0, keyspacePrefix.length).replace(/[*?[\\].*/s, '');
+  return (
+    [...channel].some((name) => name.startsWith(keyspacePrefix)) ||
+    [...pattern].some((glob) => keyspacePrefix.startsWith(literalStart(glob)))
+  );
+}

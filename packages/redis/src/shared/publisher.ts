@@ -1,0 +1,199 @@
+import { ByteReader, ByteWriter, equalBytes } from '@dcache/base';
+import { DcacheError, RelayTopic } from '@dcache/protocol/commands';
+import type { RespRelay, RespStream, StreamFailure } from '../node/peers.js';
+import {
+  decodeBatch,
+  encodeBatch,
+  encodeBatches,
+  type Message,
+  maxBatchBytes,
+  sizeOfMessages,
+} from './message-batch.js';
+import type { MessageOrder } from './message-order.js';
+import type { RemoteSubscribers } from './remote-subscribers.js';
+import type { Subscriptions } from './subscriptions.js';
+
+export interface PublisherContext {
+  readonly relay: RespRelay;
+  /** Undefined with an engine, and in the server for tests. */
+  readonly stream: RespStream | undefined;
+  readonly subscriptions: Subscriptions;
+  readonly remoteSubscribers: RemoteSubscribers | undefined;
+  readonly order: MessageOrder;
+  /** This node has missed messages. */
+  readonly onGap: () => void;
+}
+
+/** Consecutive messages of one client. A barrier has none. */
+interface Publication {
+  readonly messages: readonly Message[];
+  readonly bytes: number;
+  readonly resolve: (counts: readonly number[]) => void;
+  readonly reject: (error: DcacheError) => void;
+}
+
+/**
+ * Publishes the messages of this node's clients, and delivers those of all nodes.
+ *
+ * In a cluster, every message takes the `RespStream` of the leader. A node that is alone delivers directly. So does one
+ * whose cluster has a member of version 0.5.0, and it also sends the message to each other node itself.
+ */
+export class Publisher {
+  readonly #context: PublisherContext;
+  #waiting: Publication[] = [];
+  #waitingBytes = 0;
+  /** Those of the request that is on its way. */
+  #sent: readonly Publication[] = [];
+  #isScheduled = false;
+  /** Set while the effects of a log entry run. */
+  #committed: Message[] | undefined;
+
+  constructor(context: PublisherContext) {
+    this.#context = context;
+    if (!context.stream) return;
+    context.stream.listener = {
+      count: (body) => this.#countAll(body),
+      deliver: (body, counts) => this.#takeBatch(body, counts),
+      fail: (failure) => this.#failSent(failure),
+      gap: context.onGap,
+    };
+  }
+
+  /** Whether messages take the stream now. Otherwise they can be published with `publishDirectly`. */
+  get usesStream(): boolean {
+    return this.#context.stream?.isUsed ?? false;
+  }
+
+  /** The number of subscriptions that a message reaches on all nodes. It is exact on the leader. */
+  receivers({ kind, channel }: Pick<Message, 'kind' | 'channel'>): number {
+    const { subscriptions, remoteSubscribers } = this.#context;
+    return subscriptions.receivers(kind, channel) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
+  }
+
+  /** Resolves with the number of receivers of each message. Their bytes must not change until then. Rejects with a `DcacheError`. */
+  publish(messages: readonly Message[]): Promise<readonly number[]> {
+    const bytes = sizeOfMessages(messages);
+    return new Promise((resolve, reject) => {
+      if (bytes > 0 && this.#waitingBytes > 4 * this.#context.stream!.backlogBytes)
+        throw new DcacheError(
+          'busy',
+          `${this.#waitingBytes} bytes of messages wait for the leader; try again in a moment`,
+        );
+      this.#waiting.push({ messages, bytes, resolve, reject });
+      this.#waitingBytes += bytes;
+      this.#schedule();
+    });
+  }
+
+  /** Resolves when this node has delivered every message that was published before the call. Rejects with a `DcacheError`. */
+  async barrier(): Promise<void> {
+    await this.publish([]);
+    await this.#context.order.drained();
+  }
+
+  /** Returns the number of receivers. */
+  publishDirectly({ kind, revision, channel, payload }: Message): number {
+    const { relay, subscriptions, remoteSubscribers, order } = this.#context;
+    // Copied, because small arguments share the memory of the received data.
+    const parts = [new Uint8Array(channel), new Uint8Array(payload)] as const;
+    const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
+    relay.send({ topic, parts: revision === 0 ? parts : [...parts, new ByteWriter(8).varint(revision).copy()] });
+    if (order.isDue(revision))
+      return subscriptions.deliver(kind, ...parts) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
+    this.deliver({ kind, revision, channel: parts[0], payload: parts[1] });
+    return this.receivers({ kind, channel });
+  }
+
+  /** What must follow a direct message waits for this, because the log takes other connections. (ADR 129) */
+  confirm(): Promise<unknown> | undefined {
+    return this.usesStream ? undefined : this.#context.relay.confirm?.();
+  }
+
+  /** Publishes a message of a script or transaction, whose client does not wait for it. */
+  publishAsEffect(message: Message): void {
+    if (!this.usesStream) this.publishDirectly(message);
+    else if (this.#committed) this.#committed.push(message);
+    else this.publish(decodeBatch(encodeBatch([message]))).catch(this.#context.onGap);
+  }
+
+  /** Runs the effects of a log entry that has the `receipt` of the stream, and numbers their messages at once. */
+  commit(runEffects: () => void): void {
+    const messages: Message[] = [];
+    this.#committed = messages;
+    runEffects();
+    this.#committed = undefined;
+    this.#context.stream!.sendCommitted(encodeBatches(messages));
+  }
+
+  /** Gives a message to the subscribers of this node, when it has applied the earlier writes of the publisher. */
+  deliver({ kind, revision, channel, payload }: Message): void {
+    const { subscriptions, order } = this.#context;
+    if (order.isDue(revision)) subscriptions.deliver(kind, channel, payload);
+    else order.add(revision, channel.length + payload.length, () => subscriptions.deliver(kind, channel, payload));
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#sent.length > 0 || this.#waiting.length === 0) return;
+    this.#isScheduled = true;
+    setImmediate(() => this.#flush());
+  }
+
+  #flush(): void {
+    this.#isScheduled = false;
+    const messages: Message[] = [];
+    let count = 0;
+    let bytes = 0;
+    for (; count < this.#waiting.length && bytes < maxBatchBytes; count++) {
+      bytes += this.#waiting[count]!.bytes;
+      for (const message of this.#waiting[count]!.messages) messages.push(message);
+    }
+    this.#sent = this.#waiting.splice(0, count);
+    this.#waitingBytes -= bytes;
+    if (this.usesStream) this.#context.stream!.send(encodeBatch(messages));
+    else this.#resolveSent((message) => this.publishDirectly(message));
+  }
+
+  #countAll(body: Uint8Array): Uint8Array {
+    const counts = new ByteWriter(64);
+    let last: Message | undefined;
+    let count = 0;
+    for (const message of decodeBatch(body)) {
+      if (last?.kind !== message.kind || !equalBytes(last.channel, message.channel)) count = this.receivers(message);
+      last = message;
+      counts.varint(count);
+    }
+    return counts.finish();
+  }
+
+  #takeBatch(body: Uint8Array, ownCounts: Uint8Array | undefined): void {
+    for (const message of decodeBatch(body)) this.deliver(message);
+    if (!ownCounts) return;
+    const counts = new ByteReader(ownCounts);
+    this.#resolveSent((message) => (counts.remaining > 0 ? counts.varint() : this.receivers(message)));
+  }
+
+  #resolveSent(countOf: (message: Message) => number): void {
+    for (const { messages, resolve } of this.#sent) resolve(messages.map(countOf));
+    this.#sent = [];
+    this.#schedule();
+  }
+
+  #failSent(failure: StreamFailure): void {
+    const error =
+      failure === 'unknown'
+        ? new DcacheError(
+            'unknown-outcome',
+            'the leader has not confirmed the message; subscribers may have received it',
+          )
+        : new DcacheError('no-leader', 'no leader took the message in time; nothing was done');
+    const repeated: Publication[] = [];
+    for (const one of this.#sent) {
+      if (failure === 'retry' || (failure === 'unknown' && one.bytes === 0)) repeated.push(one);
+      else one.reject(error);
+    }
+    for (const { bytes } of repeated) this.#waitingBytes += bytes;
+    this.#waiting = [...repeated, ...this.#waiting];
+    this.#sent = [];
+    this.#schedule();
+  }
+}

@@ -1,0 +1,120 @@
+/** A place in the message stream. As in a Raft log, equal term and number imply an equal history. (Raft §5.3) */
+export interface Position {
+  /** The term of the leader that gave the number. 0 on a node that has not received anything. */
+  readonly term: number;
+  readonly number: number;
+  /** The stream up to here has the messages of all scripts and transactions up to this log index. */
+  readonly coveredIndex: number;
+}
+
+/** Messages that were numbered together. The stream does not read them. */
+export interface Batch {
+  readonly position: Position;
+  /** The random id of the process that has asked for this batch, and its request number. 0 if the leader has added it. */
+  readonly origin: number;
+  readonly request: number;
+  /** The leader's subscriber counts, for the replies to the publishers. */
+  readonly counts: Uint8Array;
+  readonly body: Uint8Array;
+}
+
+/** The batches that follow `start`, for a node at `after`. If these two differ, that node has a gap. */
+export interface Slice {
+  readonly after: Position;
+  readonly start: Position;
+  readonly batches: readonly Batch[];
+}
+
+export const noPosition: Position = { term: 0, number: 0, coveredIndex: 0 };
+
+export const isSame = (a: Position, b: Position): boolean => a.term === b.term && a.number === b.number;
+
+export const isLater = (a: Position, b: Position): boolean =>
+  a.term === b.term ? a.number > b.number : a.term > b.term;
+
+export const endOf = ({ start, batches }: Slice): Position => batches.at(-1)?.position ?? start;
+
+/** The memory of a batch, including its objects. */
+export const sizeOf = ({ body, counts }: Batch): number => body.length + counts.length + 1_024;
+
+/** The limit of a backlog: a sixteenth of the memory for clients, and at most 16 MiB. */
+export function backlogBytesOf(clientMemory: number = Number.POSITIVE_INFINITY): number {
+  return Math.min(16 * 1_048_576, clientMemory / 16);
+}
+
+/** The end of the stream, in memory: what another node may still need. Invariant: start <= delivered <= last. */
+export class Backlog {
+  readonly #maxBytes: number;
+  /** By number, from `#start` (exclusive) to `last`. */
+  readonly #batches = new Map<number, Batch>();
+  #start = noPosition;
+  #bytes = 0;
+  /** The last batch that was given to the subscribers of this node. Only a leader has later ones. */
+  delivered: Position = noPosition;
+  last: Position = noPosition;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  append(batch: Batch): void {
+    this.#batches.set(batch.position.number, batch);
+    this.#bytes += sizeOf(batch);
+    this.last = batch.position;
+  }
+
+  /** Whether the stream passes this position, and all later batches are still here. */
+  continues(position: Position): boolean {
+    return isSame(position, this.#batches.get(position.number)?.position ?? this.#start);
+  }
+
+  /** What a node at `after` needs next. The last batch can exceed `maxBytes`. */
+  slice(after: Position, maxBytes: number = Number.POSITIVE_INFINITY): Slice {
+    const start = this.continues(after) ? after : this.#start;
+    const batches: Batch[] = [];
+    for (let number = start.number + 1, bytes = 0; number <= this.last.number && bytes < maxBytes; number++) {
+      const batch = this.#batches.get(number)!;
+      batches.push(batch);
+      bytes += sizeOf(batch);
+    }
+    return { after, start, batches };
+  }
+
+  deliverUpTo(number: number, deliver: (batch: Batch) => void): void {
+    while (this.delivered.number < Math.min(number, this.last.number)) {
+      const batch = this.#batches.get(this.delivered.number + 1)!;
+      this.delivered = batch.position;
+      deliver(batch);
+    }
+  }
+
+  /** Frees the delivered batches up to `floor`, and further ones while the batches after them exceed the limit. */
+  trim(floor: number): void {
+    while (this.#start.number < this.delivered.number) {
+      const oldest = this.#batches.get(this.#start.number + 1)!;
+      if (oldest.position.number > floor && this.#bytes - sizeOf(oldest) <= this.#maxBytes) return;
+      this.#delete(oldest);
+      this.#start = oldest.position;
+    }
+  }
+
+  dropUndelivered(): void {
+    for (let number = this.last.number; number > this.delivered.number; number--)
+      this.#delete(this.#batches.get(number)!);
+    this.last = this.delivered;
+  }
+
+  /** Forgets everything, and continues at another position. */
+  reset(position: Position): void {
+    this.#batches.clear();
+    this.#bytes = 0;
+    this.#start = position;
+    this.delivered = position;
+    this.last = position;
+  }
+
+  #delete(batch: Batch): void {
+    this.#batches.delete(batch.position.number);
+    this.#bytes -= sizeOf(batch);
+  }
+}

@@ -1,0 +1,125 @@
+import { type Backlog, endOf, isSame, type Position, sizeOf } from './backlog.js';
+import { type Ack, type Append, FrameType } from './stream-codec.js';
+
+/** A frame takes no further batch at this size, in bytes. */
+const frameBytes = 1_048_576;
+
+/** What the leader knows of one follower. */
+interface Progress {
+  /** Where the follower will be when it has received all frames. */
+  sent: Position;
+  /** The number of the last batch that it has acknowledged in this term. */
+  matchNumber: number;
+  /** The tokens of the last frame, of the last answered frame, and of the last frame before `sent` was corrected. */
+  sentToken: number;
+  ackedToken: number;
+  rewoundToken: number;
+  toldFloor: number;
+  /** Its connection has refused a frame. It gets only probes until it answers one. */
+  isBlocked: boolean;
+}
+
+export interface FanOutOptions {
+  readonly term: number;
+  readonly backlog: Backlog;
+  /** Limit for the unacknowledged bytes of each follower. */
+  readonly windowBytes: number;
+  readonly isMixed: () => boolean;
+  readonly send: (to: number, frame: Append) => boolean;
+}
+
+/** Sends the backlog of the leader to each follower at its own pace, and repeats what a broken connection has lost. */
+export class FanOut {
+  readonly #options: FanOutOptions;
+  readonly #followers = new Map<number, Progress>();
+
+  constructor(options: FanOutOptions) {
+    this.#options = options;
+  }
+
+  /** The number of the last batch that all followers have. */
+  get floor(): number {
+    let floor = this.#options.backlog.last.number;
+    for (const { matchNumber } of this.#followers.values()) floor = Math.min(floor, matchNumber);
+    return floor;
+  }
+
+  /** A new follower is assumed to be up to date, until it rejects a frame. */
+  setFollowers(ids: readonly number[]): void {
+    for (const id of this.#followers.keys()) if (!ids.includes(id)) this.#followers.delete(id);
+    const sent = this.#options.backlog.last;
+    for (const id of ids)
+      if (!this.#followers.has(id))
+        this.#followers.set(id, {
+          sent,
+          matchNumber: 0,
+          sentToken: 0,
+          ackedToken: 0,
+          rewoundToken: 0,
+          toldFloor: 0,
+          isBlocked: false,
+        });
+  }
+
+  /** Sends new batches at once, so that they precede the later writes of their publishers on each connection. */
+  flush(): void {
+    for (const [id, progress] of this.#followers) this.#continue(id, progress);
+  }
+
+  /** Sends an empty frame to each follower that may lack something. Returns false if there is none. */
+  probe(): boolean {
+    const { floor } = this;
+    const { last } = this.#options.backlog;
+    const behind = [...this.#followers].filter(([, one]) => one.matchNumber < last.number || one.toldFloor < floor);
+    for (const [id, progress] of behind) this.#send(id, progress, 0);
+    return behind.length > 0;
+  }
+
+  /** Returns the number of the last batch that this follower is known to have. */
+  acknowledge(from: number, { token, isRejected, position }: Ack): number {
+    const progress = this.#followers.get(from);
+    if (!progress) return 0;
+    progress.isBlocked = false;
+    progress.ackedToken = Math.max(progress.ackedToken, token);
+    if (!isRejected) progress.matchNumber = Math.max(progress.matchNumber, position.number);
+    // All frames behind a lost one are rejected, but only the first rejection needs an answer.
+    else if (token > progress.rewoundToken) {
+      progress.sent = position;
+      progress.matchNumber = 0;
+      progress.rewoundToken = progress.sentToken;
+    }
+    this.#continue(from, progress);
+    return progress.matchNumber;
+  }
+
+  /** The node may have restarted, and lost its backlog. */
+  reconnected(id: number): void {
+    const progress = this.#followers.get(id);
+    if (progress) progress.matchNumber = 0;
+  }
+
+  #continue(id: number, progress: Progress): void {
+    const { backlog, windowBytes } = this.#options;
+    while (
+      !progress.isBlocked &&
+      progress.sentToken - progress.ackedToken < windowBytes &&
+      !isSame(progress.sent, backlog.last)
+    )
+      this.#send(id, progress, frameBytes);
+  }
+
+  #send(id: number, progress: Progress, maxBytes: number): void {
+    const { term, backlog, isMixed, send } = this.#options;
+    const { floor } = this;
+    const slice = backlog.slice(progress.sent, maxBytes);
+    const token = slice.batches.reduce((sum, batch) => sum + sizeOf(batch), progress.sentToken + 1);
+    const lastNumber = backlog.last.number;
+    if (!send(id, { type: FrameType.append, term, token, isMixed: isMixed(), lastNumber, floor, slice })) {
+      progress.isBlocked = true;
+      return;
+    }
+    progress.sent = endOf(slice);
+    progress.sentToken = token;
+    progress.toldFloor = floor;
+  }
+}

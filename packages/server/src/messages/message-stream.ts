@@ -1,0 +1,321 @@
+import { randomInt } from 'node:crypto';
+import { type Clock, equalBytes, pause } from '@dcache/base';
+import { messageStreamLevel } from '@dcache/protocol/commands';
+import type { RespStream, StreamListener } from '@dcache/redis';
+import type { RaftReplicatedLog } from '../log/replicated-log.js';
+import { ForwardFrame } from '../peers/forwarder.js';
+import type { Peers } from '../peers/peers.js';
+import { Backlog, type Batch, isLater, isSame, noPosition, type Position, type Slice } from './backlog.js';
+import { Sequencer, type StreamMembers } from './sequencer.js';
+import {
+  type Append,
+  decodeStreamFrame,
+  encodeStreamFrame,
+  FrameType,
+  type Report,
+  Standing,
+  type StreamFrame,
+} from './stream-codec.js';
+
+/** Interval at which lost frames are repeated, in milliseconds. An idle stream has no ticks. */
+const tickMs = 100;
+/** A request that its connection has accepted is repeated after this time, in milliseconds. */
+const resendMs = 1_000;
+/** How long a leader that stops waits for its successor to collect the backlog, in milliseconds. */
+const handOverMs = 1_000;
+
+export interface MessageStreamOptions {
+  readonly log: Pick<RaftReplicatedLog, 'id' | 'isLeader' | 'leader' | 'leaderTerm' | 'settled' | 'status'>;
+  readonly links: Pick<Peers, 'sendFrame' | 'sendInOrder' | 'featureOf'>;
+  /** A follower that lags by more than about twice this size has a gap. */
+  readonly backlogBytes: number;
+  readonly requestTimeoutMs: number;
+  readonly clock: Clock;
+}
+
+/** The request of this node that is not in its stream yet. */
+interface Pending {
+  readonly request: number;
+  readonly body: Uint8Array;
+  readonly untilMs: number;
+  /** Whether a leader may have received it. */
+  wasSent: boolean;
+  resendAtMs: number;
+}
+
+/** The listener of a node that serves no Redis clients. It still numbers, keeps and reports batches. */
+const noListener: StreamListener = { count: () => new Uint8Array(), deliver: () => {}, fail: () => {}, gap: () => {} };
+
+/**
+ * Gives the pub/sub messages of all nodes one order, in memory and beside the log (ADR 191).
+ *
+ * A node sends its messages to the leader, one request at a time. The leader's `Sequencer` numbers each request as a batch
+ * and sends it to all nodes. The sender learns the outcome by finding the batch in its own stream.
+ *
+ * Invariants:
+ * - A node delivers the batches in the order of their numbers, or it reports a gap.
+ * - A batch is delivered only when two nodes have it: by a follower on arrival, by the leader after the first
+ *   acknowledgement. So the stream survives the loss of any one node, and the slowest follower delays no other node.
+ * - A node that has reported its backlog to a new leader accepts nothing of an earlier term.
+ *
+ * Example: A leads, and dies after it has sent batch 8 only to B. C is elected, collects the backlog of B, and continues
+ * with batch 9. B repeats its open request, and C numbers it unless batch 8 was that request.
+ */
+export class MessageStream implements RespStream {
+  readonly receipt: Uint8Array = Uint8Array.of(0x6d);
+  readonly backlogBytes: number;
+  listener: StreamListener = noListener;
+  readonly #options: MessageStreamOptions;
+  readonly #backlog: Backlog;
+  readonly #origin = randomInt(1, 2 ** 48 - 1);
+  #members: StreamMembers = { followers: [], isMixed: false, hasOtherVoter: true };
+  /** From the election of this node until a later leader continues the stream. */
+  #sequencer: Sequencer | undefined;
+  /** The highest term of a leader whose frame this node has answered, or in which it has led. */
+  #term = 0;
+  /** The leader of `#term`, as soon as this node has caught up with its stream. Until then 0. */
+  #source = 0;
+  #isComplete = false;
+  /** Whether the leader, or a member according to the leader, runs a version without the stream. */
+  #isMixed = false;
+  #publishingIndex = 0;
+  #lastRequest = 0;
+  #pending: Pending | undefined;
+  #cancelTick: (() => void) | undefined;
+  #isStopped = false;
+
+  constructor(options: MessageStreamOptions) {
+    this.#options = options;
+    this.backlogBytes = options.backlogBytes;
+    this.#backlog = new Backlog(options.backlogBytes);
+  }
+
+  get isUsed(): boolean {
+    const isAlone = this.#source !== 0 && this.#options.log.isLeader && this.#members.followers.length === 0;
+    return !isAlone && !this.#isMixed;
+  }
+
+  get remoteLeader(): number | undefined {
+    return this.#source === 0 || this.#sequencer ? undefined : this.#source;
+  }
+
+  send(body: Uint8Array): void {
+    const untilMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
+    this.#pending = { request: ++this.#lastRequest, body, untilMs, wasSent: false, resendAtMs: 0 };
+    this.#sendPending();
+    this.#wake();
+  }
+
+  sendCommitted(bodies: readonly Uint8Array[]): void {
+    for (const [at, body] of bodies.entries())
+      this.#sequencer?.add(body, at === bodies.length - 1 ? this.#publishingIndex : 0);
+    this.#wake();
+  }
+
+  /** Call it for each receipt in the log, while the entry with this index is applied. */
+  applied(receipt: Uint8Array, index: number): void {
+    if (!equalBytes(receipt, this.receipt)) return;
+    if (this.#options.log.leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
+    this.#publishingIndex = index;
+    if (this.#sequencer) this.#wake();
+  }
+
+  /** Throws a `BytesError`. */
+  receive(from: number, payload: Uint8Array): void {
+    const frame = decodeStreamFrame(payload);
+    if (frame.term < this.#term) return;
+    const sequencer = frame.term === this.#sequencer?.term ? this.#sequencer : undefined;
+    if (sequencer) this.#wake();
+    switch (frame.type) {
+      case FrameType.request:
+        return sequencer?.takeRequest(from, frame);
+      case FrameType.ack:
+        return sequencer?.takeAck(from, frame);
+      case FrameType.report:
+        return sequencer?.takeReport(from, frame);
+      case FrameType.collect:
+        this.#enterTerm(frame.term);
+        return void this.#send(from, this.#report(frame.position));
+      case FrameType.append:
+        this.#enterTerm(frame.term);
+        return this.#follow(from, frame);
+    }
+  }
+
+  /** Call it at each change of the leader. */
+  led(): void {
+    const { log, clock } = this.#options;
+    const term = log.leaderTerm;
+    if (term !== this.#sequencer?.term) this.#sequencer?.retire();
+    if (log.isLeader) {
+      const retry = (): void => void clock.after(tickMs, () => !this.#isStopped && this.led());
+      Promise.resolve(log.settled()).then(
+        () => log.leaderTerm === term && term > this.#term && this.#lead(term),
+        retry,
+      );
+    } else if (this.#lacksStream(log.leader())) {
+      this.#enterTerm(term);
+      this.#sequencer = undefined;
+      this.#isMixed = true;
+      this.#isComplete = false;
+      this.#backlog.reset(noPosition);
+      this.#giveUp('retry');
+    }
+  }
+
+  /** Call it when the members change, and with the id of a node to which a connection has opened. */
+  membersChanged(reconnected?: number): void {
+    if (reconnected === this.#source) this.#sendPending();
+    if (!this.#sequencer || !this.#options.log.isLeader) return;
+    const { log } = this.#options;
+    const { voters, votersOutgoing, learners } = log.status().confState;
+    const others = [...new Set([...voters, ...votersOutgoing, ...learners])].filter((id) => id !== log.id);
+    const followers = others.filter((id) => !this.#lacksStream(id));
+    this.#isMixed = followers.length < others.length;
+    this.#members = {
+      followers,
+      isMixed: this.#isMixed,
+      hasOtherVoter: followers.some((id) => !learners.includes(id)),
+    };
+    this.#sequencer.membersChanged(reconnected);
+    this.#wake();
+  }
+
+  /** On a node that has just transferred its leadership: resolves when the new leader continues the stream. */
+  async handedOver(): Promise<void> {
+    const { clock, log } = this.#options;
+    const untilMs = clock.monotonicMs() + handOverMs;
+    const isNeeded = (): boolean => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0;
+    while (isNeeded() && clock.monotonicMs() < untilMs) await pause(clock, 5);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#sequencer?.retire();
+    this.#cancelTick?.();
+    this.#giveUp('unsent');
+  }
+
+  #enterTerm(term: number): void {
+    if (term <= this.#term) return;
+    this.#term = term;
+    this.#source = 0;
+    this.#sequencer?.retire();
+  }
+
+  #lead(term: number): void {
+    this.#enterTerm(term);
+    this.#sequencer = new Sequencer(
+      {
+        backlog: this.#backlog,
+        backlogBytes: this.backlogBytes,
+        members: () => this.#members,
+        publishingIndex: () => this.#publishingIndex,
+        send: (to, frame) => this.#send(to, frame),
+        count: (body) => this.listener.count(body),
+        deliver: this.#deliver,
+        adopt: (slice) => this.#adopt(slice),
+        onOpen: () => this.#caughtUp(this.#options.log.id),
+      },
+      this.#report(this.#backlog.delivered),
+    );
+    this.membersChanged();
+  }
+
+  #report(after: Position): Report {
+    const backlog = this.#backlog;
+    const ofFollower = this.#isComplete ? Standing.complete : Standing.incomplete;
+    const standing = this.#sequencer?.hasOpened ? Standing.sequencer : ofFollower;
+    const slice = isLater(backlog.last, after) ? backlog.slice(after) : { after, start: backlog.last, batches: [] };
+    return { type: FrameType.report, term: this.#term, standing, slice };
+  }
+
+  #follow(leader: number, { term, token, isMixed, lastNumber, floor, slice }: Append): void {
+    const backlog = this.#backlog;
+    const isRejected = !isSame(slice.after, backlog.delivered);
+    if (!isRejected) {
+      this.#sequencer = undefined;
+      this.#isMixed ||= isMixed;
+      this.#adopt(slice);
+      this.#isMixed = isMixed;
+    }
+    const position = isRejected ? backlog.delivered : backlog.last;
+    this.#send(leader, { type: FrameType.ack, term, token, isRejected, position });
+    if (isRejected) return;
+    backlog.deliverUpTo(position.number, this.#deliver);
+    backlog.trim(floor);
+    if (position.number === lastNumber) this.#caughtUp(leader);
+  }
+
+  #adopt({ after, start, batches }: Slice): void {
+    const backlog = this.#backlog;
+    if (isSame(after, start)) backlog.dropUndelivered();
+    else {
+      backlog.reset(start);
+      this.#isComplete = false;
+      // No subscriber depends on a stream that this node has not used yet.
+      if (after.term !== 0 && !this.#isMixed) this.listener.gap();
+      if (this.#pending?.wasSent) this.#giveUp('retry');
+    }
+    for (const batch of batches) backlog.append(batch);
+  }
+
+  #caughtUp(source: number): void {
+    this.#isComplete = true;
+    if (this.#source === source) return;
+    this.#source = source;
+    this.#sendPending();
+  }
+
+  readonly #deliver = ({ origin, request, body, counts }: Batch): void => {
+    const isOwn = origin === this.#origin && request === this.#pending?.request;
+    if (isOwn) this.#pending = undefined;
+    this.listener.deliver(body, isOwn ? counts : undefined);
+  };
+
+  #sendPending(): void {
+    const pending = this.#pending;
+    if (!pending || this.#source === 0) return;
+    const { links, clock } = this.#options;
+    const { request, body } = pending;
+    const position = this.#backlog.delivered;
+    const frame = { type: FrameType.request, term: this.#term, position, origin: this.#origin, request, body } as const;
+    if (this.#sequencer) this.#sequencer.takeRequest(this.#source, frame);
+    // On the connection of the subscriber counts, so that the leader has those first.
+    else if (links.sendInOrder(this.#source, ForwardFrame.messages, encodeStreamFrame(frame)) !== 'sent') return;
+    pending.wasSent = true;
+    pending.resendAtMs = clock.monotonicMs() + resendMs;
+  }
+
+  /** Ends the pending request. One that may be in the stream has an unknown outcome, unless it is empty. */
+  #giveUp(outcome: 'retry' | 'unsent'): void {
+    const pending = this.#pending;
+    this.#pending = undefined;
+    if (pending) this.listener.fail(pending.wasSent && pending.body.length > 0 ? 'unknown' : outcome);
+  }
+
+  #send(to: number, frame: StreamFrame): boolean {
+    return (
+      !this.#lacksStream(to) &&
+      this.#options.links.sendFrame(to, ForwardFrame.messages, encodeStreamFrame(frame)) === 'sent'
+    );
+  }
+
+  /** Version 0.5.0 closes a connection on which it receives a frame of the stream. */
+  #lacksStream(id: number): boolean {
+    return (this.#options.links.featureOf(id) ?? messageStreamLevel) < messageStreamLevel;
+  }
+
+  #wake(): void {
+    if (this.#isStopped) this.#giveUp('unsent');
+    else this.#cancelTick ??= this.#options.clock.after(tickMs, () => this.#tick());
+  }
+
+  #tick(): void {
+    this.#cancelTick = undefined;
+    const nowMs = this.#options.clock.monotonicMs();
+    if (this.#pending && nowMs >= this.#pending.untilMs) this.#giveUp('unsent');
+    if (this.#pending && nowMs >= this.#pending.resendAtMs) this.#sendPending();
+    if (this.#sequencer?.tick() || this.#pending) this.#wake();
+  }
+}

@@ -1,0 +1,209 @@
+import { type Backlog, type Batch, endOf, type Slice } from './backlog.js';
+import { continuationOf } from './continuation.js';
+import { FanOut } from './fan-out.js';
+import { type Ack, FrameType, type Report, type Request, Standing, type StreamFrame } from './stream-codec.js';
+
+/** A new leader waits this many ticks for the backlogs. Then it begins a new stream, which disconnects all subscribers. */
+const maxCollectingTicks = 20;
+const noBytes = new Uint8Array();
+
+/** The other members, as far as the stream is concerned. */
+export interface StreamMembers {
+  /** Those that are not known to run a version without the stream. */
+  readonly followers: readonly number[];
+  readonly isMixed: boolean;
+  readonly hasOtherVoter: boolean;
+}
+
+/** What the sequencer needs of its node. */
+export interface SequencerHost {
+  readonly backlog: Backlog;
+  readonly backlogBytes: number;
+  readonly members: () => StreamMembers;
+  /** The index of the last applied log entry whose script or transaction has published. */
+  readonly publishingIndex: () => number;
+  readonly send: (to: number, frame: StreamFrame) => boolean;
+  readonly count: (body: Uint8Array) => Uint8Array;
+  readonly deliver: (batch: Batch) => void;
+  /** Replaces the undelivered batches of the backlog, and reports a gap if the slice has one. */
+  readonly adopt: (slice: Slice) => void;
+  readonly onOpen: () => void;
+}
+
+/** The leader asks the members for their backlogs. It numbers nothing yet. */
+interface Collecting {
+  readonly kind: 'collecting';
+  readonly own: Report;
+  readonly reports: Map<number, Report>;
+  readonly publishingIndex: number;
+  /** The messages of the scripts that have run meanwhile. */
+  readonly waiting: { readonly body: Uint8Array; readonly coveredIndex: number }[];
+  ticks: number;
+}
+
+interface Open {
+  readonly kind: 'open';
+  readonly fanOut: FanOut;
+  /** The last request of each node that this leader has numbered. */
+  readonly lastRequests: Map<number, Pick<Request, 'origin' | 'request'>>;
+}
+
+/** The leader's side of the message stream, for one term. Create it when all entries of earlier terms are applied. */
+export class Sequencer {
+  readonly term: number;
+  readonly #host: SequencerHost;
+  #state: Collecting | Open;
+  /** A later leader collects the backlogs. This one then only adds the messages of its last scripts, for its report. */
+  #isRetired = false;
+
+  constructor(host: SequencerHost, own: Report) {
+    this.term = own.term;
+    this.#host = host;
+    this.#state = {
+      kind: 'collecting',
+      own,
+      reports: new Map(),
+      publishingIndex: host.publishingIndex(),
+      waiting: [],
+      ticks: 0,
+    };
+  }
+
+  /** Whether the end of the backlog is from this sequencer. */
+  get hasOpened(): boolean {
+    return this.#state.kind === 'open';
+  }
+
+  retire(): void {
+    this.#isRetired = true;
+  }
+
+  /** Repeats what may have been lost. Returns whether another tick is needed. */
+  tick(): boolean {
+    const state = this.#state;
+    if (this.#isRetired) return false;
+    if (state.kind === 'open') {
+      this.checkCovered();
+      return state.fanOut.probe();
+    }
+    state.ticks++;
+    this.membersChanged();
+    return true;
+  }
+
+  /** `connected` is a node to which a connection has just opened. */
+  membersChanged(connected?: number): void {
+    const state = this.#state;
+    const { members, send } = this.#host;
+    const { followers } = members();
+    if (this.#isRetired) return;
+    if (state.kind === 'collecting') {
+      const collect = { type: FrameType.collect, term: this.term, position: state.own.slice.after } as const;
+      // The previous leader may have added the messages of a script since its report.
+      for (const id of followers)
+        if ((state.reports.get(id)?.standing ?? Standing.sequencer) === Standing.sequencer) send(id, collect);
+      this.#tryToOpen(state);
+      return;
+    }
+    for (const id of state.lastRequests.keys()) if (!followers.includes(id)) state.lastRequests.delete(id);
+    state.fanOut.setFollowers(followers);
+    if (connected !== undefined) state.fanOut.reconnected(connected);
+    this.add(noBytes, 0);
+    state.fanOut.probe();
+  }
+
+  takeReport(from: number, report: Report): void {
+    const state = this.#state;
+    if (state.kind !== 'collecting' || this.#isRetired) return;
+    state.reports.set(from, report);
+    this.#tryToOpen(state);
+  }
+
+  /** Numbers the batch of a request, unless the stream may have it already. */
+  takeRequest(from: number, { position, origin, request, body }: Request): void {
+    const state = this.#state;
+    const { backlog, count } = this.#host;
+    if (state.kind !== 'open' || this.#isRetired) return;
+    const last = state.lastRequests.get(from);
+    const isRepeated = (one: Pick<Batch, 'origin' | 'request'>): boolean =>
+      one.origin === origin && one.request >= request;
+    // If the backlog cannot tell, the sender has a gap, at which it gives the request up.
+    const isNew =
+      last?.origin === origin
+        ? !isRepeated(last)
+        : backlog.continues(position) && !backlog.slice(position).batches.some(isRepeated);
+    if (!isNew) return;
+    state.lastRequests.set(from, { origin, request });
+    this.#append(state, { position: this.#next(0), origin, request, counts: count(body), body });
+  }
+
+  takeAck(from: number, ack: Ack): void {
+    const state = this.#state;
+    if (state.kind === 'open' && !this.#isRetired) this.#deliverUpTo(state, state.fanOut.acknowledge(from, ack));
+  }
+
+  /** Numbers a batch of the leader. With it, the stream has the messages of the log entries up to `coveredIndex`. */
+  add(body: Uint8Array, coveredIndex: number): void {
+    const state = this.#state;
+    if (state.kind === 'collecting') state.waiting.push({ body, coveredIndex });
+    else this.#append(state, { position: this.#next(coveredIndex), origin: 0, request: 0, counts: noBytes, body });
+  }
+
+  /** If an entry was committed after this leader had given up on it, its messages are lost. Subscribers must learn that. */
+  checkCovered(): void {
+    const { backlog, publishingIndex, adopt } = this.#host;
+    if (!this.hasOpened || this.#isRetired || backlog.last.coveredIndex >= publishingIndex()) return;
+    adopt(this.#newStream(publishingIndex()));
+    this.add(noBytes, 0);
+  }
+
+  #tryToOpen({ own, reports, publishingIndex, waiting, ticks }: Collecting): void {
+    const { term } = this;
+    const { backlog, backlogBytes, members, send, adopt, onOpen } = this.#host;
+    const { followers, isMixed } = members();
+    const all = [own, ...reports.values()];
+    const continuation = continuationOf({
+      term,
+      members: Math.max(followers.length + 1, all.length),
+      publishingIndex,
+      reports: all,
+    });
+    const mayReportMore = (report: Report | undefined): boolean =>
+      !report || (report.standing === Standing.sequencer && endOf(report.slice).coveredIndex < publishingIndex);
+    const isWorthWaiting =
+      !isMixed && ticks < maxCollectingTicks && followers.some((id) => mayReportMore(reports.get(id)));
+    if (!continuation && isWorthWaiting) return;
+    adopt(continuation ?? this.#newStream(publishingIndex));
+    const fanOut = new FanOut({ term, backlog, windowBytes: backlogBytes, isMixed: () => members().isMixed, send });
+    this.#state = { kind: 'open', fanOut, lastRequests: new Map() };
+    fanOut.setFollowers(followers);
+    this.add(noBytes, 0);
+    for (const { body, coveredIndex } of waiting) this.add(body, coveredIndex);
+    onOpen();
+  }
+
+  /** Starts at a position that no node has, so each one finds a gap. */
+  #newStream(coveredIndex: number): Slice {
+    return { after: this.#host.backlog.delivered, start: this.#next(coveredIndex), batches: [] };
+  }
+
+  #next(coveredIndex: number): Batch['position'] {
+    const { last } = this.#host.backlog;
+    return { term: this.term, number: last.number + 1, coveredIndex: Math.max(coveredIndex, last.coveredIndex) };
+  }
+
+  #append(state: Open, batch: Batch): void {
+    const { backlog, members } = this.#host;
+    backlog.append(batch);
+    if (this.#isRetired) return;
+    state.fanOut.flush();
+    // No node can be elected without the only voter, so it needs no second copy, and never waits for a learner.
+    if (!members().hasOtherVoter) this.#deliverUpTo(state, batch.position.number);
+  }
+
+  #deliverUpTo({ fanOut }: Open, number: number): void {
+    const { backlog, deliver } = this.#host;
+    backlog.deliverUpTo(number, deliver);
+    backlog.trim(fanOut.floor);
+  }
+}

@@ -1,0 +1,166 @@
+import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
+import type { Batch, Position, Slice } from './backlog.js';
+
+/*
+ * The frames of the message stream. Numbers are varints unless their size is given.
+ *
+ *   frame     type:u8 | term | the fields of its type
+ *   request   position | origin:u64 | request | body:bytes
+ *   append    token | isMixed:u8 | lastNumber | floor | slice
+ *   ack       token | isRejected:u8 | position
+ *   collect   position
+ *   report    standing:u8 | slice
+ *
+ *   position  term | number | coveredIndex
+ *   slice     after:position | start:position | count | count x batch
+ *   batch     position | origin:u64 | request | counts:bytes | body:bytes
+ */
+
+// Append only: these numbers are the protocol.
+export const FrameType = { request: 0, append: 1, ack: 2, collect: 3, report: 4 } as const;
+
+/** What the backlog of a node proves to a new leader. Append only: these numbers are the protocol. */
+export const Standing = {
+  /** Nothing: the node has restarted or has skipped batches, and has not caught up since. */
+  incomplete: 0,
+  /** It has every batch that the node has ever acknowledged. */
+  complete: 1,
+  /** The node has numbered the last batches itself, so no node has more of that term. */
+  sequencer: 2,
+} as const;
+export type Standing = (typeof Standing)[keyof typeof Standing];
+
+/** A node asks the leader to add a batch. It has not found that batch in the stream up to `position`. */
+export interface Request extends Pick<Batch, 'origin' | 'request' | 'body'> {
+  readonly type: typeof FrameType.request;
+  readonly term: number;
+  readonly position: Position;
+}
+
+/** The leader continues the stream of a follower. */
+export interface Append {
+  readonly type: typeof FrameType.append;
+  readonly term: number;
+  /** Grows with the bytes that this follower was sent. The acknowledgement repeats it. */
+  readonly token: number;
+  /** Whether a member runs a version without the stream. */
+  readonly isMixed: boolean;
+  /** The number of the leader's last batch. */
+  readonly lastNumber: number;
+  /** All members have the batches up to this number. */
+  readonly floor: number;
+  readonly slice: Slice;
+}
+
+export interface Ack {
+  readonly type: typeof FrameType.ack;
+  readonly term: number;
+  readonly token: number;
+  /** The slice was meant for another position. */
+  readonly isRejected: boolean;
+  readonly position: Position;
+}
+
+/** A new leader asks for the batches after its position. */
+export interface Collect {
+  readonly type: typeof FrameType.collect;
+  readonly term: number;
+  readonly position: Position;
+}
+
+/** The answer to `Collect`. Its sender accepts nothing of an earlier term any more. */
+export interface Report {
+  readonly type: typeof FrameType.report;
+  readonly term: number;
+  readonly standing: Standing;
+  readonly slice: Slice;
+}
+
+export type StreamFrame = Request | Append | Ack | Collect | Report;
+
+export function encodeStreamFrame(frame: StreamFrame): Uint8Array {
+  const writer = new ByteWriter(64).u8(frame.type).varint(frame.term);
+  switch (frame.type) {
+    case FrameType.request:
+      writePosition(writer, frame.position).u64(frame.origin).varint(frame.request).bytes(frame.body);
+      break;
+    case FrameType.append:
+      writer.varint(frame.token).u8(Number(frame.isMixed)).varint(frame.lastNumber).varint(frame.floor);
+      writeSlice(writer, frame.slice);
+      break;
+    case FrameType.ack:
+      writePosition(writer.varint(frame.token).u8(Number(frame.isRejected)), frame.position);
+      break;
+    case FrameType.collect:
+      writePosition(writer, frame.position);
+      break;
+    case FrameType.report:
+      writeSlice(writer.u8(frame.standing), frame.slice);
+  }
+  return writer.finish();
+}
+
+/** The result shares no memory with `bytes`. Throws a `BytesError`. */
+export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
+  const reader = new ByteReader(bytes);
+  const type = reader.u8();
+  const term = reader.varint();
+  switch (type) {
+    case FrameType.request:
+      return {
+        type,
+        term,
+        position: readPosition(reader),
+        origin: reader.u64(),
+        request: reader.varint(),
+        body: new Uint8Array(reader.bytes()),
+      };
+    case FrameType.append:
+      return {
+        type,
+        term,
+        token: reader.varint(),
+        isMixed: reader.u8() === 1,
+        lastNumber: reader.varint(),
+        floor: reader.varint(),
+        slice: readSlice(reader),
+      };
+    case FrameType.ack:
+      return { type, term, token: reader.varint(), isRejected: reader.u8() === 1, position: readPosition(reader) };
+    case FrameType.collect:
+      return { type, term, position: readPosition(reader) };
+    case FrameType.report:
+      return { type, term, standing: reader.u8() as Standing, slice: readSlice(reader) };
+    default:
+      throw new BytesError(`a frame of the message stream has the unknown type ${type}`);
+  }
+}
+
+function writePosition(writer: ByteWriter, { term, number, coveredIndex }: Position): ByteWriter {
+  return writer.varint(term).varint(number).varint(coveredIndex);
+}
+
+function readPosition(reader: ByteReader): Position {
+  return { term: reader.varint(), number: reader.varint(), coveredIndex: reader.varint() };
+}
+
+function writeSlice(writer: ByteWriter, { after, start, batches }: Slice): void {
+  writePosition(writer, after);
+  writePosition(writer, start).varint(batches.length);
+  for (const { position, origin, request, counts, body } of batches)
+    writePosition(writer, position).u64(origin).varint(request).bytes(counts).bytes(body);
+}
+
+function readSlice(reader: ByteReader): Slice {
+  return { after: readPosition(reader), start: readPosition(reader), batches: reader.many(readBatch) };
+}
+
+function readBatch(reader: ByteReader): Batch {
+  return {
+    position: readPosition(reader),
+    origin: reader.u64(),
+    request: reader.varint(),
+    counts: new Uint8Array(reader.bytes()),
+    body: new Uint8Array(reader.bytes()),
+  };
+}
