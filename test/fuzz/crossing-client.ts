@@ -33,7 +33,7 @@ export class CrossingClient {
     this.#target = target;
     this.#own = new Connection(target.port);
     this.#pusher = new Connection(target.otherPort);
-    this.#subscriber = new Connection(target.subscriberPort ?? target.otherPort);
+    this.#subscriber = new Connection(target.otherPort);
     this.#reference = new Peer(referencePort);
     this.#comparison = new Comparison(this.#reference, counts, false);
     const library = (): Redis => new Redis(target.port, '127.0.0.1', { db: plan.database });

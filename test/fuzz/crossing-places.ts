@@ -19,8 +19,6 @@ export interface Target {
   readonly port: number;
   /** Another node of the cluster, or the same one. */
   readonly otherPort: number;
-  /** By default `otherPort`. */
-  readonly subscriberPort?: number;
   readonly accelerate?: EmbeddedRedis['accelerate'];
   /** Rejects if the nodes have different data. */
   readonly converged?: () => Promise<unknown>;

@@ -11,6 +11,8 @@ import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { misused } from '../syntax/subcommands.js';
 
+type Subscribed = Pick<RespServer, 'subscriptions'> & Partial<Pick<RespServer, 'remoteSubscribers'>>;
+
 const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
 const switchBytes = bytesOf(switchChannel);
 /** Begins a question for the leader about the subscriptions of all nodes. */
@@ -156,7 +158,7 @@ function publishing(name: string, kind: 'channel' | 'shard'): Definition {
  * Answers PUBSUB of another node. If the question begins with `allNodes`, so does the answer, because a node without
  * Redis clients gives an empty answer to every question.
  */
-export function answerPubsub(server: RespServer, parts: Arguments): Arguments {
+export function answerPubsub(server: Subscribed, parts: Arguments): Arguments {
   const isForAll = parts[0] !== undefined && equalBytes(parts[0], allNodes);
   return isForAll
     ? [allNodes, ...subscriptionsOf(server, parts.slice(1), true)]
@@ -164,7 +166,7 @@ export function answerPubsub(server: RespServer, parts: Arguments): Arguments {
 }
 
 /** The question contains the kind and, for counts, the names. */
-function subscriptionsOf(server: RespServer, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
+function subscriptionsOf(server: Subscribed, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
   const asked = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
   // The question of a later version.
   if (!subscriptionKinds.includes(asked)) return [];

@@ -414,7 +414,7 @@ export interface RespServer extends Topology {
   readonly tracking: Tracking;
   readonly notifications: Notifications;
   readonly masters: MasterWatch;
-  readonly relay: Pick<RespRelay, 'links' | 'send' | 'ask' | 'confirm'>;
+  readonly relay: Pick<RespRelay, 'stream' | 'links' | 'send' | 'ask' | 'confirm'>;
   readonly resources: Resources;
   readonly engine?: RespEngine | undefined;
   /** Set if a test may order faults. */

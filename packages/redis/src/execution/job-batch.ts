@@ -211,7 +211,7 @@ export class JobBatch {
       return this.#take(batched);
     }
     for (const step of steps) {
-      if (batched.hasPublished && waitsForMessages(step, this.#server)) break;
+      if (batched.hasPublished && waitsForMessages(step, steps[batched.outcomes.length - 1]!, this.#server)) break;
       batched.lacksScript = guest !== undefined && !hasTexts && lacksScript(step, this.#server);
       if (batched.lacksScript || !this.#runStep(batched, () => this.#runWatched(step))) break;
       const reply = batched.outcomes.at(-1);

@@ -20,10 +20,11 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
 
 /**
  * Whether a step must wait for the next batch if an earlier step of its job has published. Messages are sent only after their
- * transaction, so a write in the same one would overtake them. Scripts do not wait: some queues publish in each script, and a
+ * transaction, so a write in the same one would overtake them. A script behind a script does not wait: some queues publish in each script, and a
  * pipeline would need one entry of the log for each.
  */
-export function waitsForMessages({ commands }: TrackedStep, server: RespServer): boolean {
+export function waitsForMessages({ commands }: TrackedStep, before: TrackedStep, server: RespServer): boolean {
+  if (before.commands.some(({ args }) => server.commandNamed(args[0]!)?.group === 'pubsub')) return true;
   return commands.some(({ args }) => {
     const command = server.commandNamed(args[0]!);
     return command?.kind !== 'read' && !command?.runsScript;

@@ -1,5 +1,4 @@
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import type { Step } from './step.js';
 
 /**
  * A PUBLISH of a transaction gets this extra argument if the leader must run it, so that its message has the place of the
@@ -14,18 +13,4 @@ export function isForLeader(command: RespCommand, args: Arguments): boolean {
 /** Whether a command publishes a message that must pass the leader. */
 export function usesStream(command: RespCommand, { server }: RespClient): boolean {
   return command.kind === 'session' && command.toMessage !== undefined && server.publisher.usesStream;
-}
-
-/** Runs consecutive steps of the kind `message` with one round trip to the leader. Never rejects. */
-export function publishTogether(steps: readonly Step[]): Promise<void> {
-  const { server, revision } = steps[0]!.owner.client;
-  const messages = steps.map(({ message }) => (message!.revision === revision ? message! : { ...message!, revision }));
-  return server.publisher.publish(messages).then(
-    (counts) => {
-      for (let at = 0; at < steps.length; at++) steps[at]!.end(counts[at]);
-    },
-    (error: unknown) => {
-      for (const step of steps) step.fail(error);
-    },
-  );
 }

@@ -1,7 +1,7 @@
 import type { Reply, WriteOrder } from '@dcache/protocol/commands';
 import { isOfOneWrite } from '../syntax/errors.js';
 import { type JobHints, runJob } from './job-run.js';
-import { publishTogether } from './publishing.js';
+import { publishTogether } from './message-run.js';
 import { readTogether } from './reads.js';
 import { runAlone } from './run-alone.js';
 import { maxRunBytes, RunPlan } from './run-plan.js';

@@ -53,7 +53,7 @@ export interface CacheNodeOptions {
   readonly connections: Connections;
   /** Creates the state machine, which reports log time to `onStamp`. */
   readonly machine: (onStamp: StampListener) => CacheStateMachine;
-  /** Wraps the transport, to observe or change its messages. */
+  /** Wraps the transport, to observe or change its messages, and `end` is called if the node disconnects it. */
   readonly watch: (transport: Transport) => Transport;
   readonly isFounder: boolean;
   readonly raft: Partial<RaftNodeOptions<readonly Reply[]>>;
@@ -92,6 +92,7 @@ export class CacheNode {
   readonly #watches: WatchService;
   readonly #server: RespServer;
   readonly #clients = new Map<number, RespClient>();
+  #lastClientId = 0;
   #slowUntilMs = 0;
 
   private constructor(parts: CacheNodeOptions) {
@@ -196,12 +197,17 @@ export class CacheNode {
 
   /** Serves a connection of a Redis client. */
   accept(socket: Socket): void {
-    new RespConnection(socket, 0, this.#server);
+    const { client } = new RespConnection(socket, ++this.#lastClientId, this.#server);
+    this.#clients.set(client.id, client);
+    socket.once('close', () => {
+      this.#clients.delete(client.id);
+      this.#server.subscriptions.deleteAll(client);
+    });
   }
 
   /** Connects a Redis client without a socket. `hear` receives its messages. */
-  connect(hear: (reply: RespReply) => void = () => {}): RespClient {
-    const id = this.#clients.size + 1;
+  connect(hear: (reply: RespReply) => void = () => {}, end: () => void = () => {}): RespClient {
+    const id = ++this.#lastClientId;
     const client = new RespClient({
       id,
       address: '',
@@ -213,7 +219,7 @@ export class CacheNode {
         hear(reply);
         return true;
       },
-      end: () => {},
+      end,
     });
     this.#clients.set(id, client);
     return client;
@@ -227,7 +233,15 @@ export function linksOf(
 ): Links {
   const { id, process, connections, watch, clocksOf, publishesAgain } = parts;
   const met = new Set<NodeId>();
-  const told = new Map<NodeId, Parameters<Links['sendFrame']>>();
+  let lastBatch: Uint8Array | undefined;
+  const rememberBatches = (): void => {
+    const { listener } = group.messages;
+    const { deliver } = listener;
+    listener.deliver = (body, counts) => {
+      if (body.length > 0) lastBatch = body;
+      deliver(body, counts);
+    };
+  };
   const sendFrame: Links['sendFrame'] = (to, kind, payload) => connections.sendFrame(id, to, kind, payload);
   const transport = connections.transport(id, process, (from, kind, payload) =>
     handlePeerFrame(
@@ -245,11 +259,11 @@ export function linksOf(
       transport.start({
         ...handler,
         onConnect: (peer) => {
+          if (publishesAgain && met.size === 0) rememberBatches();
           met.add(peer);
           group.linkUp(peer, clocksOf(peer));
           handler.onConnect(peer);
-          const again = told.get(peer);
-          if (again !== undefined) sendFrame(...again);
+          if (lastBatch) group.messages.listener.deliver(lastBatch, undefined);
         },
         onUnreachable: (peer) => {
           group.linkDown(peer);
@@ -260,10 +274,7 @@ export function linksOf(
   return {
     ...linked,
     sendFrame,
-    sendInOrder: (to, kind, payload) => {
-      if (publishesAgain) told.set(to, [to, kind, new Uint8Array(payload)]);
-      return sendFrame(to, kind, payload);
-    },
+    sendInOrder: sendFrame,
     ensureConnected: (peer) => connections.isOpen(id, peer),
     featureOf: (peer) => (met.has(peer) ? featureLevel : undefined),
     accept: () => {},

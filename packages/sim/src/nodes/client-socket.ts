@@ -36,6 +36,11 @@ export class ClientSocket {
     return this.#process.isEnded;
   }
 
+  /** Calls `listener` when the node ends the connection. */
+  onDisconnect(listener: () => void): void {
+    for (const event of ['finish', 'close']) this.#socket.once(event, () => this.#isClosed || listener());
+  }
+
   /** Calls `bytes` at the moment at which the node receives them. */
   send(bytes: () => Uint8Array): void {
     this.#process.post(() => {

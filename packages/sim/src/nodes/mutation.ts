@@ -16,7 +16,7 @@ export const driverMutations = [
   'forget-idempotency',
   /** Receipts are ignored: a script whose answer from the leader was lost takes effect twice. */
   'forget-receipts',
-  /** A message that waited for a connection is sent again with the next connection. */
+  /** The last batch of messages is delivered again when a connection opens. */
   'publish-again',
 ] as const;
 export type DriverMutation = (typeof driverMutations)[number];

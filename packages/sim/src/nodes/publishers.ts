@@ -1,5 +1,5 @@
 /**
- * Checks messages against the writes of their publisher (ADR 114 and 129), in the runs of
+ * Checks messages against the writes of their publisher (ADR 114 and 191), in the runs of
  * `npm run sim -- --driver --pipelines --seeds 200`.
  */
 import { encodeRespReply, RespPush, type RespReply } from '@dcache/protocol';
@@ -15,11 +15,9 @@ import type { PipelineWorld } from './pipelines.js';
 export const publisherEvents: readonly string[] = ['message behind its write', 'write behind its message'];
 
 const channel = 'written';
-/** The second for which a message waits for earlier writes, on the fastest clock. */
-const maxWaitMs = 620;
-/** The time limit of 250 ms for the answer of a node, on the slowest clock. */
-const timeLimitMs = 420;
-/** The time for an answer on a steady link, in milliseconds. */
+/** After this time on a steady link, a node has caught up with the stream of the leader. In milliseconds. */
+const catchUpMs = 420;
+/** The pause between the connection of a publisher and its first command, in milliseconds. */
 const answerMs = 150;
 /** The longest additional delay of one link. With it, the link is still steady. */
 const maxDetourMs = 50;
@@ -31,11 +29,11 @@ interface Publisher {
   readonly senders: readonly [own: Member, leader: Member];
   /** The term of that leader. */
   readonly term: number | undefined;
-  /** The nodes that both knew at the beginning. */
+  /** The voters that both knew at the beginning. */
   readonly known: readonly number[];
   readonly sinceMs: number;
   readonly renewals: number;
-  readonly audience: ReadonlyMap<CacheNode, Subscriber>;
+  readonly audience: Map<CacheNode, Subscriber>;
 }
 
 interface Subscriber {
@@ -62,8 +60,16 @@ export class Publishers {
       for (const publisher of key.length === 0 ? this.#publishers.values() : one ? [one] : [])
         this.#world.scheduler.after(0, () => this.#written(publisher, node));
     });
+    await this.#subscribe(node);
+  }
+
+  async #subscribe(node: CacheNode): Promise<void> {
+    const disconnected = (): void => {
+      for (const { audience } of this.#publishers.values()) audience.delete(node);
+      this.#world.watch(this.#subscribe(node));
+    };
     await ask(
-      node.connect((reply) => this.#heard(node, reply)),
+      node.connect((reply) => this.#heard(node, reply), disconnected),
       'subscribe',
       channel,
     );
@@ -71,13 +77,13 @@ export class Publishers {
 
   /** Connects a publisher to any node. */
   begin(): void {
-    const { scheduler, members, renewals, watch } = this.#world;
+    const { scheduler, members, renewals } = this.#world;
     const [own, leader] = [scheduler.pick(members()), this.#world.leader()];
     if (!own.node || own.process!.isPaused || !leader) return;
     const senders = [own, leader] as const;
     const running = members().filter(({ node }) => node !== undefined);
-    const isKnown = (id: number): boolean =>
-      senders.every(({ node }) => [node!.id, ...node!.group.log.others()].includes(id));
+    // A learner gets its log from a nearby voter, which can be faster than the messages of the leader.
+    const isKnown = (id: number): boolean => senders.every(({ node }) => node!.group.log.status().confState.voters.includes(id));
     const publisher: Publisher = {
       key: `told${++this.#count}`,
       senders,
@@ -88,8 +94,6 @@ export class Publishers {
       audience: new Map(running.map((member) => [member.node!, { member, heard: new Set() }])),
     };
     this.#publishers.set(publisher.key, publisher);
-    // A node that was late is waited for again when it has answered in time.
-    for (const { node } of senders) watch(Promise.resolve(node!.group.relay.confirm()));
     const { node } = own;
     scheduler.after(answerMs, () => own.node === node && this.#publish(publisher));
     scheduler.after(15_000, () => this.#publishers.delete(publisher.key));
@@ -117,7 +121,7 @@ export class Publishers {
     scheduler.after(10_000, () => socket.close());
   }
 
-  /** The node of a subscriber has applied the earlier writes, unless the message has waited too long. Its reads always see them. */
+  /** The node of a subscriber has applied the earlier writes, and its reads see them. */
   #heard(node: CacheNode, reply: RespReply): void {
     const [word, , message] = reply instanceof RespPush ? reply.items : [];
     if (word !== 'message') return;
@@ -131,12 +135,11 @@ export class Publishers {
     const check = (value: number, where: string): void => {
       if (value < number) this.#fail(publisher, node, `gets message ${number}, and then ${where} has ${value}`);
     };
-    const hasWaited = scheduler.nowMs - publisher.sinceMs >= answerMs + maxWaitMs;
     scheduler.after(0, () => {
       if (subscriber.member.node !== node) return;
-      if (!hasWaited) check(valueOn(node, publisher), 'its node');
-      if (!hasWaited) counted('message behind its write');
-      if (subscriber.member.process!.isPaused || !(hasWaited || scheduler.chance(0.1))) return;
+      check(valueOn(node, publisher), 'its node');
+      counted('message behind its write');
+      if (subscriber.member.process!.isPaused || !scheduler.chance(0.1)) return;
       const read = ask(node.connect(), 'get', publisher.key);
       watch(
         read.then(
@@ -147,10 +150,10 @@ export class Publishers {
     });
   }
 
-  /** A node that shows a write has delivered the earlier messages, unless it was late. */
+  /** A node that shows a write has delivered the earlier messages, if both have come from the leader on one connection. */
   #written(publisher: Publisher, node: CacheNode): void {
     const subscriber = publisher.audience.get(node);
-    if (subscriber?.member.node !== node || !this.#isWaitedFor(publisher, subscriber.member)) return;
+    if (subscriber?.member.node !== node || !this.#isSteady(publisher, subscriber.member)) return;
     const value = valueOn(node, publisher);
     for (let number = 1; number < value; number++)
       if (!subscriber.heard.has(number))
@@ -158,9 +161,9 @@ export class Publishers {
     if (value > 1) this.#world.counted('write behind its message');
   }
 
-  /** Whether the node has certainly answered all questions in time that have ended since the publisher began. */
-  #isWaitedFor({ senders, term, known, sinceMs }: Publisher, member: Member): boolean {
-    const neededMs = this.#world.scheduler.nowMs - sinceMs + timeLimitMs;
+  /** Whether the node has had one leader and one steady connection to it since the publisher began. */
+  #isSteady({ senders, term, known, sinceMs }: Publisher, member: Member): boolean {
+    const neededMs = this.#world.scheduler.nowMs - sinceMs + catchUpMs;
     const isSteady = (sender: Member): boolean =>
       (sender.process?.awakeMs ?? 0) > neededMs &&
       termOf(sender) === term &&

@@ -16,6 +16,17 @@ test('the writes, reads and messages of callers that share a connection keep the
     assert.ok(counted(summaries, event) > summaries.length, event);
 });
 
+test('planned changes of the leader lose no message and disconnect no subscriber', async () => {
+  const summaries = await hold(seedCount(10), { ...pipelineRuns, size: 3, isRestless: false, faults: ['transfer'] });
+  assert.ok(counted(summaries, 'subscription ended') > 0);
+  assert.equal(counted(summaries, 'subscriber disconnected'), 0);
+});
+
+test('a paused follower does not delay the messages of other nodes', async () => {
+  const summaries = await hold(seedCount(10), { size: 5, faults: ['pause'], faultEveryMs: 6_000 });
+  assert.ok(counted(summaries, 'message beside a paused node') > 0);
+});
+
 test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
   const summaries = await hold(seedCount(15), stallRuns);
   assert.ok(counted(summaries, 'stall checked') > 3 * summaries.length);

@@ -126,7 +126,6 @@ class DriverRun {
     this.#cluster = new DriverCluster(scheduler, this.#settings, this.trace);
     this.#recording = options.recording;
     this.#cluster.connections.recording = options.recording;
-    this.#messages = new Messages((violation) => this.#cluster.fail(violation));
     const world: ExpiryWorld = {
       scheduler,
       members: () => this.#cluster.staying(),
@@ -149,6 +148,7 @@ class DriverRun {
       leader: () => this.#cluster.leader()?.member,
       counted: (what) => this.#cluster.count(what),
     };
+    this.#messages = new Messages(ofPipelines, this.#cluster.connections);
     this.#pipelines = new Pipelines(ofPipelines);
     this.#publishers = this.#hasPipelines ? new Publishers(ofPipelines, this.#cluster.connections) : undefined;
     this.#applications = new Applications({
@@ -171,7 +171,6 @@ class DriverRun {
       nextValue: () => this.#requestWorld.nextValue(),
     });
     this.#cluster.onStarted = (node) => {
-      this.#cluster.watch(this.#messages.join(node));
       if (this.#publishers) this.#cluster.watch(this.#publishers.join(node));
     };
     this.#cluster.onRenewed = () => this.#history.beginAgain();
@@ -311,9 +310,10 @@ class DriverRun {
       if (this.#isQuiet) return;
       if (scheduler.chance(0.1)) this.#expiry.write();
       if (this.#locks && scheduler.chance(0.2)) this.#locks.take(scheduler.pick(this.#cluster.staying()));
-      const { node, process } = scheduler.pick([...this.#cluster.members.values()]);
-      if (node === undefined || process?.isPaused) return;
-      for (let count = 1 + scheduler.below(3); count > 0; count--) this.#cluster.watch(this.#messages.publish(node));
+      const member = scheduler.pick([...this.#cluster.members.values()]);
+      if (member.node === undefined || member.process?.isPaused) return;
+      for (let count = 1 + scheduler.below(3); count > 0; count--)
+        this.#messages.publish(member, this.#settings.usesScripts ?? false);
       if (this.#settings.usesScripts && scheduler.chance(this.#hasPipelines ? 0.5 : 0.1)) this.#pipelines.begin();
       if (this.#publishers && scheduler.chance(0.3)) this.#publishers.begin();
     });
@@ -326,6 +326,10 @@ class DriverRun {
     scheduler.after(Math.max(0, faultInMs - scheduler.between(150, 200)), () => {
       if (!this.#isHealed && !this.#isQuiet) this.#publishers?.begin();
     });
+    for (const member of this.#cluster.members.values())
+      scheduler.after(Math.max(0, faultInMs - scheduler.between(-10, 20)), () => {
+        if (!this.#isHealed && !this.#isQuiet && member.node) this.#messages.publish(member, true);
+      });
     for (let count = 2; count > 0; count--)
       scheduler.after(Math.max(0, faultInMs - scheduler.between(0, 20)), () => {
         if (!this.#isHealed && !this.#isQuiet) this.#pipelines.begin();
@@ -377,9 +381,10 @@ class DriverRun {
 
   /** Requires that messages published on the repaired cluster reach every node. */
   async #reachAll(deadlineMs: number): Promise<void> {
-    const nodes = this.#cluster.staying().map(({ node }) => node!);
-    for (const node of nodes) this.#cluster.watch(this.#messages.publish(node));
-    await this.#await(deadlineMs, 'a message of each node to reach all', () => this.#messages.isLevel(nodes));
+    const { nowMs } = this.scheduler;
+    await this.#await(deadlineMs, 'messages to reach all nodes', () =>
+      this.#messages.reachAll(this.#cluster.staying(), nowMs),
+    );
   }
 
   /** Repeats a request until it succeeds, because the repaired cluster may still be electing a leader. */

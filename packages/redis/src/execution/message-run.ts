@@ -1,0 +1,15 @@
+import type { Step } from './step.js';
+
+/** Runs consecutive steps of the kind `message` with one round trip to the leader. Never rejects. */
+export function publishTogether(steps: readonly Step[]): Promise<void> {
+  const { server, revision } = steps[0]!.owner.client;
+  const messages = steps.map(({ message }) => (message!.revision === revision ? message! : { ...message!, revision }));
+  return server.publisher.publish(messages).then(
+    (counts) => {
+      for (let at = 0; at < steps.length; at++) steps[at]!.end(counts[at]);
+    },
+    (error: unknown) => {
+      for (const step of steps) step.fail(error);
+    },
+  );
+}
