@@ -5,11 +5,21 @@
 services:
   web:
     image: shop:1.0.0
-    command: [node_modules/.bin/dcache, run, --data-dir=/data, --host=0.0.0.0, --port=6379, --, node, server.js]
+    command:
+      - node_modules/.bin/dcache
+      - run
+      - --data-dir=/data
+      - --host=0.0.0.0
+      - --port=6379
+      - --tls-names=web
+      - --tls-only
+      - --
+      - node
+      - server.js
     environment:
       # OTHER_SECRET is also accepted, during a rotation.
       DCACHE_SECRET: ${SECRET:?set it to 16 or more letters and digits} ${OTHER_SECRET:-}
-    # Not 6379: that traffic is not encrypted, and stays in the network of the containers.
+    # Not 6379: only the worker needs Redis.
     ports: ['3000:3000']
     volumes: ['data:/data']
     healthcheck:
@@ -19,12 +29,16 @@ services:
     init: true
     restart: unless-stopped
     stop_grace_period: 30s
-  # A plain client. It gets neither the folder nor a backup.
+  # An ordinary Redis client. It gets neither the data directory nor a backup.
   worker:
     image: shop:1.0.0
-    command: [node, worker.js]
+    command:
+      - sh
+      - -c
+      - node_modules/.bin/dcache certificate --tls-names=web > /tmp/ca.pem && NODE_EXTRA_CA_CERTS=/tmp/ca.pem exec node worker.js
     environment:
-      REDIS_URL: redis://:${SECRET}@web:6379
+      DCACHE_SECRET: ${SECRET} ${OTHER_SECRET:-}
+      REDIS_URL: rediss://:${SECRET}@web:6379
     # Compose starts it when Redis is ready, and stops it first, so that it can finish its jobs.
     depends_on: { web: { condition: service_healthy } }
     init: true

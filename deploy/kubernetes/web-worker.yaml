@@ -18,7 +18,7 @@ spec:
     - { name: gossip-udp, port: 7946, protocol: UDP }
     - { name: replication, port: 7947 }
 ---
-# For the workers. Its traffic is not encrypted, so keep it inside the cluster.
+# For the workers. Its name is in the certificate: see --tls-names.
 apiVersion: v1
 kind: Service
 metadata: { name: web-redis }
@@ -68,6 +68,8 @@ spec:
             - --data-dir=/data
             - --host=0.0.0.0
             - --port=6379
+            - --tls-names=web-redis
+            - --tls-only
             - --listen=0.0.0.0:7946
             - --stream-port=7947
             - --peers=web-peers
@@ -113,8 +115,14 @@ spec:
       containers:
         - name: worker
           image: shop:1.0.0
-          command: [node, worker.js]
+          command:
+            - sh
+            - -c
+            - node_modules/.bin/dcache certificate --tls-names=web-redis > /tmp/ca.pem && NODE_EXTRA_CA_CERTS=/tmp/ca.pem exec node worker.js
           env:
             - name: SECRET
               valueFrom: { secretKeyRef: { name: web, key: secret } }
-            - { name: REDIS_URL, value: 'redis://:$(SECRET)@web-redis:6379' }
+            - name: OTHER_SECRET
+              valueFrom: { secretKeyRef: { name: web, key: other } }
+            - { name: DCACHE_SECRET, value: '$(SECRET) $(OTHER_SECRET)' }
+            - { name: REDIS_URL, value: 'rediss://:$(SECRET)@web-redis:6379' }

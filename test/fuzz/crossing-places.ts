@@ -25,7 +25,15 @@ export interface Target {
 }
 
 /** The log is short, so that the memory of its entries is used again soon. */
-const flags = ['--resp', '--request-timeout', '10m', '--trailing-entries', '100'];
+/** With the key, the nodes of a cluster use TLS. */
+const flags = [
+  `--encrypt=${Buffer.alloc(32, 1).toString('base64')}`,
+  '--resp',
+  '--request-timeout',
+  '10m',
+  '--trailing-entries',
+  '100',
+];
 
 /** Starts each server when a case first needs it. */
 export class Servers {
@@ -46,7 +54,7 @@ export class Servers {
       const [redis, { port }] = [this.#embedded, this.#embedded];
       return { port, otherPort: port, ...(place === 'accelerate' && { accelerate: (one) => redis.accelerate(one) }) };
     }
-    if (place === 'threads') this.#withThreads ??= await this.#start(1, ['--io-threads=2', '--io-threads-mode=always']);
+    if (place === 'threads') this.#withThreads ??= await this.#start(2, ['--io-threads=2', '--io-threads-mode=always']);
     else this.#cluster ??= await this.#start(3, []);
     const cluster = place === 'threads' ? this.#withThreads! : this.#cluster!;
     const nodes = [await cluster.leader(), ...(await cluster.followers())];

@@ -1,7 +1,9 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { formatAddress, pause, settingName, systemClock } from '@dcache/base';
+import { formatAddress, type Logger, pause, settingName, systemClock } from '@dcache/base';
+import { ClientTls, isFromThisMachine } from 'dcache/embedding/worker';
+import type { TlsOptions } from './tls-options.js';
 
 /** Limit for connections that wait for a node. */
 const maxWaiting = 1_024;
@@ -31,6 +33,26 @@ export class ClientListener {
   #ownPort: number | undefined;
   /** Aborted by `close`, so that a port that is still being opened does not stay open. */
   #closing = new AbortController();
+  readonly #secret: string | undefined;
+  readonly #logger: Logger;
+  #tls: ClientTls | undefined;
+
+  constructor(secret: string | undefined, logger: Logger) {
+    this.#secret = secret;
+    this.#logger = logger;
+  }
+
+  get requiresTls(): boolean {
+    return this.#tls?.isRequired ?? false;
+  }
+
+  /** Applies to all ports. The options of processes that share a data directory add up. */
+  acceptTls({ tlsNames, tlsOnly }: TlsOptions): void {
+    if (tlsNames.length === 0 || this.#secret === undefined) return;
+    this.#tls ??= new ClientTls(this.#secret, this.#logger, (socket) => this.#admit(socket));
+    this.#tls.addNames(tlsNames);
+    this.#tls.isRequired ||= tlsOnly;
+  }
 
   /**
    * Listens on the loopback, and on `host`. Returns the port, also if it is open already. With 0, the system chooses it. The first
@@ -78,17 +100,20 @@ export class ClientListener {
 
   #accept(socket: Socket): void {
     socket.on('error', () => socket.destroy());
-    if (this.#sockets.size >= maxConnections && !isLocal(socket)) {
+    if (this.#sockets.size >= maxConnections && !isFromThisMachine(socket)) {
       socket.end('-ERR max number of clients reached\r\n').destroySoon();
       return;
     }
     this.#sockets.add(socket.setKeepAlive(true, keepAliveMs));
-    socket.once('close', () => {
-      this.#sockets.delete(socket);
-      this.#waiting.delete(socket);
-    });
+    socket.once('close', () => this.#sockets.delete(socket));
+    if (this.#tls) this.#tls.accept(socket);
+    else this.#admit(socket);
+  }
+
+  #admit(socket: Socket): void {
     if (this.#serve) this.#serve(socket);
-    else if (this.#waiting.size < maxWaiting) this.#waiting.add(socket);
+    else if (this.#waiting.size < maxWaiting)
+      this.#waiting.add(socket.once('close', () => this.#waiting.delete(socket)));
     else socket.destroy();
   }
 
@@ -109,7 +134,7 @@ export class ClientListener {
   /** Resolves when no client of this process is connected, or after this time. Other clients have no reason to disconnect. */
   async drain(withinMs: number): Promise<void> {
     const untilMs = systemClock.monotonicMs() + withinMs;
-    const isOwn = (one: Socket): boolean => one.localPort === this.#ownPort && isLocal(one);
+    const isOwn = (one: Socket): boolean => one.localPort === this.#ownPort && isFromThisMachine(one);
     while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < untilMs) await pause(systemClock, lookMs);
   }
 
@@ -119,9 +144,4 @@ export class ClientListener {
     for (const address of this.#servers.keys()) this.#closePort(address);
     for (const socket of this.#sockets) socket.destroy();
   }
-}
-
-/** A port for IPv6 shows the loopback as `::ffff:127.0.0.1`. */
-function isLocal({ localAddress = '' }: Socket): boolean {
-  return localAddress.endsWith(loopback);
 }

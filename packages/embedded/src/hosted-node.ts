@@ -17,6 +17,7 @@ const idleMs = 5_000;
  *
  * - `status`, `metrics`: answered with their text
  * - `open PORT HOST`: opens the fixed port of another process; the answer is an error or empty
+ * - `tls ONLY NAME...`: adds the `tlsOnly` and `tlsNames` of another process
  * - `http`: the client ports serve HTTP from now on
  * - `ui`: answered with a loopback address that serves HTTP
  * - `events SINCE`: stays open, see `EventFeed`
@@ -73,16 +74,19 @@ export class HostedNode {
     });
   }
 
-  async #answer(question: string | undefined, [port, host]: readonly string[]): Promise<string> {
+  async #answer(question: string | undefined, args: readonly string[]): Promise<string> {
     switch (question) {
       case 'status':
       case 'metrics':
         return answersOf(this.#server)(question);
       case 'open':
-        return this.#listener.open(Number(port), host).then(
+        return this.#listener.open(Number(args[0]), args[1]).then(
           () => '',
           (error: Error) => error.message,
         );
+      case 'tls':
+        this.#listener.acceptTls({ tlsOnly: args[0] === 'true', tlsNames: args.slice(1) });
+        return '';
       case 'http':
         this.#servesHttp = true;
         return '';

@@ -30,7 +30,7 @@ export class Instance {
   readonly #report: (report: FromWorker) => void;
   readonly #credentials: CredentialsProvider | undefined;
   readonly #application: MessagePort;
-  readonly #clientListener = new ClientListener();
+  readonly #clientListener: ClientListener;
   readonly #ending = new AbortController();
   readonly #ended = new Promise<void>((resolve) => this.#ending.signal.addEventListener('abort', () => resolve()));
   readonly #events = new EventFeed();
@@ -61,6 +61,8 @@ export class Instance {
     this.#application = application;
     this.#logger = logger;
     this.#report = report;
+    this.#clientListener = new ClientListener(plan.secret, logger);
+    this.#clientListener.acceptTls(plan);
   }
 
   /** Serves until `stop`. Rejects if the node cannot start or continue. */
@@ -185,6 +187,7 @@ export class Instance {
       application: this.#application,
       namesFlags: true,
       loadsOnDemand: true,
+      refusesPlainClients: () => this.#clientListener.requiresTls,
       defaultEviction: 'none',
       followsOptions: true,
       isForOneBoot: folder?.isForOneBoot ?? false,

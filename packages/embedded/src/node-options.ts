@@ -7,7 +7,7 @@ import { settingIdOf } from './setting-names.js';
 
 /** Options that concern one process, that are merged, or that have their own check. Every other option is compared. */
 const notCompared = new Set(
-  'dataDir drainMs logger signal backupCredentials port host http listen secret backup'.split(' '),
+  'dataDir drainMs logger signal backupCredentials port host tlsNames tlsOnly http listen secret backup'.split(' '),
 );
 
 /** The defaults that differ from those of a server. */

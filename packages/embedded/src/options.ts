@@ -33,10 +33,17 @@ export interface EmbeddedOptions {
   /** Port for clients on `127.0.0.1`. Default 0: a free port, which a `dataDir` remembers. */
   readonly port?: number | undefined;
   /**
-   * Also opens `port` at this address, such as `'0.0.0.0'`, for workers on other machines of a private network. Needs `secret`. The
-   * traffic is not encrypted. Default none.
+   * Also opens `port` at this address, such as `'0.0.0.0'`, for workers on other machines of a private network. Needs `secret`.
+   * Default none.
    */
   readonly host?: string | undefined;
+  /**
+   * The host names or IP addresses to which workers connect with `rediss://`. `port` then also accepts TLS, with a
+   * certificate from `secret`. Workers trust the output of `dcache certificate`. Default none.
+   */
+  readonly tlsNames?: string | readonly string[] | undefined;
+  /** Refuses clients of other machines that do not use TLS, also on `streamPort`. Needs `tlsNames`. Default false. */
+  readonly tlsOnly?: boolean | undefined;
   /** Address at which the instances meet, `host:port`, for TCP and UDP. Default none: this instance is alone. */
   readonly listen?: string | undefined;
   /** Address at which other instances reach this one, `host` or `host:port`. Default: that of `listen`, or of this machine. */

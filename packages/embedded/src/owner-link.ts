@@ -67,6 +67,12 @@ export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: strin
     );
   if (plan.http && owner.options && (await askOwner(owner.questions)('http').catch(() => undefined)) === undefined)
     return false;
+  if (plan.tlsNames.length > 0) {
+    if (!owner.options)
+      throw new Error(`${uses} with an earlier version, which lacks ${settingName('tls-names')}; stop it first`);
+    const question = `tls ${plan.tlsOnly} ${plan.tlsNames.join(' ')}` as const;
+    if ((await askOwner(owner.questions)(question).catch(() => undefined)) === undefined) return false;
+  }
   if (port === 0) return true;
   const fault = await askOwner(owner.questions)(`open ${port} ${host ?? ''}`).catch(() => undefined);
   if (fault) throw new Error(fault);

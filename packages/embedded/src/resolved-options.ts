@@ -13,10 +13,12 @@ import type { BackupStatus } from 'dcache/embedding/application';
 import { discoveryOf } from './discovery.js';
 import type { EmbeddedOptions } from './options.js';
 import type { PackedError } from './packed-error.js';
+import { type TlsOptions, tlsOptionsOf } from './tls-options.js';
 
 /** The checked options, as the worker thread gets them. The server checks the others. */
 export interface ResolvedOptions
-  extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers' | 'secret' | 'backupCredentials'> {
+  extends Omit<EmbeddedOptions, 'logger' | 'signal' | 'peers' | 'secret' | 'backupCredentials' | keyof TlsOptions>,
+    TlsOptions {
   /** Whether the application has a function for the credentials of the backup. */
   readonly hasCredentials: boolean;
   readonly secret: string | undefined;
@@ -78,6 +80,8 @@ export const known: Known<EmbeddedOptions> = {
   backupCredentials: true,
   port: true,
   host: true,
+  tlsNames: true,
+  tlsOnly: true,
   discovery: true,
   listen: true,
   advertise: true,
@@ -155,6 +159,7 @@ export function resolveOptions(
     dataDir,
     fsync,
     host,
+    ...tlsOptionsOf(options, secret !== undefined),
     notifyKeyspaceEvents,
     discovery,
     listen,

@@ -65,6 +65,25 @@ for (const commit of released)
     }
   });
 
+/** A message of each node reaches a subscriber on each node once, also from a transaction. */
+async function publishOnAll(nodes: readonly Node[]): Promise<void> {
+  const subscribers = nodes.map(({ rpcPort }) => new RespWire(rpcPort));
+  for (const wire of subscribers) await wire.send('SUBSCRIBE', 'versions');
+  for (const { rpcPort, name } of nodes) {
+    const publisher = new RespWire(rpcPort);
+    await publisher.pipeline([
+      ['PUBLISH', 'versions', `${name} plain`],
+      ['MULTI'],
+      ['PUBLISH', 'versions', `${name} queued`],
+      ['EXEC'],
+    ]);
+    publisher.close();
+    for (const wire of subscribers)
+      for (const kind of ['plain', 'queued']) assert.match(await wire.next(), new RegExp(`${name} ${kind}`));
+  }
+  for (const wire of subscribers) wire.close();
+}
+
 test('a cluster of the released version can be upgraded node by node under load, with its data folders', {
   skip: whyNotReleased(),
 }, async () => {
@@ -75,7 +94,17 @@ test('a cluster of the released version can be upgraded node by node under load,
   try {
     const old = await builtRelease();
     for (const name of ['node1', 'node2', 'node3'])
-      nodes.push(await Node.create(name, ['--in-memory=false', '--grpc', '--resp', '--data-dir', join(folder, name)]));
+      nodes.push(
+        await Node.create(name, [
+          '--in-memory=false',
+          '--grpc',
+          '--resp',
+          '--data-dir',
+          join(folder, name),
+          '--encrypt',
+          Buffer.alloc(32, 1).toString('base64'),
+        ]),
+      );
     for (const node of nodes) node.bin = old.server;
     const [first, ...rest] = nodes as [Node, Node, Node];
     first.start('--bootstrap');
@@ -90,6 +119,7 @@ test('a cluster of the released version can be upgraded node by node under load,
     await using near = new Client({ address: nodes.map(addressOf), near: { maxBytes: 1_000_000, level: 'lease' } });
     let count = 0;
     const countOnAll = async (): Promise<void> => {
+      await publishOnAll(nodes);
       for (const asked of nodes) {
         const wire = new RespWire(asked.rpcPort);
         const replies = await wire.pipeline([
@@ -119,6 +149,9 @@ test('a cluster of the released version can be upgraded node by node under load,
         return (await node.status()).role === 'leader';
       });
       await redisLoad.progress();
+      const older = nodes.filter(({ bin }) => bin !== dcacheBin).map(({ name }) => name);
+      assert.deepEqual((await node.status()).unencryptedPeers?.sort() ?? [], older);
+      assert.equal(node.output.includes('the connection to a peer is not encrypted'), older.length > 0);
       const wire = new RespWire(first.rpcPort);
       assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), /:-1/);
       assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), /OK/);
@@ -138,6 +171,7 @@ test('a cluster of the released version can be upgraded node by node under load,
     first.bin = old.server;
     first.start();
     await cluster.formed(3);
+    await publishOnAll(nodes);
     await cluster.converged();
   } finally {
     await Promise.all([load?.stop(), redisLoad?.stop(), cluster.destroy()]);

@@ -51,12 +51,16 @@ async function check(name, count, [, ...webArguments], workerCommand, url) {
   );
   const REDIS_URL = url.replace(/\$.SECRET./, secret).replace(/@[\w-]+/, '@127.0.0.1');
   await Promise.all(pods.map(startPod));
-  let working = start(workerCommand, { REDIS_URL });
+  const ownCommand = workerCommand.map((one) =>
+    one.replaceAll('/tmp/', `${scratch}/`).replace('node_modules/.bin/dcache', `node ${bin}`),
+  );
+  const startWorker = () => start(ownCommand, { REDIS_URL, DCACHE_SECRET: secret });
+  let working = startWorker();
   const addUrl = `http://${pods[0].host}:3000/`;
 
   await addJobs(addUrl);
   await working.signal('SIGKILL');
-  working = start(workerCommand, { REDIS_URL });
+  working = startWorker();
   await finishJobs(`a kill of the worker (${name})`);
   for (const signal of ['SIGKILL', 'SIGTERM'])
     for (const pod of pods) {

@@ -119,7 +119,7 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<
 }
 
 /** White space separates several secrets while one replaces another. */
-function secretsOf(variable: string | undefined, file: string | undefined): string[] {
+export function secretsOf(variable: string | undefined, file: string | undefined): string[] {
   if (!file) return variable?.trim().split(/\s+/) ?? [];
   try {
     const text = readFileSync(file, 'utf8').trim();

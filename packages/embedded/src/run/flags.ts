@@ -25,6 +25,12 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
     placeholder: 'address',
     description: 'also open --port at this address, such as 0.0.0.0; needs a secret',
   },
+  tlsNames: {
+    kind: 'list',
+    placeholder: 'names',
+    description: 'also accept rediss:// on --port, for clients that dial these names; see dcache certificate',
+  },
+  tlsOnly: { kind: 'boolean', description: 'refuse clients of other machines that do not use TLS' },
   discovery: {
     kind: 'text',
     placeholder: 'backup',

@@ -133,7 +133,10 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     masters: new MasterWatch(() => server, role, clock),
     cutOff: new CutOff(options.canServe, clock, () => {
       // They would hear nothing more. Unlike an error, the end of the connection makes a client connect again and repeat its command.
-      for (const client of clients.values()) if (client.waiting || client.isSubscribed || client.tracking) client.end();
+      for (const client of clients.values()) {
+        if (client.isSubscribed) options.metrics.disconnectedSubscribers.gap++;
+        if (client.waiting || client.isSubscribed || client.tracking) client.end();
+      }
     }),
     encodingLimits: { ...defaultLimits },
     accepted: 0,

@@ -61,6 +61,8 @@ export interface JobLink {
 export interface RespStream {
   /** False while this node is alone, or a member runs version 0.5.0. True before it has joined, so that messages wait. */
   readonly isUsed: boolean;
+  /** False from a change of the leader until this node has caught up with the stream of the new leader. */
+  readonly isOpen: boolean;
   /** The id of the node that numbers the batches, among the `RelayLinks`. Undefined if it is this node, or unknown. */
   readonly remoteLeader: number | undefined;
   /** The memory for batches that other nodes may still need, in bytes. */

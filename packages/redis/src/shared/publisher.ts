@@ -104,9 +104,14 @@ export class Publisher {
     return this.receivers({ kind, channel });
   }
 
-  /** What must follow a direct message waits for this, because the log takes other connections. (ADR 129) */
+  /**
+   * A write waits for this if its client has published without waiting for the leader. The message of a script is
+   * numbered at once, except by a new leader. A direct message takes other connections than the log. Never rejects.
+   */
   confirm(): Promise<unknown> | undefined {
-    return this.usesStream ? undefined : this.#context.relay.confirm?.();
+    const { relay, stream } = this.#context;
+    if (!stream?.isUsed) return relay.confirm?.();
+    return stream.isOpen ? undefined : this.publish([]).catch(() => {});
   }
 
   /** Publishes a message of a script or transaction, whose client does not wait for it. */

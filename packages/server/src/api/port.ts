@@ -6,6 +6,7 @@ import { peerPreface } from '../peers/handshake.js';
 import type { InputGuard } from '../security/input-guard.js';
 import type { Tls } from '../security/tls.js';
 import { refusal } from './http/responses.js';
+import { isFromThisMachine, refusePlain } from './plain-clients.js';
 
 /** The functions that accept the clients of each protocol. A disabled one has none. */
 export interface ClientProtocols {
@@ -23,6 +24,8 @@ export interface PortOptions extends ClientProtocols {
    */
   readonly peers: (socket: Socket, onProven: () => void, isRelayed?: boolean) => void;
   readonly tls: Tls | undefined;
+  /** As in `ServerContext`. */
+  readonly refusesPlainClients?: (() => boolean) | undefined;
   /** Closes a client's connection if one of its listeners throws. */
   readonly guard: InputGuard;
   readonly maxKeyBytes: number;
@@ -203,7 +206,11 @@ export function makePort(options: PortOptions): Mux {
   const clients = new ClientShare(maxConnections, options);
   const routes: Route[] = [
     { name: 'peer', matcher: preface(peerPreface), accept: peer, isProvisional: true },
-    ...clientRoutes(options, (accept, refusal) => clients.limit(accept, refusal)),
+    ...clientRoutes(options, (accept, refusal) => {
+      const admit = clients.limit(accept, refusal);
+      return (socket) =>
+        options.refusesPlainClients?.() && !isFromThisMachine(socket) ? refusePlain(socket) : admit(socket);
+    }),
   ];
   const bounds = {
     maxSniffBytes: sniffBytesOf(options.maxKeyBytes),

@@ -1,5 +1,6 @@
 /** What `dcache run` uses to read its flags and environment variables. */
 
+export { deriveRoot, loopbackNames } from '../security/derived-certificate.js';
 export { addFlags, flagValues, newProgram, normalizeArguments } from '../settings/command-line.js';
 export { readEnvironment } from '../settings/environment.js';
 export type { ServerOptions } from '../settings/options.js';

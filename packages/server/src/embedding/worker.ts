@@ -1,5 +1,7 @@
 /** What the worker thread of an embedded node uses: the whole server. */
 
+export { ClientTls } from '../api/client-tls.js';
+export { isFromThisMachine } from '../api/plain-clients.js';
 export { storedName } from '../log/local-log.js';
 export { SupersededError } from '../members/seniority.js';
 export { Server } from '../node/server.js';

@@ -95,6 +95,10 @@ export class MessageStream implements RespStream {
     return !isAlone && !this.#isMixed;
   }
 
+  get isOpen(): boolean {
+    return this.#source !== 0 && this.#term === this.#options.log.leaderTerm;
+  }
+
   get remoteLeader(): number | undefined {
     return this.#source === 0 || this.#sequencer ? undefined : this.#source;
   }

@@ -43,6 +43,8 @@ export interface ServerContext {
    * before its first client. Not with `ioThreads`. Default false.
    */
   readonly loadsOnDemand?: boolean;
+  /** While it returns true, the RPC port refuses clients of other machines, but not other nodes. Not with `ioThreads`. */
+  readonly refusesPlainClients?: () => boolean;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */
   readonly namesFlags?: boolean;
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */

@@ -18,6 +18,9 @@ export interface DerivedCertificate {
   readonly cert: string;
 }
 
+/** Every certificate for clients has these names, too. */
+export const loopbackNames: readonly string[] = ['localhost', '127.0.0.1', '::1'];
+
 interface Identity {
   readonly privateKeyPem: string;
   readonly publicKey: Buffer;

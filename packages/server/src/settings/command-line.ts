@@ -21,6 +21,7 @@ const overview = `A Redis-compatible cache, replicated with Raft.
 
 Commands:
   dcache run [options] COMMAND  run an application with its own Redis
+  dcache certificate            print the CA certificate for its rediss:// clients
   dcache dev [options]          start a Redis for development
   dcache [options]              start a server node, with the options below
   dcache config [options]       print the effective settings and their sources
@@ -74,7 +75,7 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     program.error(`error: '${command}' follows a space; a flag takes it after =, as in --in-memory=${command}`);
   if (command !== undefined && command !== 'config' && command !== 'completion')
     program.error(
-      `error: unknown command '${command}'; there are: config, completion, and as the first argument run and dev`,
+      `error: unknown command '${command}'; there are: config, completion, and as the first argument run, certificate and dev`,
     );
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
     program.error(`error: completion takes one of ${completionShells.join(', ')}`);
@@ -143,6 +144,7 @@ function completed(): CompletedCommand {
     flags: [...flags, conf],
     commands: [
       command('run', 'run a command with a Redis of its own'),
+      command('certificate', 'print the CA certificate for TLS clients of an embedded node'),
       command('config', 'print the effective settings'),
       command('completion', 'complete this command line'),
     ],

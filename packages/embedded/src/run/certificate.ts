@@ -1,0 +1,60 @@
+import {
+  addFlags,
+  deriveRoot,
+  flagValues,
+  loopbackNames,
+  newProgram,
+  type Setting,
+} from 'dcache/embedding/command-line';
+import { tlsOptionsOf } from '../tls-options.js';
+import { secretsOf } from './command-line.js';
+import { loadFiles } from './environment.js';
+import { flags as runFlags } from './flags.js';
+
+const flags: readonly Setting[] = [
+  ...runFlags.filter(({ name }) => name === 'secret-file' || name === 'env-file'),
+  {
+    name: 'tls-names',
+    kind: 'list',
+    placeholder: 'names',
+    description: 'make the certificate valid only for these names; give all names of the node',
+    group: 'security',
+  },
+];
+
+const epilogue = `
+DCACHE_SECRET has the secret of the node. During a rotation, give both secrets with a space between them.
+
+  dcache certificate --tls-names web > ca.pem
+  NODE_EXTRA_CA_CERTS=ca.pem REDIS_URL=rediss://:$DCACHE_SECRET@web:6379 node worker.js`;
+
+/** Runs `dcache certificate`, which prints the root certificate of each secret. Returns the exit code. */
+export async function certificate(args: readonly string[]): Promise<number> {
+  try {
+    const roots = rootsFor(args);
+    await new Promise((resolve) => process.stdout.write(roots, resolve));
+    return 0;
+  } catch (error) {
+    const { exitCode, message } = error as Error & { readonly exitCode?: number };
+    // Commander has printed its message. It also throws for the help, with exit code 0.
+    if (exitCode === undefined) process.stderr.write(`dcache certificate: ${message}\n`);
+    return exitCode === 0 ? 0 : 2;
+  }
+}
+
+function rootsFor(args: readonly string[]): string {
+  const program = newProgram('dcache certificate', epilogue).description(
+    'Prints the CA certificate with which rediss:// clients verify an embedded node.',
+  );
+  addFlags(program, flags, () => 'Options:');
+  const given = flagValues(program.parse(args, { from: 'user' }), flags);
+  const files = [given.get('env-file') ?? (process.env['DCACHE_ENV_FILE'] || [])].flat();
+  const environment = { ...process.env, ...loadFiles(files, process.env) };
+  const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
+  const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile).filter(Boolean);
+  if (secrets.length === 0)
+    throw new TypeError('the secret is missing; give that of the node in DCACHE_SECRET or --secret-file');
+  const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') }, true);
+  const permitted = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
+  return secrets.map((secret) => deriveRoot(secret, 'client', permitted)).join('');
+}

@@ -1,0 +1,89 @@
+import type { Socket } from 'node:net';
+import { createServer, type Server, type TLSSocket } from 'node:tls';
+import { type Logger, settingName, systemClock } from '@dcache/base';
+import { Mux, type Route, tls } from '@dcache/mux';
+import { deriveCertificate, loopbackNames } from '../security/derived-certificate.js';
+import { RepeatFilter } from '../security/repeat-filter.js';
+import { isFromThisMachine, refusePlain } from './plain-clients.js';
+
+const handshakeTimeoutMs = 10_000;
+
+/** Accepts TLS beside plain connections on the client ports of an embedded node, with a certificate from its secret. */
+export class ClientTls {
+  /** Whether plain connections from other machines are refused. */
+  isRequired = false;
+  readonly #secret: string;
+  readonly #logger: Logger;
+  readonly #serve: (socket: Socket) => void;
+  readonly #names = new Set(loopbackNames);
+  readonly #warnings = new RepeatFilter(systemClock);
+  readonly #routes: readonly Route[] = [
+    { name: 'tls', matcher: tls, accept: (socket) => this.#acceptTls(socket) },
+    { name: 'plain', matcher: () => 'yes', accept: (socket) => this.#acceptPlain(socket) },
+  ];
+  readonly #mux = new Mux({ routes: this.#routes, allowsSilence: true });
+  /** Created for the first TLS client. */
+  #server: Server | undefined;
+
+  /** `serve` gets each admitted connection, decrypted and paused. */
+  constructor(secret: string, logger: Logger, serve: (socket: Socket) => void) {
+    this.#secret = secret;
+    this.#logger = logger;
+    this.#serve = serve;
+  }
+
+  /** The certificate needs the names in advance, because ioredis and node-redis do not send the one that they dial. */
+  addNames(names: readonly string[]): void {
+    for (const name of names) this.#names.add(name);
+    this.#server = undefined;
+  }
+
+  accept(socket: Socket): void {
+    this.#mux.route(socket, this.#routes);
+  }
+
+  #acceptPlain(socket: Socket): void {
+    if (!this.isRequired || isFromThisMachine(socket)) return this.#serve(socket);
+    this.#warn(
+      socket,
+      `refused a client without TLS because of ${settingName('tls-only')}; it must connect with rediss://`,
+    );
+    refusePlain(socket);
+  }
+
+  #acceptTls(socket: Socket): void {
+    this.#server ??= createServer(
+      {
+        ...deriveCertificate(this.#secret, 'client', [...this.#names]),
+        handshakeTimeout: handshakeTimeoutMs,
+        ALPNProtocols: ['http/1.1', 'h2'],
+      },
+      (secure) => this.#opened(secure),
+    ).on('tlsClientError', (_, secure) => this.#failed(secure));
+    // A client that rejects the certificate may only end its side. The handshake must fail then, and not wait.
+    socket.allowHalfOpen = false;
+    this.#server.emit('connection', socket);
+  }
+
+  #opened(secure: TLSSocket): void {
+    secure.allowHalfOpen = true;
+    secure.on('error', () => secure.destroy());
+    // Node.js clients check the certificate after the handshake.
+    secure.once('close', () => secure.bytesRead === 0 && this.#failed(secure));
+    this.#serve(secure.pause());
+  }
+
+  #failed(secure: TLSSocket): void {
+    this.#warn(
+      secure,
+      'a TLS client has left without a command, and may have rejected the certificate. Check that it connects to one of ' +
+        `${[...this.#names].join(', ')} (${settingName('tls-names')}), and that it trusts the output of ` +
+        '`dcache certificate` for the current secret, for example through NODE_EXTRA_CA_CERTS',
+    );
+    secure.destroy();
+  }
+
+  #warn({ remoteAddress }: Socket, message: string): void {
+    if (this.#warnings.isNew(message)) this.#logger.warn({ from: remoteAddress }, message);
+  }
+}

@@ -1,0 +1,17 @@
+import type { Socket } from 'node:net';
+import { endWith, settingName } from '@dcache/base';
+import { http1 } from '@dcache/mux';
+import { refusal } from './http/responses.js';
+
+/** Whether a client has connected to the loopback. A port for IPv6 shows that of IPv4 as `::ffff:127.0.0.1`. */
+export function isFromThisMachine({ localAddress = '' }: Socket): boolean {
+  return ['127.0.0.1', '::ffff:127.0.0.1', '::1'].includes(localAddress);
+}
+
+/** Tells a client that it needs TLS, in HTTP or RESP as its first bytes show, and closes the connection. */
+export function refusePlain(socket: Socket): void {
+  const rule = `this node accepts other machines only with TLS (${settingName('tls-only')}); connect to its client port with`;
+  const isHttp = http1((socket.read() as Buffer | null) ?? new Uint8Array()) === 'yes';
+  socket.on('error', () => socket.destroy());
+  endWith(socket, isHttp ? refusal(400, 'bad-argument', `${rule} https://`) : `-ERR ${rule} rediss://\r\n`);
+}

@@ -1,0 +1,195 @@
+/** What an observer of the network or the logs can learn from embedded nodes with a secret. */
+import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { connect as connectTls } from 'node:tls';
+import { pathToFileURL } from 'node:url';
+import { inspect } from 'node:util';
+import { eventually, freePort } from '@dcache/testing';
+import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { dcacheBin, run } from '../support/harness.js';
+import { RespWire } from '../support/resp-wire.js';
+
+const secret = 'the-secret-of-this-cluster';
+const nextSecret = 'the-secret-after-a-rotation';
+const skip = process.platform !== 'linux' && 'it needs the whole loopback network of Linux';
+const paths = ['snapshot', 'forwarded', 'script', 'message', 'worker'] as const;
+const marker = (path: (typeof paths)[number]): string => `Zk3vQ8pLw1Xc-${path}`;
+
+/** Nodes, and everything that they have logged. */
+function nodesOf(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'dcache-encryption-'));
+  const nodes: EmbeddedRedis[] = [];
+  const lines: string[] = [];
+  const log = (fields: object, message: string): void => void lines.push(`${message} ${inspect(fields)}`);
+  t.after(async () => {
+    for (const node of nodes.reverse()) await node.stop();
+    rmSync(folder, { recursive: true });
+  });
+  const start = async (options: EmbeddedOptions): Promise<EmbeddedRedis> => {
+    nodes.push(await embedRedis({ ...options, drainMs: 0, logger: { debug: log, info: log, warn: log, error: log } }));
+    return nodes.at(-1)!;
+  };
+  return { folder, lines, start };
+}
+
+async function rootsOf(secrets: string, ...flags: string[]): Promise<string> {
+  const { code, stdout, stderr } = await run(process.execPath, [dcacheBin, 'certificate', ...flags], {
+    env: { DCACHE_SECRET: secrets },
+  });
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+/** Forwards a port of 127.0.1.N to 127.0.2.N. Each direction of a connection, and each packet, adds one item to `seen`. */
+function relay(t: TestContext, n: number, port: number, seen: Buffer[][]): void {
+  const tcp = createServer((near) => {
+    const far = connect(port, `127.0.2.${n}`);
+    for (const [from, to] of [
+      [near, far],
+      [far, near],
+    ] as const) {
+      const chunks: Buffer[] = [];
+      seen.push(chunks);
+      from
+        .on('data', (chunk: Buffer) => chunks.push(chunk))
+        .on('error', () => to.destroy())
+        .pipe(to);
+    }
+  }).listen(port, `127.0.1.${n}`);
+  const udp = createSocket('udp4', (packet) => {
+    seen.push([packet]);
+    udp.send(packet, port, `127.0.2.${n}`);
+  }).bind(port, `127.0.1.${n}`);
+  t.after(() => {
+    tcp.close();
+    udp.close();
+  });
+}
+
+/** Sends a marker along each path. Returns the relayed traffic and the logs. */
+async function observe(t: TestContext, isEncrypted: boolean): Promise<{ traffic: Buffer; log: string }> {
+  const { folder, lines, start } = nodesOf(t);
+  const gossipPort = await freePort();
+  const streamPort = await freePort();
+  const port = await freePort();
+  const seen: Buffer[][] = [];
+  for (const n of [1, 2]) for (const one of [gossipPort, streamPort, port]) relay(t, n, one, seen);
+  const optionsOf = (n: number): EmbeddedOptions => ({
+    listen: `127.0.2.${n}:${gossipPort}`,
+    advertise: `127.0.1.${n}`,
+    streamPort,
+    scriptTimeoutMs: 60_000,
+    backup: pathToFileURL(folder).href,
+    // The two nodes are in the middle of a rotation.
+    ...(isEncrypted && {
+      secret: n === 1 ? [nextSecret, secret] : [secret, nextSecret],
+      tlsNames: `127.0.1.${n}`,
+      tlsOnly: true,
+    }),
+  });
+  const clientOf = (url: string, ca?: string): Redis => {
+    const client = new Redis(url, { retryStrategy: () => null, ...(ca && { tls: { ca } }) });
+    t.after(() => client.disconnect());
+    return client;
+  };
+
+  // The state of a backup reaches a new member only as a snapshot.
+  const earlier = await start(optionsOf(1));
+  await clientOf(earlier.url).set('old', marker('snapshot'));
+  await earlier.stop();
+  const leader = await start(optionsOf(1));
+  const follower = await start({
+    ...optionsOf(2),
+    peers: `127.0.1.1:${gossipPort}`,
+    expect: 0,
+    host: '127.0.2.2',
+    port,
+  });
+  const client = clientOf(follower.url);
+  assert.equal(await client.get('old'), marker('snapshot'));
+  await client.set(`sess:${marker('forwarded')}`, marker('forwarded'));
+  await eventually('a slow request is logged', async () => {
+    await client.eval("for i = 1, 5e7 do end return redis.call('SET', KEYS[1], 1)", 1, `sess:${marker('script')}`);
+    return lines.some((line) => /a slow request.*verb: 'eval'.*sess:/s.test(line));
+  });
+  const subscriber = clientOf(leader.url);
+  await subscriber.subscribe('news');
+  await Promise.all([once(subscriber, 'message'), client.publish('news', marker('message'))]);
+  const worker = isEncrypted
+    ? clientOf(`rediss://:${secret}@127.0.1.2:${port}`, await rootsOf(secret))
+    : clientOf(`redis://127.0.1.2:${port}`);
+  assert.equal(await worker.echo(marker('worker')), marker('worker'));
+  return { traffic: Buffer.concat(seen.flat()), log: lines.join('\n') };
+}
+
+test('with a secret, neither the traffic nor the logs show a key, a value or the secret', { skip }, async (t) => {
+  const { traffic, log } = await observe(t, true);
+  const hidden = [...paths.map(marker), secret, nextSecret];
+  assert.deepEqual(
+    hidden.filter((text) => traffic.includes(text) || log.includes(text)),
+    [],
+  );
+});
+
+test('without encryption, the same observer finds the marker of each path', { skip }, async (t) => {
+  const { traffic } = await observe(t, false);
+  assert.deepEqual(
+    paths.filter((path) => traffic.includes(marker(path))),
+    paths,
+  );
+});
+
+test('workers verify the node, and each mistake says what to check', { skip }, async (t) => {
+  const { folder, lines, start } = nodesOf(t);
+  const host = '127.0.2.3';
+  const port = await freePort();
+  const streamPort = await freePort();
+  const shared = { secret, dataDir: folder, listen: `${host}:${await freePort()}`, streamPort };
+  await start(shared);
+  // The process that hosts the node has no TLS options itself.
+  await start({ ...shared, host, port, tlsNames: ['web', host], tlsOnly: true });
+  const ca = await rootsOf(`${nextSecret} ${secret}`, '--tls-names', `web,${host}`);
+
+  const worker = await createClient({
+    url: `rediss://:${secret}@${host}:${port}`,
+    socket: { tls: true, ca },
+  }).connect();
+  const large = 'x'.repeat(3_000_000);
+  await worker.set('large', large);
+  assert.equal(await worker.get('large'), large);
+  await worker.close();
+  assert.deepEqual(
+    lines.filter((line) => line.includes('TLS')),
+    [],
+  );
+
+  const dial = async (servername: string, roots: string): Promise<void> => {
+    const socket = connectTls({ host, port, servername, ca: roots });
+    await once(socket, 'secureConnect').finally(() => socket.destroy());
+  };
+  await assert.rejects(dial('other', ca), /other.*DNS:web/);
+  await eventually('the advice', () => lines.some((line) => /web.*tlsNames.*dcache certificate/.test(line)));
+  await dial('web', ca);
+  await assert.rejects(dial('web', await rootsOf(nextSecret)), /unable to verify/);
+  await assert.rejects(dial('web', await rootsOf(secret, '--tls-names', 'other')), /permitted subtree/);
+
+  for (const [wire, expected] of [
+    [new RespWire(port, host), /^-ERR .*tlsOnly.*rediss:/],
+    [new RespWire(streamPort, host), /^-ERR .*tlsOnly.*rediss:/],
+    [new RespWire(port), /^\+OK/],
+  ] as const) {
+    assert.match(await wire.send('AUTH', secret), expected);
+    wire.close();
+  }
+  await assert.rejects(start({ tlsNames: 'web' }), /tlsNames needs a secret/);
+  await assert.rejects(start({ secret, tlsOnly: true }), /tlsOnly needs tlsNames/);
+  await assert.rejects(start({ secret, tlsNames: 'web:6379' }), /"web:6379".*without a port/);
+});
