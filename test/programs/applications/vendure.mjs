@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { checkApplication, gate, startPostgres } from './scenario.mjs';
 
@@ -34,10 +35,11 @@ writeFileSync(
   "require('@vendure/core').bootstrapWorker(require('./config')).then((worker) => worker.startJobQueue());",
 );
 
+execFileSync('npm', ['pkg', 'set', 'scripts.start=node index.js']);
 startPostgres();
 await checkApplication({
-  env: { VENDURE_DISABLE_TELEMETRY: 'true' },
-  web: ['node', 'index.js'],
+  env: { VENDURE_DISABLE_TELEMETRY: 'true', npm_config_update_notifier: 'false' },
+  web: ['npm', 'start'],
   worker: ['node', 'index-worker.js'],
   readyUrl: 'http://127.0.0.1:3000/health',
   addUrl: 'http://127.0.0.1:3000/add',

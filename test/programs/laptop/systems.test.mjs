@@ -1,7 +1,7 @@
 // The installed package on Deno, Bun and the Windows build of Node.js. scripts/interop/interop-laptop.mjs runs this file.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
@@ -118,6 +118,32 @@ describe('Windows', () => {
     assert.match(await succeeds(run(t, [...save, '--timeout', '60s'], cwd)), /1 entry/);
     second.type('\x03');
     await succeeds(second);
+  });
+
+  test('dcache run starts npm.cmd, and Redis outlives the application after Ctrl-C', async (t) => {
+    const cwd = emptyFolder('wrapper');
+    const npm = realpathSync(execFileSync('sh', ['-c', 'command -v npm'], { encoding: 'utf8' }).trim());
+    // The package with node.exe lacks the batch file that the installer of Node.js adds.
+    writeFileSync(resolve(cwd, 'npm.cmd'), `@node "Z:${npm}" --no-update-notifier %*\r\n`);
+    writeFileSync(resolve(cwd, 'package.json'), '{ "scripts": { "start": "node app.cjs" } }');
+    writeFileSync(
+      resolve(cwd, 'app.cjs'),
+      `const redis = new (require('ioredis'))(process.env.REDIS_URL);
+      process.on('SIGINT', () => setTimeout(() => redis.incr('stops').then(() => process.exit()), 500));
+      redis.get('stops').then((stops) => {
+        console.log('stops=' + stops);
+        if (process.argv[2]) process.exit(7);
+      });`,
+    );
+    const wrap = (...command) =>
+      run(t, [`Z:${bin('dcache/lib/dcache-bin.js')}`, 'run', '--data-dir', 'data', ...command], cwd);
+    const first = wrap('npm', 'start');
+    await first.until('the application runs', () => first.output.includes('stops=null'));
+    first.type('\x03');
+    await first.ended();
+    const second = wrap('npm', 'start', 'once');
+    assert.equal(await second.ended(), 7, second.output);
+    assert.match(second.output, /stops=1/, first.output);
   });
 
   test('npm start runs three nodes in the command prompt, until Ctrl-C', async (t) => {
