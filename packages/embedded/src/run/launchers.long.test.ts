@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { dcacheBin, eventually } from '@dcache/testing';
+import { dcacheBin, eventually, isFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import { listWithPs } from './process-table.js';
@@ -25,7 +25,6 @@ async function finish() {
 setInterval(() => {}, 1000);
 console.log('application is up');`;
 
-const isFull = process.env['FULL_TESTS'] === '1';
 const works = (line: string): boolean => spawnSync('sh', ['-c', line], { cwd: tmpdir() }).status === 0;
 const container = 'unshare --pid --kill-child --mount-proc';
 
@@ -36,10 +35,9 @@ const launchers = {
   npm: () => 'npm run wrapped',
 };
 const scripts = {
-  'plain.sh': 'node app.mjs\nexit $?',
+  'plain.sh': 'node app.mjs\necho the script continues',
   'trap.sh': "trap 'kill $pid; wait $pid; exit $?' TERM\nnode app.mjs & pid=$!\nwait",
   'cleanup.sh': 'trap "echo cleanup" EXIT\nnode app.mjs',
-  'loop.sh': 'node app.mjs\nwhile :; do sleep 1; done',
 };
 type Stop = 'SIGTERM' | 'SIGINT' | 'SIGKILL' | 'SIGTERM to all' | 'Ctrl-C';
 type Case = readonly [launcher: keyof typeof launchers, command: string, stop: Stop];
@@ -50,7 +48,7 @@ const usualCases: readonly Case[] = [
   ['supervisor', 'sh plain.sh', 'SIGINT'],
   ['supervisor', 'sh trap.sh', 'SIGTERM'],
   ['supervisor', 'bash cleanup.sh', 'SIGTERM'],
-  ['supervisor', 'sh loop.sh', 'SIGTERM'],
+  ['supervisor', 'npm run steps', 'SIGTERM'],
   ['container', 'npm start', 'SIGTERM'],
   ['terminal', 'npm start', 'Ctrl-C'],
   ['npm', 'node app.mjs', 'SIGTERM'],
@@ -72,10 +70,13 @@ function allCases(): Case[] {
 /** The exit code of the application, unless the signal has also ended a launcher. */
 function expectedEndings([launcher, command, stop]: Case): unknown[] {
   if (stop === 'SIGKILL') return [stop];
+  if (command === 'npm run steps') return [143, 'SIGTERM'];
   const reachesLauncher = (stop === 'SIGTERM to all' || stop === 'Ctrl-C') && !command.startsWith('node');
-  if (!reachesLauncher && launcher !== 'npm' && !/cleanup|loop/.test(command)) return [7];
+  if (!reachesLauncher && launcher !== 'npm' && !/cleanup|plain/.test(command)) return [7];
+  // Process 1 cannot end itself with a signal.
+  if (launcher === 'container') return [143];
   // pnpm and yarn may turn a signal into exit code 1.
-  return [stop === 'Ctrl-C' ? 130 : 'SIGTERM', ...(/pnpm|yarn/.test(command) ? [1] : [])];
+  return [stop === 'Ctrl-C' ? 130 : stop.split(' ')[0], ...(/pnpm|yarn/.test(command) ? [1] : [])];
 }
 
 async function check(t: TestContext, one: Case): Promise<void> {
@@ -84,7 +85,9 @@ async function check(t: TestContext, one: Case): Promise<void> {
   const backup = `file://${cwd}/backup`;
   const line = `node ${dcacheBin} run --backup ${backup} --backup-interval 1h ${command}`;
   // With `exit`, every shell stays between the package manager and its script, as dash always does.
-  const manifest = { scripts: { start: 'node app.mjs; exit $?', wrapped: `${line}; exit $?` } };
+  const manifest = {
+    scripts: { start: 'node app.mjs && exit', steps: '! node app.mjs && sleep 600', wrapped: `${line} && exit` },
+  };
   const files = { ...scripts, 'app.mjs': application, 'package.json': JSON.stringify(manifest) };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
   const env = {
@@ -112,6 +115,7 @@ async function check(t: TestContext, one: Case): Promise<void> {
   assert.ok(expectedEndings(one).includes(ending), `ended with ${ending}: ${output}`);
   await eventually('no process remains', () => remaining().length === 0);
   assert.equal(output.includes('does not forward SIGTERM'), launcher === 'npm', output);
+  assert.doesNotMatch(output, /the script continues/);
   if (stop === 'SIGKILL') return;
 
   await using redis = await embedRedis({ backup, logger: silentLogger });
@@ -125,7 +129,7 @@ describe('the signal arrives once, and the last write is saved', {
   skip: process.platform !== 'linux',
 }, () => {
   const hasContainers = works(`${container} true`);
-  const cases = new Map([...usualCases, ...(isFull ? allCases() : [])].map((one) => [one.join(', '), one]));
+  const cases = new Map([...usualCases, ...(isFullRun ? allCases() : [])].map((one) => [one.join(', '), one]));
   for (const [name, one] of cases)
     if (one[0] !== 'container' || hasContainers) test(name, { timeout: 120_000 }, (t) => check(t, one));
 });

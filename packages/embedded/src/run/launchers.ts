@@ -10,8 +10,17 @@ export function isPackageManager({ command }: ProcessInfo): boolean {
 export function isPlainShell({ command, caught }: ProcessInfo, signal: NodeJS.Signals): boolean {
   if (!/^(\S*\/)?(ba|da|a|k|z)?sh( |$)/.test(command)) return false;
   if (caught === undefined) return / -c (?!.*\btrap )/.test(command);
-  // Shells catch SIGINT without a trap.
-  return !hasSignal(caught, signal === 'SIGINT' ? 'SIGTERM' : signal);
+  if (signal !== 'SIGINT') return !hasSignal(caught, signal);
+  // Shells catch SIGINT even without a trap. For a trap on EXIT, bash catches every fatal signal, but forwards none.
+  return !hasSignal(caught, 'SIGTERM') || hasSignal(caught, 'SIGXCPU');
+}
+
+/** The shells above a process that would run their next command if a signal ended that process. The outermost first. */
+export function scriptsAbove({ parent }: ProcessInfo, all: readonly ProcessInfo[]): ProcessInfo[] {
+  const above = all.find(({ pid }) => pid === parent);
+  if (!above) return [];
+  const mayContinue = !isPackageManager(above) && (!/ -c /.test(above.command) || /[;\n]|\|\|/.test(above.command));
+  return [...scriptsAbove(above, all), ...(mayContinue ? [above] : [])];
 }
 
 /** The first processes at or below `root` that are not launchers. A launcher without children counts as one of them. */

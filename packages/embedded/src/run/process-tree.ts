@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { basename } from 'node:path';
 import { pause, systemClock } from '@dcache/base';
-import { applicationsBelow, isPackageManager, isPlainShell } from './launchers.js';
+import { applicationsBelow, isPackageManager, scriptsAbove } from './launchers.js';
 import { say } from './output.js';
 import { hasSignal, listProcesses, type ProcessInfo } from './process-table.js';
 
@@ -45,7 +45,8 @@ export class ProcessTree {
       return;
     }
     const targets = (root ? [root] : this.#orphans(all)).flatMap((one) => applicationsBelow(one, all, signal));
-    for (const { pid } of targets) {
+    const ending = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
+    for (const { pid } of new Set([...ending.flatMap((one) => scriptsAbove(one, all)), ...targets])) {
       send(pid, signal);
       if (isShutdown) this.#signalled.add(pid);
     }
@@ -85,7 +86,7 @@ export class ProcessTree {
     return orphans;
   }
 
-  /** Launchers get no signal, so that they return the exit code of the application. But a script must not go on. */
+  /** Stops what a launcher starts after the signal, such as `start` after `prestart`, or the next step after `&&`. */
   async #stopScripts(targets: readonly ProcessInfo[], signal: NodeJS.Signals): Promise<void> {
     const isTarget = ({ pid }: ProcessInfo): boolean => targets.some((target) => target.pid === pid);
     while (this.#list().some(isTarget)) await pause(systemClock, pollMs);
@@ -94,9 +95,8 @@ export class ProcessTree {
       const all = this.#list();
       const root = all.find(({ pid }) => pid === this.root);
       const next = root ? applicationsBelow(root, all, signal).filter((one) => !isPackageManager(one)) : [];
-      const shells = all.filter((one) => isPlainShell(one, signal) && next.some(({ parent }) => parent === one.pid));
       // A shell survives SIGINT if its child handles it.
-      this.#signalOnce(shells, 'SIGTERM');
+      for (const { pid } of next.flatMap((one) => scriptsAbove(one, all))) send(pid, 'SIGTERM');
       this.#signalOnce(next, signal);
     }
   }
