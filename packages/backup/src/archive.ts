@@ -216,8 +216,14 @@ export class Archive {
     return bytes && fromUtf8(bytes);
   }
 
-  renew(name: Signal): Promise<void> {
-    return this.storage.put(name, { chunks: [utf8(randomBytes(8).toString('hex'))] });
+  /** `address` is the gossip address of the sender, for `senderOf`. */
+  renew(name: Signal, address?: string): Promise<void> {
+    const mark = randomBytes(8).toString('hex');
+    return this.storage.put(name, { chunks: [utf8(address === undefined ? mark : `${mark} ${address}`)] });
+  }
+
+  async senderOf(name: Signal): Promise<string | undefined> {
+    return /^\w+ (\S{1,64})$/.exec((await this.signal(name)) ?? '')?.[1];
   }
 
   /** Rejects unless this process can write to the object store now. */

@@ -199,7 +199,8 @@ export class FailoverController {
     const hasLeader = isLed(this.#state) && group.hasLeader;
     if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
     // The addresses of a writer that has shut down may belong to other programs by now.
-    localNode.discover(hasLeader || chain.head?.isReleased ? [] : (chain.head?.addresses ?? []));
+    const recorded = chain.head?.isReleased ? [] : (chain.head?.addresses ?? []);
+    localNode.discover(hasLeader ? [] : [...this.#probe.otherProbers, ...recorded]);
   }
 
   /** Shorter just before the failover timeout ends, because clients wait. */

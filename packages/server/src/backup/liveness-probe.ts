@@ -1,7 +1,7 @@
 import type { BackupBasis } from './basis.js';
 import type { ProbeResult } from './failover-policy.js';
 
-type Basis = Pick<BackupBasis, 'chain' | 'timing' | 'clock'>;
+type Basis = Pick<BackupBasis, 'chain' | 'localNode' | 'timing' | 'clock'>;
 
 interface Observation extends ProbeResult {
   readonly writer: string | undefined;
@@ -11,10 +11,16 @@ interface Observation extends ProbeResult {
   readonly atMs: number;
 }
 
+const maxProbers = 8;
 const noResult: ProbeResult = { probedMs: 0, unansweredMs: 0, hasSeenHeartbeat: false };
 
 /** Asks the writer for heartbeats through the object store. `WriterLease` is the other side. */
 export class LivenessProbe {
+  /**
+   * With discovery, the addresses of other nodes that probe. After all members have restarted at new addresses, there
+   * is no leader to put these into a record.
+   */
+  otherProbers: readonly string[] = [];
   readonly #basis: Basis;
   #renewedMs: number | undefined;
   #last: Observation | undefined;
@@ -35,9 +41,10 @@ export class LivenessProbe {
   async repeat(): Promise<void> {
     const { chain, timing, clock } = this.#basis;
     const { archive, head } = chain;
+    const address = await this.#meetProbers();
     const nowMs = clock.monotonicMs();
     if (this.#renewedMs === undefined || nowMs - this.#renewedMs >= timing.signalMs) {
-      await archive.renew('standby');
+      await archive.renew('standby', address);
       this.#renewedMs = nowMs;
     }
     const heartbeat = await archive.signal('heartbeat');
@@ -66,8 +73,20 @@ export class LivenessProbe {
   /** Frees the writer from its lease. Never rejects: the writer deletes a probe that is not renewed. */
   async end(): Promise<void> {
     this.reset();
+    this.otherProbers = [];
     if (this.#renewedMs === undefined) return;
     this.#renewedMs = undefined;
     await this.#basis.chain.archive.storage.delete('standby').catch(() => {});
+  }
+
+  /** Reads the last probe before this node overwrites it. Returns the address for its own, once gossip runs. */
+  async #meetProbers(): Promise<string | undefined> {
+    const { chain, localNode } = this.#basis;
+    if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
+    const { ownAddress } = localNode.discovery;
+    const sender = await chain.archive.senderOf('standby');
+    if (sender !== undefined && sender !== ownAddress && !this.otherProbers.includes(sender))
+      this.otherProbers = [sender, ...this.otherProbers].slice(0, maxProbers);
+    return ownAddress;
   }
 }

@@ -94,7 +94,9 @@ export class Departure {
 
   /** Makes this member the leader, and a voter first if it is none. Returns whether it has succeeded. */
   async transferTo(id: number): Promise<boolean> {
-    if (this.#log.status().confState.learners.includes(id)) await this.#promote(id);
+    // Right after a quorum check, no learner counts as active.
+    const isLearner = (): boolean => this.#log.status().confState.learners.includes(id);
+    for (let attempt = 0; attempt < 3 && isLearner(); attempt++) await this.#promote(id);
     return this.#log.transferLeadership(id).then(
       () => true,
       () => false,

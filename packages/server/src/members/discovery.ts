@@ -18,6 +18,11 @@ export class Discovery {
     this.#serf = serf;
   }
 
+  get ownAddress(): string {
+    const { address, port } = this.#serf.localMember();
+    return formatAddress(address, port);
+  }
+
   /** The addresses for the next record of this cluster, beginning with that of this node. */
   addressesOf(cluster: string): string[] {
     const self = this.#serf.localMember();
@@ -26,7 +31,7 @@ export class Discovery {
       .filter(({ name, status }) => name !== self.name && status === 'alive')
       .filter(({ tags }) => tags.get(memberTags.cluster) === cluster)
       .map(({ address, port }) => formatAddress(address, port));
-    return [formatAddress(self.address, self.port), ...others.sort()].slice(0, maxAddresses);
+    return [this.ownAddress, ...others.sort()].slice(0, maxAddresses);
   }
 
   /** Keeps contacting these addresses, in place of the earlier ones. */
@@ -35,7 +40,7 @@ export class Discovery {
     if (key === this.#search?.key) return;
     this.stop();
     if (addresses.length === 0) return;
-    const seeker = this.#serf.seek(addresses.slice(0, maxAddresses), retries);
+    const seeker = this.#serf.seek(addresses.slice(0, 2 * maxAddresses), retries);
     this.#search = { key, seeker };
     void seeker.start();
   }

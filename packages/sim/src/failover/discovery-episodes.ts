@@ -86,6 +86,16 @@ export const withDiscovery: Readonly<Record<string, Episode>> = {
     if (site.scheduler.chance(0.5)) voter.start();
     return 'tail';
   },
+  async 'restart at new addresses'(site) {
+    if (!site.isDurable) return undefined;
+    const all = await scaleTo(site, site.scheduler.pick([2, 3, 3] as const));
+    for (const one of all) one.kill();
+    for (const one of all) {
+      one.host = `10.1.0.${site.newId() & 255}`;
+      one.start();
+    }
+    return 'nothing';
+  },
   async 'stale addresses'(site) {
     const old = site.running;
     for (const one of old) one.kill();

@@ -48,7 +48,7 @@ export interface InstanceOptions {
 export class Instance implements BucketUser {
   readonly id: number;
   readonly isAlone: boolean;
-  readonly host: string;
+  host: string;
   gossipsAcross: boolean;
   side: number;
   reach: Reach = 'good';
