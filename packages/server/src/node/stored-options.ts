@@ -98,8 +98,9 @@ export class StoredOptions {
   async #reconcile(isRestoring: boolean, needsRecord: boolean): Promise<void> {
     const { FunctionLibraries } = await import('@dcache/redis/thread');
     const { settings, logger } = this.#basis;
-    const { stateMachine, router, requests } = this.#group;
-    await requests.look({ level: 'linearizable' }, () => {});
+    const { stateMachine, router } = this.#group;
+    // Past the gate for clients, which is suspended until a promoted node is ready.
+    await router.reader.look({ level: 'linearizable' }, () => {});
     const { store, eviction } = stateMachine;
     const revision = store.peekMeta(librariesKey)?.revision;
     const present = FunctionLibraries.decode(librariesIn(store));
