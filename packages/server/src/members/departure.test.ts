@@ -147,7 +147,18 @@ test('the last voter first makes the member with the longest log a voter, and tr
   assert.deepEqual(state.learners, [2, 4]);
   const alone = make([1], 1, [2]);
   alone.state.failed = [2];
-  assert.equal(await alone.departure.leave(), 'last');
+  assert.equal((await run(alone.clock, alone.departure.leave())).result, 'last');
+});
+
+test('the last voter waits for a learner that has not responded since the last quorum check', async () => {
+  const { clock, state, departure } = make([1], 1, [2]);
+  state.failed = [2];
+  clock.after(200, () => state.failed.pop());
+  state.transfer = async () => {
+    state.leader = 2;
+    state.voters = [2];
+  };
+  assert.equal((await run(clock, departure.leave())).result, 'left');
 });
 
 test('a leader that leaves first waits for others that leave, and does not transfer its leadership to them', async () => {

@@ -20,6 +20,8 @@ const askEveryMs = 250;
 const othersFirstMs = 300;
 /** Interval of its check whether they are removed, in milliseconds. */
 const lookMs = 20;
+/** How long the last voter waits for a learner to respond, in milliseconds. After a quorum check, none has yet. */
+const heirMs = 1_000;
 
 /**
  * The result: the node has `left` the configuration, stayed as the `last` voter, or is `unheard`: no leader has
@@ -61,6 +63,7 @@ export class Departure {
     let known = '';
     let wasMember = false;
     let hasWaited = false;
+    let heirWaitedMs = 0;
     while (this.#clock.monotonicMs() < deadlineMs) {
       const { confState } = this.#log.status();
       const state = [this.#log.leader(), confState.voters, confState.learners].join(' ');
@@ -72,7 +75,12 @@ export class Departure {
       if (!isMember && (wasMember || this.#log.leader() === 0)) return 'left';
       wasMember ||= isMember;
       const heir = this.#isLastVoter() ? this.#heir() : undefined;
-      if (this.#isLastVoter() && heir === undefined) return 'last';
+      if (this.#isLastVoter() && heir === undefined) {
+        if (confState.learners.length === 0 || heirWaitedMs >= heirMs) return 'last';
+        heirWaitedMs += lookMs;
+        await pause(this.#clock, lookMs);
+        continue;
+      }
       if (this.#log.leader() === this.#log.id) {
         if (!hasWaited) await pause(this.#clock, othersFirstMs);
         else if (this.#membership.hasLeavingVoters) await pause(this.#clock, lookMs);
