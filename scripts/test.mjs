@@ -12,7 +12,9 @@
 //
 // The list of files is made from the sources, because `tsc -b` keeps the output of deleted files. The files are passed
 // one by one, because not all versions of Node.js accept folders or globs.
+
 import { spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
@@ -152,6 +154,9 @@ if (chosen.length === 0) {
 // Memory that is given back is overwritten at once, also in the programs that tests start (packages/base/src/reused-memory.ts).
 process.env.OVERWRITE_REUSED_MEMORY = '1';
 
+// The gate always tests the same cases. The full run looks for new ones, and a failure prints its seed.
+process.env.PROPERTY_SEED ??= process.env.FULL_TESTS === '1' ? String(randomInt(2 ** 31)) : '1';
+
 const children = [];
 for (const signal of ['SIGINT', 'SIGTERM'])
   process.on(signal, () => {
@@ -179,7 +184,7 @@ if (wanted.length === 0)
   console.log(`\nThese were ${chosen.length} of ${tests.length} test files. To run the others: npm test -- rest`);
 process.exit(code);
 
-/** Returns the files to run. A new file imports all tests that run together. */
+/** Returns the files to run. A new file imports all tests that run together, after the seed for their properties. */
 function grouped(tests) {
   const groups = new Map();
   for (const { suite, name, file, isSoon, source } of tests) {
@@ -188,6 +193,8 @@ function grouped(tests) {
     groups.set(key, [...(groups.get(key) ?? []), file]);
   }
   return [...groups].map(([key, files]) => {
+    const hasProperties = files.some((file) => readFileSync(join(root, file), 'utf8').includes("'fast-check'"));
+    if (hasProperties) files.unshift('scripts/test/property-seed.mjs');
     if (files.length === 1) return files[0];
     const path = join(folder, `${key.replaceAll('/', '-')}.test.mjs`);
     writeFileSync(
@@ -255,7 +262,15 @@ function print(text) {
 
 /** Resolves with the exit code, the duration, and the report unless it is shown at once. */
 function run({ title, tests, atOnce, hasLowPriority }, isShown) {
-  const flags = ['--enable-source-maps', '--test', `--test-concurrency=${atOnce}`, ...reporters(title)];
+  // Node.js 20 applies the limit to a whole file. Tests with a low priority can wait long for a processor.
+  const minutes = (hasLowPriority ? 75 : 15) * (process.env.FULL_TESTS === '1' ? 4 : 1);
+  const flags = [
+    '--enable-source-maps',
+    '--test',
+    `--test-timeout=${minutes * 60_000}`,
+    `--test-concurrency=${atOnce}`,
+    ...reporters(title),
+  ];
   const startMs = performance.now();
   const child = spawn(process.execPath, [...flags, ...passedOn, ...grouped(tests)], {
     cwd: root,

@@ -1,11 +1,14 @@
 // Decides whether the cost of a step grows faster than its input. A fixed limit would depend on the machine, so the step runs
 // again with each of its large parts at a half and a quarter of the size.
 
+import { isFullRun } from '@dcache/testing';
 import type { Arena, Cost } from './arena.js';
 import type { Case } from './cases.js';
 import { Finding } from './finding.js';
 import { type Size, sizesOf } from './words.js';
 
+/** CPU time depends on the other programs of a machine, so only `npm run fuzz:commands` and the full run judge it. */
+const checksCpuTime = isFullRun || process.env['NODE_TEST_CONTEXT'] === undefined;
 /** Twice the input doubles a linear cost, and gives four times a quadratic one. */
 const maxRatio = 3.2;
 /** Smaller costs are too uncertain for a ratio. */
@@ -22,7 +25,7 @@ export async function checkGrowth(arena: Arena, tested: Case, costs: readonly Co
     const fail = (check: Finding['check'], text: string): Finding => Object.assign(new Finding(check, text), { step });
     if (memoryBytes > freeBytes + memoryFactor * movedBytes)
       throw fail('memory', `${memoryBytes} bytes for requests and replies of ${movedBytes} bytes`);
-    if (cpuMs < minCpuMs) continue;
+    if (cpuMs < minCpuMs || !checksCpuTime) continue;
     const shorter = { ...tested, steps: tested.steps.slice(0, step + 1) };
     const sizes = new Set(shorter.steps.flatMap(({ drafts }) => drafts.flatMap(sizesOf)));
     const times = await findSteepSize(arena, shorter, [...sizes]);

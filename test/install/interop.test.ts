@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { isFullRun } from '@dcache/testing';
+import { isFullRun, onlyInFullRun } from '@dcache/testing';
 import { run } from '../integration/support/harness.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -19,7 +19,9 @@ async function passes(script: string): Promise<void> {
 
 test('bcache passes the test suite for Keyv stores', () => passes('interop-keyv.mjs'));
 
-test('the server for tests passes the tests of ioredis and Keyv', () => passes('interop-clients.mjs'));
+test('the server for tests passes the tests of ioredis and Keyv', { skip: onlyInFullRun }, () =>
+  passes('interop-clients.mjs'),
+);
 
 test('programs for Redis run on a cluster', () => passes('interop-programs.mjs'));
 

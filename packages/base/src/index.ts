@@ -82,4 +82,5 @@ export { parseSize } from './size.js';
 export { copiesWrites, SocketWriter, writeAndReturn } from './socket-writer.js';
 export { atOnce, finish, type Steps } from './steps.js';
 export { TextMap, TextSet } from './text-map.js';
+export { timeoutScale } from './timeout-scale.js';
 export { untilAborted } from './until-aborted.js';

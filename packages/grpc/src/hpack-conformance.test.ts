@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
+import { conformanceDirectory, noConformanceData } from '@dcache/testing';
 import { HeaderDecoder } from './core/header-decoder.js';
 import { HeaderEncoder } from './core/header-encoder.js';
 
@@ -15,9 +15,8 @@ interface Story {
 }
 
 // dist -> packages/grpc -> the repository
-const root = fileURLToPath(new URL('../../../', import.meta.url));
-const folder = join(process.env['CONFORMANCE_DIR'] ?? join(root, '..', 'shared', 'conformance'), 'hpack');
-const skip = existsSync(folder) ? false : `${folder} is not there; set CONFORMANCE_DIR`;
+const folder = join(conformanceDirectory, 'hpack');
+const skip = noConformanceData;
 const encoders = skip === false ? readdirSync(folder, { withFileTypes: true }).filter((one) => one.isDirectory()) : [];
 
 /** Sizes of the decoder's table: the default of HTTP/2, and the maximum that the recorded encoders use. */

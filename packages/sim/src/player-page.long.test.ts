@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { chromium } from 'playwright-core';
 import { simulateDriver } from './nodes/run.js';
 import { renderPlayer } from './player-page.js';
@@ -13,10 +13,7 @@ import { type RunResult, simulate } from './raft/run.js';
 import { Recording } from './recording.js';
 
 const executablePath = '/usr/bin/chromium';
-const isMissing = !existsSync(executablePath);
-if (isMissing && process.env['DCACHE_CI'])
-  throw new Error('chromium is not installed; on Debian: apt-get install chromium');
-const skip = isMissing ? `${executablePath} is not there` : false;
+const skip = onlyInFullRun || (!existsSync(executablePath) && `${executablePath} is not there`);
 
 const hostile = '</script><img src=x onerror="document.title = 1"><!-- <script>';
 

@@ -8,7 +8,7 @@ export function seedCount(full: number, few: number = Math.ceil(full / 5)): numb
   return isFullRun ? full : few;
 }
 
-/** The reason to skip a slow test whose kind of check another one has, too. It must be in `.ci/skips.txt`. */
+/** The reason to skip a test that is slow, or depends on timing that we do not control. List it in `.ci/full-run.txt`. */
 export const onlyInFullRun: string | false = !isFullRun && 'only in npm run test:full';
 
 /**

@@ -2,11 +2,13 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyOnLinux } from '@dcache/testing';
 import { http, run } from '../support/harness.js';
 import { freeTriple, start } from './start-script.js';
 
-test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves no processes and files', async () => {
+test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves no processes and files', {
+  skip: onlyOnLinux,
+}, async () => {
   const rpcPort = await freeTriple();
   const serfPort = await freeTriple(rpcPort);
   const { child, output, exit } = start(rpcPort, serfPort);

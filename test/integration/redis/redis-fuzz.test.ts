@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { seedCount } from '@dcache/testing';
+import { onlyInFullRun, seedCount } from '@dcache/testing';
 import { Arena, whyNotFuzzed } from '../../fuzz/arena.js';
 import { BlockSearch } from '../../fuzz/blocks.js';
 import { caseOf, describeCase } from '../../fuzz/cases.js';
@@ -83,7 +83,9 @@ test('random commands with boundary values pass all checks', { skip }, async (t)
   assert.ok(compared > commands / 2, `only ${compared} replies to ${commands} commands were compared`);
 });
 
-test('the probe sees a script that blocks the node while observers are connected', { skip }, async () => {
+test('the probe sees a script that blocks the node while observers are connected', {
+  skip: skip || onlyInFullRun,
+}, async () => {
   const search = new BlockSearch();
   const script = 'local sum = 0 for i = 1, 3e7 do sum = sum + i end';
   const requests = [{ door: 'JSON', draft: ['EVAL', script, '0'], isBulkWrite: true }] as const;

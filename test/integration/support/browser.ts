@@ -1,17 +1,13 @@
 import { existsSync } from 'node:fs';
 import { after, before, type TestContext } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
 
 const executablePath = '/usr/bin/chromium';
 /** The folder for screenshots. Without it, none are taken. */
 export const shots: string | undefined = process.env['PAGE_SCREENSHOTS'];
 
-// The browser may be missing on the machine of a developer, but not in CI.
-const isMissing = !existsSync(executablePath);
-if (isMissing && process.env['DCACHE_CI'])
-  throw new Error('chromium is not installed; on Debian: apt-get install chromium');
-export const skip: string | false = isMissing ? `${executablePath} is not there` : false;
+export const skip: string | false = onlyInFullRun || (!existsSync(executablePath) && `${executablePath} is not there`);
 
 const flags = [
   ...['--headless', '--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-sync'],

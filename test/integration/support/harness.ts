@@ -6,6 +6,9 @@ forceIoThreads();
 // Also if a file runs without `npm test`.
 process.env['OVERWRITE_REUSED_MEMORY'] ??= '1';
 
+// The tests run more nodes than the machine has cores, so a healthy leader can be silent for longer than in production.
+process.env['RAFT_TEST_TIMEOUT_SCALE'] ??= '2';
+
 export { clientBin, dcacheBin };
 
 export interface Answer {

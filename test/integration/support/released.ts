@@ -6,6 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { run } from './harness.js';
 
+// Released versions have no such scale, and all members of a cluster need the same election timeout.
+process.env['RAFT_TEST_TIMEOUT_SCALE'] = '1';
+
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
 /** The released states whose data this version opens, the last one first. They are 0.5.0 to 0.2.0, and three of 0.1.0. */

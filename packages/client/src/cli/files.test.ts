@@ -7,6 +7,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { onlyOnLinux } from '@dcache/testing';
 import { replaceFile, targetKind, writeThrough } from './files.js';
 
 let folder: string;
@@ -56,7 +57,9 @@ test('a symbolic link remains, and its target is replaced or created', async () 
   assert.equal(await readFile(join(folder, 'not-yet'), 'utf8'), 'two');
 });
 
-test('a file is replaced, a pipe or device is written to, standard output is detected under each name, and anything else is refused', async () => {
+test('a file is replaced, a pipe or device is written to, standard output is detected under each name, and anything else is refused', {
+  skip: onlyOnLinux,
+}, async () => {
   const [regular, pipe, socket] = [join(folder, 'regular'), join(folder, 'pipe'), join(folder, 'socket')];
   await writeFile(regular, '');
   execFileSync('mkfifo', [pipe]);
@@ -76,7 +79,9 @@ test('a file is replaced, a pipe or device is written to, standard output is det
   await new Promise((resolve) => server.close(resolve));
 });
 
-test('a pipe receives the bytes at once and remains a pipe, and an error is reported if its reader closes it', async () => {
+test('a pipe receives the bytes at once and remains a pipe, and an error is reported if its reader closes it', {
+  skip: onlyOnLinux,
+}, async () => {
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   const { signal } = new AbortController();
@@ -94,7 +99,7 @@ test('a pipe receives the bytes at once and remains a pipe, and an error is repo
   });
 });
 
-test('opening a pipe without a reader waits until the signal', async () => {
+test('opening a pipe without a reader waits until the signal', { skip: onlyOnLinux }, async () => {
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   const aborting = new AbortController();

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../errors.js';
 import type { Clocks } from './clocks.js';
@@ -23,6 +24,9 @@ export interface Counters {
 const replyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
 const maxRedirections = 5;
+/** How often two nodes that disagree about the primaries are asked, and the pause in between. */
+const agreementAttempts = 60;
+const agreementPauseMs = 250;
 
 /** The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `LostError` if one fails. */
 export class Source {
@@ -181,10 +185,21 @@ export class Source {
     if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
       throw new ClientError('bad-argument', `${seed} is a Sentinel; give the address of its primary`);
     this.#isCluster = this.info.get('cluster_enabled') === '1' && !this.info.has('dcache_version');
-    this.primaries = await this.#primariesOf(seed);
+    this.primaries = await this.#agreedPrimaries(seed);
     const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
     this.#hasExactTimes = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
     await this.check();
+  }
+
+  /** The nodes of a Redis cluster learn of a failover or a new replica by gossip, so they can disagree for a while. */
+  async #agreedPrimaries(seed: string): Promise<string[]> {
+    for (let attempt = 1; ; attempt++) {
+      const primaries = await this.#primariesOf(seed);
+      if ((await this.#primariesOf(primaries[0]!)).join() === primaries.join()) return primaries;
+      if (attempt === agreementAttempts || this.#options.signal?.aborted)
+        throw new LostError(`${seed} and ${primaries[0]} disagree about the primaries; compare their CLUSTER NODES`);
+      await delay(agreementPauseMs);
+    }
   }
 
   async #primariesOf(address: string): Promise<string[]> {

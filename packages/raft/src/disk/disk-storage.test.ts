@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import { SeededRandom } from '@dcache/base';
+import { onlyOnLinux } from '@dcache/testing';
 import { allOf, entriesOf, metadataOf, testLogStorage, writeState } from '#test/storage.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
@@ -78,7 +79,7 @@ test('new files are accessible only to their user, and existing directories keep
   assert.equal(await modeOf(above), 0o755);
 });
 
-test("a sync does not wait for Node's thread pool (pitfall 37)", async () => {
+test("a sync does not wait for Node's thread pool (pitfall 37)", { skip: onlyOnLinux }, async () => {
   const directory = join(folder, 'threads');
   const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
   await storage.append(entriesOf(1, 1, 1), undefined);

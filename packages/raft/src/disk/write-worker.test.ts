@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
+import { onlyOnLinux } from '@dcache/testing';
 import { writeInWorker } from './write-worker.js';
 
 const writeDurably = (fd: number, bytes: Uint8Array, position: number): Promise<void> =>
@@ -67,7 +68,7 @@ test('concurrent writes are done in order, and a failed one does not affect the 
   assert.equal(await readFile(path, 'utf8'), 'acca');
 });
 
-test('a failed sync always gives EIO, because the state on disk is unknown', async () => {
+test('a failed sync always gives EIO, because the state on disk is unknown', { skip: onlyOnLinux }, async () => {
   // A pipe supports writes, but not sync.
   const path = join(folder, 'pipe');
   await promisify(execFile)('mkfifo', [path]);

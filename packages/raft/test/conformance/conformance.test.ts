@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { conformanceDirectory, noConformanceData } from '@dcache/testing';
 import { differenceText, runScripts } from './run.js';
 
-const beside = fileURLToPath(new URL('../../../../../../shared/conformance', import.meta.url));
-const given = process.env['CONFORMANCE_DIR'] ?? beside;
+const given = conformanceDirectory;
 const folder = existsSync(join(given, 'etcd-raft')) ? join(given, 'etcd-raft') : given;
-const skip = existsSync(folder) ? false : `no scripts at ${folder}; set CONFORMANCE_DIR`;
+const skip = noConformanceData;
 
 describe("etcd's scripts", { skip }, () => {
   const results = skip === false ? runScripts(folder) : [];

@@ -1,11 +1,11 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, timeoutScale } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { Availability } from '../node/backup.js';
 
 /** Interval of the check, in milliseconds. */
 const lookMs = 1_000;
 /** An election takes less time than this many checks. They are counted, because a long script delays them. */
-const patience = 3;
+const patience = 3 * timeoutScale;
 
 /** The reply to health checks, and to questions for other nodes. */
 export function cutOffError(): RespError {

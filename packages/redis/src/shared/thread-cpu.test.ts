@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { onlyInFullRun, onlyOnLinux } from '@dcache/testing';
 import { threadCpuMs } from './thread-cpu.js';
 
 const work = ['password', 'salt', 300_000, 32, 'sha256'] as const;
 
 test('the work of this thread counts, and that of others does not', {
-  skip: process.platform !== 'linux',
+  skip: onlyOnLinux || onlyInFullRun,
 }, async () => {
   const startMs = threadCpuMs();
   pbkdf2Sync(...work);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
+import { conformanceDirectory, noConformanceData } from '@dcache/testing';
 import type { NodeRow, QueryFilter, SerfMessage, SwimMessage } from '../core/message.js';
 import { decodeMessage, encodeMessage } from './codec.js';
 import { compressMessage, decompressMessage } from './compress.js';
@@ -31,10 +31,9 @@ interface Vector {
 }
 
 // dist/wire -> packages/serf -> the repository
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
-const folder = process.env['CONFORMANCE_DIR'] ?? join(root, '..', 'shared', 'conformance');
+const folder = conformanceDirectory;
 const file = join(folder, 'serf', 'vectors.json');
-const skip = existsSync(file) ? false : `${file} is not there; set CONFORMANCE_DIR`;
+const skip = noConformanceData;
 const vectors = skip === false ? (JSON.parse(readFileSync(file, 'utf8')) as { vectors: Vector[] }).vectors : [];
 const open = { keyring: undefined, label: new Uint8Array(0) };
 const seen = new Set<string>();

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { until } from '@dcache/testing';
+import { isFullRun, until } from '@dcache/testing';
 import type { Check } from './check.js';
 import { type Agent, Lab, type LabOptions, pass } from './lab.js';
 
@@ -60,7 +60,7 @@ export async function checkFaults(check: Check, options: LabOptions = {}): Promi
       const startMs = performance.now();
       await alpha.sees('ts1', 'failed', 30_000);
       const tookMs = performance.now() - startMs;
-      assert.ok(tookMs < 26_000, `it took ${tookMs} ms`);
+      if (isFullRun) assert.ok(tookMs < 26_000, `it took ${tookMs} ms`);
       return `${(tookMs / 1000).toFixed(1)} s`;
     },
   );
@@ -85,7 +85,7 @@ export async function checkFaults(check: Check, options: LabOptions = {}): Promi
       seenBy(until('ours', () => ts1.events('member-failed', 'charlie').length > 0, 40_000)),
     ]);
     const spreadMs = Math.max(...times) - Math.min(...times);
-    assert.ok(spreadMs < 1500, `the three saw it ${spreadMs} ms apart`);
+    if (isFullRun) assert.ok(spreadMs < 1500, `the three saw it ${spreadMs} ms apart`);
     return `after ${(times[0]! / 1000).toFixed(1)} s, ours ${Math.round(times[2]! - times[0]!)} ms from the first agent`;
   });
 }

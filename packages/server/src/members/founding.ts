@@ -1,4 +1,4 @@
-import { type Clock, type Logger, pause } from '@dcache/base';
+import { type Clock, type Logger, pause, timeoutScale } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
 import { memberTags } from './member-tags.js';
 
@@ -30,7 +30,7 @@ const settleMs = 400;
  * How long a node without `join` addresses waits for members of an existing cluster, in milliseconds. They try to reach
  * a lost member at least once a second (`lastRetryMs` in `peers.ts`, `lastWaitMs` in `joiner.ts`).
  */
-export const meetMs = 1_500;
+export const meetMs: number = 1_500 * timeoutScale;
 const meetAgainMs = 50;
 
 /**

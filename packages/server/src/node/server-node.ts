@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
-import { alignedClock, formatAddress, parseAddress } from '@dcache/base';
+import { alignedClock, formatAddress, parseAddress, timeoutScale } from '@dcache/base';
 import type { Availability, RespApi } from '@dcache/redis';
 import { type AgentRpc, listenAddresses, startAgentRpc } from '@dcache/serf';
 import { renewedBy } from '@dcache/state';
@@ -80,7 +80,7 @@ export class ServerNode {
       takePeer: hasThreads ? (socket: Socket) => this.apiServer.takePeer(socket) : undefined,
       sharing: hasThreads || application ? sharing : undefined,
       // Raft handles its exceptions itself, and stops the node.
-      raft: { clock: rawClock },
+      raft: { clock: rawClock, electionTicks: 10 * timeoutScale },
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       connect: (to, from) => peersOf(to, from, security, { guard, clock, logger }),
       observeRead: (isHit) => metrics.observeRead(isHit),

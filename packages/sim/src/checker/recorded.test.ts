@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
+import { conformanceDirectory, noConformanceData } from '@dcache/testing';
 import { HistoryFormatError, judgeHistory, parseHistory } from './recorded.js';
 
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
-const histories = join(process.env['CONFORMANCE_DIR'] ?? join(root, '../shared/conformance'), 'histories');
-const isMissing = existsSync(histories) ? false : `no recorded histories at ${histories}; set CONFORMANCE_DIR`;
+const histories = join(conformanceDirectory, 'histories');
+const isMissing = noConformanceData;
 
 const jepsen = (...events: string[]): string => events.map((event) => `INFO  jepsen.util - ${event}`).join('\n');
 const staleRead = jepsen(

@@ -1,0 +1,48 @@
+# The gate for each change, and the full run once a week or on request: docs/development/testing.md.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: '17 3 * * 0'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    name: ${{ matrix.steps }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ matrix.steps == 'gate' && 90 || 355 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["gate"]' ||
+          '["check fast versions", "processes", "simulations", "zoo", "systems redis", "chaos-memory chaos-threads chaos-durable"]') }}
+    container:
+      # Debian 12 has the version of Redis that the tests compare with.
+      image: node:20-bookworm
+      # Tests create network namespaces, mount small disks, and trace system calls.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build the released versions.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && npm install --global npm@11
+      - if: matrix.steps == 'gate'
+        run: .ci/run
+      - if: matrix.steps != 'gate'
+        run: npm run test:full -- ${{ matrix.steps }}
