@@ -272,6 +272,13 @@ export const serverBugs = [
     edits: [['if (!isNew)', 'if (false)']],
   },
   {
+    name: 'new-leader-feels-alone',
+    story: 'a node that has just been elected delivers messages directly, as if it had no followers',
+    file: 'server/dist/messages/message-stream.js',
+    simulation: 'pipelines',
+    edits: [['this.isOpen && this.#sequencer !== undefined &&', 'this.#options.log.isLeader &&']],
+  },
+  {
     name: 'delivers-the-only-copy',
     story: 'a leader delivers a message that no other node has',
     file: 'server/dist/messages/sequencer.js',

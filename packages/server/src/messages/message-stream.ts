@@ -91,7 +91,7 @@ export class MessageStream implements RespStream {
   }
 
   get isUsed(): boolean {
-    const isAlone = this.#source !== 0 && this.#options.log.isLeader && this.#members.followers.length === 0;
+    const isAlone = this.isOpen && this.#sequencer !== undefined && this.#members.followers.length === 0;
     return !isAlone && !this.#isMixed;
   }
 

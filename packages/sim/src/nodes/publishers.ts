@@ -83,12 +83,15 @@ export class Publishers {
     const senders = [own, leader] as const;
     const running = members().filter(({ node }) => node !== undefined);
     // A learner gets its log from a nearby voter, which can be faster than the messages of the leader.
-    const isKnown = (id: number): boolean => senders.every(({ node }) => node!.group.log.status().confState.voters.includes(id));
+    // So can the log of a new leader, until a node has caught up with its stream.
+    const isKnown = ({ id, node }: Member): boolean =>
+      node!.group.messages.isOpen &&
+      senders.every(({ node }) => node!.group.log.status().confState.voters.includes(id));
     const publisher: Publisher = {
       key: `told${++this.#count}`,
       senders,
       term: termOf(leader),
-      known: running.map(({ id }) => id).filter(isKnown),
+      known: running.filter(isKnown).map(({ id }) => id),
       sinceMs: scheduler.nowMs,
       renewals: renewals(),
       audience: new Map(running.map((member) => [member.node!, { member, heard: new Set() }])),
