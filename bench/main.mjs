@@ -10,6 +10,8 @@ const benchmarks = {
   server: 'How fast are HTTP and gRPC, beside bare servers and etcd? With `versions`: on which Node.js?',
   'resp-writes': 'How much processor time does a Redis write cost each node?',
   'resp-sizes': 'How much processor time do Redis commands cost with values of up to 1 MB?',
+  pubsub: 'How fast is pub/sub on one and three nodes, beside another version and redis-server?',
+  encryption: 'How much CPU time does TLS between nodes add to a replicated SET?',
   threads: 'How much work do I/O threads take from the main thread?',
   start: 'How soon does a new cluster accept a write?',
   failover: 'How soon are writes accepted again after the leader fails?',

@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
-import { installPacked, isInstallOnly, run } from './packed.mjs';
+import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 const packages = [
   ...['bullmq@6', 'ioredis@5', 'redis@5', 'connect-redis@9', 'express@5', 'express-session@1'],
@@ -23,9 +23,12 @@ const files = {
   'tutorial.test.mjs': textOf('test/programs/tutorial.test.mjs'),
   'aging.test.mjs': textOf('test/programs/aging.test.mjs'),
   'retained-jobs.mjs': textOf('test/programs/retained-jobs.mjs'),
+  'production.test.mjs': textOf('test/programs/production.test.mjs'),
+  'production.md': textOf('docs/production.md'),
+  'shop.mjs': textOf('examples/production/server.mjs'),
   'tutorial.md': textOf('docs/tutorial.md'),
   'README.md': textOf('README.md'),
-  'free-port.mjs': textOf('test/programs/free-port.mjs'),
+  ...freePortFiles,
   'check.mjs': textOf('test/programs/platform/check.mjs'),
   'platform.mjs': textOf('test/programs/platform/platform.mjs'),
   'application.mjs': textOf('test/programs/platform/application.mjs'),
@@ -71,7 +74,7 @@ try {
     const reply = run(process.execPath, [outfile], join(folder, 'bundled'));
     if (reply !== ':1\n') throw new Error(`the bundle ${name} has answered ${reply}`);
   }
-  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'aging', 'tutorial', 'application'])
+  for (const test of ['fake-timers', 'accelerate', 'delayed-job', 'aging', 'tutorial', 'production', 'application'])
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
   for (const args of platformRuns) console.log(run(process.execPath, ['check.mjs', '--untimed', ...args], folder));
 } catch (error) {

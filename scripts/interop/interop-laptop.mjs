@@ -9,7 +9,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { needPackagedNode } from '../test/node-releases.mjs';
 import { recordFlags } from '../test/test-skips.mjs';
-import { installPacked, isInstallOnly } from './packed.mjs';
+import { freePortFiles, installPacked, isInstallOnly } from './packed.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const textOf = (path) => readFileSync(join(root, path), 'utf8');
@@ -34,6 +34,7 @@ needPackagedNode();
 
 const files = {
   'package.json': '{ "private": true, "type": "module" }',
+  ...freePortFiles,
   'first-example.mjs': /```js\n(.*?)```/s.exec(textOf('docs/embedded.md'))[1],
   ...Object.fromEntries(
     ['program', 'tools.test', 'systems.test', 'parts'].map((name) => [

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientBin, dcacheBin, eventually, forceIoThreads, freePort } from '@dcache/testing';
-import { installPacked, isInstallOnly, run } from './packed.mjs';
+import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 forceIoThreads();
 
@@ -23,7 +23,7 @@ const files = {
   'programs.test.js': textOf('node-programs.test.mjs'),
   'dashboards.test.js': textOf('dashboards.test.mjs'),
   'migration.test.js': textOf('migration.test.mjs'),
-  'free-port.mjs': textOf('free-port.mjs'),
+  ...freePortFiles,
   'queue.test.js': textOf('queue-failover.test.mjs'),
 };
 const folder = installPacked('programs', files, packages);

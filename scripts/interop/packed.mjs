@@ -1,7 +1,7 @@
 // Creates a temporary folder with dcache installed as users install it, and with the libraries to test it with. Those
 // libraries are large, so they are not dependencies of the workspace.
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,13 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
 /** Pins the libraries and their dependencies, so that a new release of one cannot fail an unrelated change. */
 const publishedBefore = '2026-12-27';
+
+const helperText = (name) => readFileSync(join(root, 'packages/testing/dist', name), 'utf8');
+/** `freePort` of `@dcache/testing` for an installed folder, so that all tests share their reservations. */
+export const freePortFiles = {
+  'free-port.mjs': helperText('free-port.js').replace('./reserved-ports.js', './reserved-ports.mjs'),
+  'reserved-ports.mjs': helperText('reserved-ports.js'),
+};
 
 const kept = process.env.INTEROP_KEEP;
 /** With --install, the script only creates the folder. After that, it runs without a registry. */

@@ -302,10 +302,10 @@ test('dcache accepts the command line and the configuration file of the systemd 
 });
 
 test('dcache config prints exactly what the manual shows', () => {
-  const blocks = [...read('docs/configuration.md').matchAll(/^\$ (.*npx dcache config.*)\n([^$`]*)/gm)];
+  const blocks = [...read('docs/configuration.md').matchAll(/^\$ (.*dcache config.*)\n([^$`]*)/gm)];
   assert.ok(blocks.length > 0, 'the sample is found');
   for (const [, command, shown] of blocks) {
-    const line = command!.replace('npx dcache', `'${process.execPath}' '${dcacheBin}'`);
+    const line = command!.replace('dcache', `'${process.execPath}' '${dcacheBin}'`);
     const { stdout, stderr } = spawnSync('sh', ['-c', line], { encoding: 'utf8' });
     assert.deepEqual([stdout, stderr], [shown, '']);
   }

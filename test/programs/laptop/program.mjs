@@ -1,7 +1,5 @@
 // Runs a tool or a runtime as a terminal does: in a process group of its own.
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 
 export const limitMs = 180_000;
@@ -59,10 +57,4 @@ export class Program {
   }
 }
 
-export async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
+export { freePort } from './free-port.mjs';
