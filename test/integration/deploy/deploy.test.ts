@@ -20,6 +20,7 @@ function flagsOf(bin: string, ...command: string[]): Set<string> {
 }
 
 const serverFlags = flagsOf(dcacheBin);
+const allFlags = new Set([...serverFlags, ...flagsOf(dcacheBin, 'run')]);
 const clientFlags = new Set(
   [[], ['set'], ['get'], ['delete'], ['snapshot-restore'], ['bench'], ['watch']].flatMap((command) => [
     ...flagsOf(clientBin, ...command),
@@ -331,12 +332,12 @@ test('all command lines in the documentation have valid flags', () => {
     const inline = [...text.matchAll(/`(dcache(?:-client)?) (-?[a-z][^`\n]*)`/g)];
     for (const [, program, rest] of [...lines, ...inline]) {
       const given = rest!.split(/ [#&|<>] ?/)[0]!;
-      const flags = program === 'dcache' ? serverFlags : clientFlags;
+      const flags = program !== 'dcache' ? clientFlags : /^(run|certificate)\b/.test(given) ? allFlags : serverFlags;
       for (const [flag] of given.matchAll(/(?<![\w-])--[a-z][a-z-]*/g))
         assert.ok(flags.has(flag), `${path}: ${program} does not take ${flag}`);
     }
     for (const [, flag] of text.matchAll(/`(--[a-z][a-z-]*)/g))
-      assert.ok(serverFlags.has(flag!) || clientFlags.has(flag!), `${path} names ${flag}, which nothing takes`);
+      assert.ok(allFlags.has(flag!) || clientFlags.has(flag!), `${path} names ${flag}, which nothing takes`);
     assert.ok(path !== 'docs/runbooks/upgrade.md' || lines.length + inline.length > 3, 'the commands are found');
   }
 });

@@ -62,6 +62,8 @@ export class JobRouter {
       if (leader === 'other') result = await this.#send(job);
       else if (leader === 'self') result = await this.#queue.run(job);
       if (result instanceof DcacheError) throw result;
+      // A result without a revision is from a receipt in the log. The leader may not have numbered its messages yet.
+      if (result.outcomes.length > 0 && !result.revision) await this.#server().relay.stream?.committedDelivered();
       if (hasRun(result)) return result;
       if (mayPark && clock.monotonicMs() - startMs > parkedMs) sinceMs = clock.monotonicMs();
       await this.#peers?.link.waitForLeader(sinceMs);

@@ -74,6 +74,8 @@ export interface RespStream {
   send(body: Uint8Array): void;
   /** On the leader: adds the messages of the last applied entry that has the `receipt`. */
   sendCommitted(bodies: readonly Uint8Array[]): void;
+  /** Resolves when this node has the messages of the entries that it has applied, or a gap, or at the request timeout. */
+  committedDelivered(): Promise<void>;
 }
 
 /** The batch is not in the stream and should be sent again, or no leader has taken it in time, or it may be in the stream. */

@@ -116,6 +116,14 @@ export class MessageStream implements RespStream {
     this.#wake();
   }
 
+  async committedDelivered(): Promise<void> {
+    const index = this.#publishingIndex;
+    await this.#waitWhile(
+      () => this.isUsed && this.#backlog.delivered.coveredIndex < index,
+      this.#options.requestTimeoutMs,
+    );
+  }
+
   /** Call it for each receipt in the log, while the entry with this index is applied. */
   applied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
@@ -187,10 +195,8 @@ export class MessageStream implements RespStream {
 
   /** On a node that has just transferred its leadership: resolves when the new leader continues the stream. */
   async handedOver(): Promise<void> {
-    const { clock, log } = this.#options;
-    const untilMs = clock.monotonicMs() + handOverMs;
-    const isNeeded = (): boolean => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0;
-    while (isNeeded() && clock.monotonicMs() < untilMs) await pause(clock, 5);
+    const { log } = this.#options;
+    await this.#waitWhile(() => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0, handOverMs);
   }
 
   stop(): void {
@@ -198,6 +204,12 @@ export class MessageStream implements RespStream {
     this.#sequencer?.retire();
     this.#cancelTick?.();
     this.#giveUp('unsent');
+  }
+
+  async #waitWhile(isNeeded: () => boolean, maxMs: number): Promise<void> {
+    const { clock } = this.#options;
+    const untilMs = clock.monotonicMs() + maxMs;
+    while (!this.#isStopped && isNeeded() && clock.monotonicMs() < untilMs) await pause(clock, 5);
   }
 
   #enterTerm(term: number): void {

@@ -4,9 +4,11 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { conformanceDirectory, noConformanceData } from '@dcache/testing';
 import { HistoryFormatError, judgeHistory, parseHistory } from './recorded.js';
 
+const root = fileURLToPath(new URL('../../../..', import.meta.url));
 const histories = join(conformanceDirectory, 'histories');
 const isMissing = noConformanceData;
 
