@@ -91,7 +91,8 @@ export class ClientListener {
         if (code === 'EADDRNOTAVAIL')
           throw new Error(`${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`);
         if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
-        const taken = `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
+        const taken =
+          `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
         if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
         await pause(systemClock, 5 * lookMs);
       }

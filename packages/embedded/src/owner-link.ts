@@ -52,7 +52,8 @@ export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: strin
   const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (owner.listen !== listen)
     throw new Error(
-      `${uses} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance its own ${settingName('data-dir')}`,
+      `${uses} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
+        `its own ${settingName('data-dir')}`,
     );
   if (owner.backupId === undefined) {
     if (port === 0 || (owner.port === port && host === undefined)) return true;

@@ -43,7 +43,7 @@ export type ToWorker =
 
 export type Question = 'status' | 'metrics';
 
-/** Unlike `data-lost`, `writes-lost` never concerns the writes of an earlier run. It sets the exit code of `dcache run`. */
+/** Unlike `data-lost`, `writes-lost` never concerns an earlier run. It sets the exit code of `dcache run`. */
 export type NodeEvent =
   | { readonly kind: 'data-lost' | 'writes-lost' | 'handed-over' | 'resumed' }
   | { readonly kind: 'backup'; readonly status: BackupStatus };

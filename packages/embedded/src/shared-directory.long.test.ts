@@ -6,11 +6,11 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
 import { nodeFileSystem } from '@dcache/raft';
-import { eventually } from '@dcache/testing';
+import { clientBin, eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions } from './index.js';
@@ -109,9 +109,8 @@ test('an empty secret and a wait for another process cause warnings', async (t) 
 
 test('dcache-client and the web UI reach a node by its data directory, with the secret only', async (t) => {
   const dataDir = newDirectory();
-  const bin = fileURLToPath(new URL('../../client/bin/dcache-client.js', import.meta.url));
   const run = async (line: string, DCACHE_SECRET = secret): Promise<string> => {
-    const args = [bin, '--data-dir', dataDir, ...line.split(' ')];
+    const args = [clientBin, '--data-dir', dataDir, ...line.split(' ')];
     return (await promisify(execFile)(process.execPath, args, { env: { DCACHE_SECRET } })).stdout.trim();
   };
   await assert.rejects(run('status'), { code: 5, stderr: /no embedded node is running/ });

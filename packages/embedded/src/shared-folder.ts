@@ -135,7 +135,8 @@ async function temporaryFolder(listen: string | undefined): Promise<string> {
   const found = await lstat(parent);
   if (!found.isDirectory() || (uid !== undefined && found.uid !== uid))
     throw new Error(
-      `${parent} belongs to another user, so the workers cannot keep their data there; give a ${settingName('data-dir')}`,
+      `${parent} belongs to another user, so the workers cannot keep their data there; give a ` +
+        `${settingName('data-dir')}`,
     );
   for (const name of await readdir(parent))
     if (!isRunning(Number.parseInt(name, 10)))

@@ -17,6 +17,8 @@ export async function markSuperseded(folder: string, error: SupersededError): Pr
 
 export async function checkNotSuperseded(folder: string): Promise<void> {
   if ((await readSmallFile(nodeFileSystem, folder, name)) === undefined) return;
-  const message = `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it met an older one. ${advice(folder)}`;
+  const message =
+    `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it met an older ` +
+    `one. ${advice(folder)}`;
   throw Object.assign(new Error(message), { code: 'superseded' });
 }

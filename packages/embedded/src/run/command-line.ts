@@ -84,7 +84,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   };
 }
 
-/** The command begins after `--`, or at the first word that is neither a flag nor its value. PowerShell removes `--`. */
+/** The command begins after `--`, which PowerShell removes, or at the first word that belongs to no flag. */
 function splitArguments(args: readonly string[]): { own: string[]; command: string[] } {
   const own: string[] = [];
   const command = [...args];

@@ -74,7 +74,7 @@ export function commandEnvironment(
   ]);
 }
 
-/** Throws if this node would take the backup over from a `dcache run` above it. With one directory, they share a node. */
+/** Throws if this node would take the backup over from a `dcache run` above it. */
 export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.ProcessEnv): void {
   const [outerBackup, outerDirectory, outerDiscovery] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
   const [backup, directory] = backupMark(options);

@@ -205,7 +205,8 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
   if (args.length > maxAtOnce && step.bytes > maxBytes)
     throw new RespError(
-      `ERR the command has ${step.bytes} bytes, and at most ${maxBytes} are written at once; divide it${orRaiseValueLimit()}`,
+      `ERR the command has ${step.bytes} bytes, and at most ${maxBytes} are written at once; divide ` +
+        `it${orRaiseValueLimit()}`,
     );
   const write =
     step.write ?? command.toCommand(args, { nowMs: cache.nowMs(), maxValueBytes: limits.maxValueBytes }, step.database);

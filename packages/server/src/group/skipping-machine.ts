@@ -51,6 +51,8 @@ function entryName({ index, data }: LoggedEntry): string {
 /** Adds to the cause what an operator can do. */
 function failedEntry(entry: LoggedEntry, cause: unknown): Error {
   const fault = cause instanceof Error ? cause.message : String(cause);
-  const cure = `If all nodes stop at this entry, ${settingName('skip-entry')} ${entryName(entry)} leaves it out: see docs/runbooks/failed-entry.md`;
+  const cure =
+    `If all nodes stop at this entry, ${settingName('skip-entry')} ${entryName(entry)} leaves it out: see ` +
+    'docs/runbooks/failed-entry.md';
   return new Error(`${fault}. ${cure}`, { cause });
 }

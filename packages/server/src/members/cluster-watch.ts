@@ -93,7 +93,10 @@ export class ClusterWatch {
     this.#saidNameMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: theirs, other },
-      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; this node keeps its name, because ${this.#whyKept}: give ${settingAdvice('id', (id) => `one of the two another ${id}, and `)}each cluster a Serf key of its own`,
+      `a node of cluster ${theirs} is called ${name} too, and gossip has brought the two clusters together; ` +
+        `this node keeps its name, because ${this.#whyKept}: give ` +
+        settingAdvice('id', (id) => `one of the two another ${id}, and `) +
+        'each cluster a Serf key of its own',
     );
     return true;
   }

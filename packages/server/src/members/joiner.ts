@@ -143,5 +143,8 @@ function withCause(fault: string): string {
   // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
   // bytes.
   if (!/closed the stream without a response/.test(fault)) return fault;
-  return `${fault}: it takes the port of the other's ${settingName('addr')}, not its ${settingName('rpc-port')}, and the same ${settingName('encrypt')} key`;
+  return (
+    `${fault}: it takes the port of the other's ${settingName('addr')}, not its ${settingName('rpc-port')}, and ` +
+    `the same ${settingName('encrypt')} key`
+  );
 }

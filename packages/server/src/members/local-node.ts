@@ -73,7 +73,8 @@ export class LocalNode {
     serf.on('shutdown', () =>
       onFatal(
         new Error(
-          `another live node of the cluster is called ${settings.id}; give this one another ${settingAdvice('id', (id) => id, settingName('data-dir'))}`,
+          `another live node of the cluster is called ${settings.id}; give this one another ` +
+            `${settingAdvice('id', (id) => id, settingName('data-dir'))}`,
         ),
       ),
     );

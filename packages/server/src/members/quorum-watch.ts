@@ -107,7 +107,11 @@ export class QuorumWatch {
     if (nowMs - this.#sinceMs < settleMs) return;
     if (this.#fault === undefined) tell(true);
     const [were, their] = lost.length === 1 ? ['was', 'its'] : ['were', 'their'];
-    this.#fault = `cluster ${cluster()} cannot elect a leader as it is: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ${were} started again without ${their} data, or stopped for good. Where that is still there, start them with its ${settingName('data-dir')}. Where it is gone: save what this node holds before you stop it: "Lost quorum" in docs/operations.md. The cluster does not continue by itself: ${obstacle}`;
+    this.#fault =
+      `cluster ${cluster()} cannot elect a leader as it is: ${lost.join(', ')}, ${lost.length} of its ${voters} ` +
+      `voters, ${were} started again without ${their} data, or stopped for good. Where that is still there, ` +
+      `start them with its ${settingName('data-dir')}. Where it is gone: save what this node holds before you ` +
+      `stop it: "Lost quorum" in docs/operations.md. The cluster does not continue by itself: ${obstacle}`;
     if (this.#saidMs !== undefined && nowMs - this.#saidMs < sayAgainMs) return;
     this.#saidMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);

@@ -39,8 +39,8 @@ export interface ServerContext {
   /** Leads to a thread that reads the store for `EmbeddedRedis.accelerate`. Needs `resp`. Not with `ioThreads`. */
   readonly application?: MessagePort;
   /**
-   * Serves gRPC without the option `grpc`, and HTTP to `acceptRedisClient` with `withHttp`. Each protocol takes no memory
-   * before its first client. Not with `ioThreads`. Default false.
+   * Serves gRPC without the option `grpc`, and HTTP to `acceptRedisClient` with `withHttp`. A protocol takes no
+   * memory before its first client. Not with `ioThreads`. Default false.
    */
   readonly loadsOnDemand?: boolean;
   /** While it returns true, the RPC port refuses clients of other machines, but not other nodes. Not with `ioThreads`. */

@@ -95,7 +95,13 @@ export class ReadinessReporter {
     if (fault !== undefined) return `${fault}${this.#lastResort()}`;
     const survivors = this.#survivors(own);
     if (survivors.length > 0)
-      return `cluster ${own} cannot take it in, because half of its members or more were started again without their data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them with its ${settingName('data-dir')}. Where it is gone: save what ${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in docs/operations.md`;
+      return (
+        `cluster ${own} cannot take it in, because half of its members or more were started again without their ` +
+        `data, as ${survivors.join(', ')} found: no leader can be elected. Where that is still there, start them ` +
+        `with its ${settingName('data-dir')}. Where it is gone: save what ` +
+        `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in ` +
+        'docs/operations.md'
+      );
     if (group.isMember)
       return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}${this.#lastResort()}`;
     if (localNode.log?.hasHistory)

@@ -38,6 +38,7 @@ export function checkBindings(options: ResolvedOptions): void {
   for (const { flag, host, isProtected, protection, flags } of bindings)
     if (!isLoopback(host) && !isProtected && !insecure)
       throw new TypeError(
-        `${settingName(flag)} binds to ${host}, which others can reach, without ${protection}; give ${flags}, bind to 127.0.0.1, or say --insecure`,
+        `${settingName(flag)} binds to ${host}, which others can reach, without ${protection}; give ${flags}, ` +
+          'bind to 127.0.0.1, or say --insecure',
       );
 }

@@ -18,5 +18,8 @@ export function fitToContainer(maxBytes: number): number {
 export function containerWarning(maxBytes: number): string | undefined {
   if (1.4 * maxBytes <= containerBytes()) return undefined;
   const [keys, all, safe] = [maxBytes, containerBytes(), fitToContainer(maxBytes)].map((one) => Math.round(one / mib));
-  return `the keys may take ${keys} MiB (${settingName('max-bytes')}), but the container has ${all} MiB of memory, so the system may kill this process; give it more, or send CONFIG SET maxmemory ${safe}mb`;
+  return (
+    `the keys may take ${keys} MiB (${settingName('max-bytes')}), but the container has ${all} MiB of memory, so ` +
+    `the system may kill this process; give it more, or send CONFIG SET maxmemory ${safe}mb`
+  );
 }
