@@ -77,6 +77,8 @@ export class ClientListener {
     for (;;) {
       const open = [host, ...wildcards].map((one) => this.#servers.get(formatAddress(one, port))).find(Boolean);
       if (open) return (open.address() as AddressInfo).port;
+      // Another process can ask for the port that the system has chosen for this process.
+      if (host === loopback && port === this.#ownPort && this.#servers.has(formatAddress(loopback, 0))) return port;
       signal.throwIfAborted();
       const server = createServer(options, (socket) => this.#accept(socket));
       try {
@@ -91,8 +93,7 @@ export class ClientListener {
         if (code === 'EADDRNOTAVAIL')
           throw new Error(`${settingName('host')} ${host} is no address of this machine; 0.0.0.0 means all of them`);
         if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
-        const taken =
-          `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
+        const taken = `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
         if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
         await pause(systemClock, 5 * lookMs);
       }

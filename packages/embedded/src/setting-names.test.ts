@@ -23,6 +23,8 @@ const isOfRun = (id: string): boolean => flags.some(({ name }) => name === id) |
 /** The command line of the server, and checks of settings that only a server has. */
 const serverFiles =
   /server\/src\/(cli|engine|solo|security|peers\/unproven|settings\/(table|command|effective|thread|config|options))/;
+/** Only embedded nodes run this code. */
+const embeddedFiles = /\/embedded\/|api\/(client-tls|plain-clients)/;
 /** Messages mention these flags only if they have a value that no embedded node has. */
 const serverModes =
   /^(engine|standalone|first-start-file|voters?|lost-majority|resp|slow-request|io-threads|auth-token-file|.*-tls-.*)$/;
@@ -39,7 +41,7 @@ test('each setting that a message names exists at every entry point that shows t
     return [
       ...named.filter((id) => !isOfEmbedded(id)).map((id) => `embedded nodes lack ${id}; use settingAdvice`),
       ...optional.filter((id) => !isOfServer(id) && !isOfEmbedded(id)).map((id) => `${id} is not a setting`),
-      ...named.filter((id) => !file.includes('/embedded/') && !isOfServer(id)).map((id) => `servers lack ${id}`),
+      ...named.filter((id) => !embeddedFiles.test(file) && !isOfServer(id)).map((id) => `servers lack ${id}`),
       ...literal
         .filter((id) => !(file.includes('/run/') && isOfRun(id)))
         .map((id) => `--${id} is not its name everywhere; use settingName or settingAdvice`),

@@ -37,9 +37,12 @@ test('files of the user stay unchanged, also if they have the names of our files
   const dataDir = newDirectory();
   const names = ['owner', 'owner.json', 'owner.part', 'lock.json'];
   const text = '{"address":"shop:80"}';
-  for (const name of [...names, 'bootstrapping']) writeFileSync(join(dataDir, name), text);
-  await assert.rejects(embedRedis({ dataDir }), /it contains bootstrapping/);
-  rmSync(join(dataDir, 'bootstrapping'));
+  for (const name of names) writeFileSync(join(dataDir, name), text);
+  for (const name of ['bootstrapping', 'lock']) {
+    writeFileSync(join(dataDir, name), '');
+    await assert.rejects(embedRedis({ dataDir }), new RegExp(`it contains ${name}`));
+    rmSync(join(dataDir, name));
+  }
   const processes = [await start(t, { dataDir }), await start(t, { dataDir })];
   for (const [index, { client, stop }] of processes.entries()) {
     assert.equal(await client.incr('count'), index + 1);
@@ -60,7 +63,8 @@ test('a data directory keeps its port while that port is free', async (t) => {
   await once(other, 'listening');
   assert.notEqual(await portOfRun(), port);
   await once(other.close(), 'close');
-  assert.equal(await portOfRun(), port);
+  assert.equal((await start(t, { dataDir })).redis.port, port);
+  assert.equal(await (await start(t, { dataDir, port })).client.ping(), 'PONG');
 });
 
 test('http is merged, other differences are reported, and the connection is local', async (t) => {

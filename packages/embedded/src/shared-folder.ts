@@ -115,7 +115,9 @@ export class SharedFolder {
   }
 
   async #checkNames(): Promise<void> {
-    const taken = (await readdir(this.path)).find((name) => reservedNames.includes(name));
+    // An empty lock would count as stale, and be removed. Any other foreign lock is refused.
+    const hasEmptyLock = (await lstat(join(this.path, 'lock')).catch(() => undefined))?.size === 0;
+    const taken = hasEmptyLock ? 'lock' : (await readdir(this.path)).find((name) => reservedNames.includes(name));
     if (taken !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
       throw new Error(`it contains ${taken}, and the node needs that name; move it away, or use a subdirectory`);
   }

@@ -21,7 +21,7 @@ const overview = `A Redis-compatible cache, replicated with Raft.
 
 Commands:
   dcache run [options] COMMAND  run an application with its own Redis
-  dcache certificate            print the CA certificate for its rediss:// clients
+  dcache certificate            print the CA certificate for rediss:// clients
   dcache dev [options]          start a Redis for development
   dcache [options]              start a server node, with the options below
   dcache config [options]       print the effective settings and their sources
