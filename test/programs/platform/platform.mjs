@@ -7,7 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { freePort } from './free-port.mjs';
 
-const bin = process.env.DCACHE_BIN ?? 'node_modules/dcache/lib/dcache-bin.js';
+/** The environment variable names another build. */
+const bin = process.env.PLATFORM_DCACHE ?? 'node_modules/dcache/lib/dcache-bin.js';
 const env = { ...process.env, DCACHE_SECRET: 'a-secret-of-thirty-two-characters' };
 
 async function until(what, holds) {

@@ -34,7 +34,8 @@ export class AvailabilityMonitor {
     if (delayMs > 0 && Number.isFinite(delayMs)) this.#cancelTimer = clock.after(delayMs + 1, () => this.#update());
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;
     this.current = next;
-    group.suspend(next.reason);
+    // A node that is about to become ready may already lead, and must run the jobs of its followers.
+    group.suspend(next.kind === 'unavailable' ? next.reason : undefined);
     this.#onChange(next);
   }
 }

@@ -200,7 +200,9 @@ export class FailoverController {
     if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
     // The addresses of a writer that has shut down may belong to other programs by now.
     const recorded = chain.head?.isReleased ? [] : (chain.head?.addresses ?? []);
-    localNode.discover(hasLeader ? [] : [...this.#probe.otherProbers, ...recorded]);
+    // Raft can reconnect before gossip does.
+    const isFound = hasLeader && (group.log.isLeader || localNode.membersOf(localNode.openLog.cluster).length > 0);
+    localNode.discover(isFound ? [] : [...this.#probe.otherProbers, ...recorded]);
   }
 
   /** Shorter just before the failover timeout ends, because clients wait. */

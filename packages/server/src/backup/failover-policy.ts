@@ -134,7 +134,7 @@ function failsOverAutomatically({ isVolatile, isUnadmitted, usesDiscovery, voter
 export interface ServiceFacts {
   /** Whether clients have no other node to go to, so that they had better wait. */
   readonly holdsClients: boolean;
-  /** Whether this node, unlike an earlier one of its process, has been ready. */
+  /** False from the replacement of a node that has served until its successor is ready. */
   readonly wasReady: boolean;
   /** Whether the lease of the leader has expired, be it this node or another one. */
   readonly hasLeaseExpired: boolean;

@@ -120,7 +120,8 @@ export class NodeBackup implements RespBackup {
     this.#diskCheck = new DiskCheck(basis);
     this.#access = new StoreAccess(basis, () => this.#handover.isSealed);
     this.failover = new FailoverController(basis, this.#handover, options);
-    let wasReady = false;
+    // No client waits for the start of a process.
+    let wasReady = options.restart?.isNewProcess ?? true;
     const compute = (): Availability => {
       wasReady ||= hooks.holdsClients === true && options.isReady();
       return availabilityOf(this.failover.facts(), {

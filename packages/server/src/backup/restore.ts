@@ -137,7 +137,7 @@ async function firstRecord(
     cluster,
     term: 0,
     takeoverMs: timing.takeoverMs,
-    timeMs: clock.wallMs(),
+    timeMs: Math.floor(clock.wallMs()),
     position,
     setsTimeBack,
     addresses: node.addresses(cluster),

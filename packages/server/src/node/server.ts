@@ -209,9 +209,11 @@ export class Server implements CommandHandler {
 
   async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
     const { clock, logger } = this.#basis;
+    // The store of the replaced node is outside the heap, so V8 sees no reason to free it before the next one grows.
+    freeUnused();
     while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
     if (lifecycle.isLeaving) return;
-    // The store of the replaced node is outside the heap, so V8 sees no reason to free it.
+    // Again, because requests and timers of the replaced node may have referred to it.
     freeUnused();
     if (restart.isNewProcess) return;
     logger.warn({}, `this node serves again, in cluster ${member.localNode.openLog.cluster}`);

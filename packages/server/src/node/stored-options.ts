@@ -99,7 +99,7 @@ export class StoredOptions {
     const { FunctionLibraries } = await import('@dcache/redis/thread');
     const { settings, logger } = this.#basis;
     const { stateMachine, router } = this.#group;
-    // Past the gate for clients, which is suspended until a promoted node is ready.
+    // Past the gate for clients, which is suspended if the lease of the backup expires during the start.
     await router.reader.look({ level: 'linearizable' }, () => {});
     const { store, eviction } = stateMachine;
     const revision = store.peekMeta(librariesKey)?.revision;
