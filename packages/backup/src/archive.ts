@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { equalBytes, fromUtf8, utf8 } from '@dcache/base';
+import { equalBytes, fromUtf8, memoryShare, utf8 } from '@dcache/base';
 import { BackupError, isDamage, NewerFormatError } from './errors.js';
 import { type Decoded, decodeObject, encodeObject, hashOf, type RecordHeader, type Snapshot, turn } from './record.js';
 import { type ObjectStorage, sizeOf } from './storage.js';
@@ -22,7 +22,7 @@ const requestName = 'handover';
 export type Signal = 'standby' | 'heartbeat';
 
 /** Approximate size of a part. Parts are separate objects, so the limits and leftovers of multipart uploads do not apply. */
-const partBytes = 8 * 1_048_576;
+const partBytes = (): number => memoryShare(1 / 128, 8 * 1_048_576);
 /** While a snapshot is read, other tasks get a turn after this much. */
 const sliceBytes = 131_072;
 /**
@@ -273,7 +273,7 @@ async function* joinedToParts(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint
     slice = [];
     bytes = 0;
     await turn();
-    if (sizeOf(part) < partBytes) continue;
+    if (sizeOf(part) < partBytes()) continue;
     yield part;
     part = [];
   }

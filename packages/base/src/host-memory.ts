@@ -6,7 +6,7 @@ const v8 = () => process.getBuiltinModule('node:v8');
 const machineBytes = (): number => process.getBuiltinModule('node:os').totalmem() || Number.POSITIVE_INFINITY;
 
 let budget: number | undefined;
-let collect: (() => void) | undefined;
+let collect: ((options?: object) => void) | undefined;
 
 /** The memory limit of the container or service, in bytes. Infinity or a huge number without one. */
 export function containerBytes(): number {
@@ -22,11 +22,6 @@ export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE
   return Math.min(maxBytes, Math.floor(budget * fraction));
 }
 
-/** The memory that the JavaScript heap of this thread has taken from the system, including garbage, in bytes. */
-export function heapBytes(): number {
-  return v8().getHeapStatistics().total_physical_size;
-}
-
 /**
  * Whether a large request may continue to allocate. It must leave room to encode and apply its result, because V8 ends
  * the process when the heap is full. Collects garbage before it says no.
@@ -39,13 +34,17 @@ export function hasHeapRoom(): boolean {
   return usedBytes() < memoryShare(0.28);
 }
 
-/** Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. */
-export function collectGarbage(): void {
+/**
+ * Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. With `compacts`, recent
+ * versions also return the free pages of the heap, which takes several times as long.
+ */
+export function collectGarbage(compacts = false): void {
   // All threads share the flag, so another one can reset it too early.
   for (let tries = 0; !collect && tries < 3; tries++) {
     v8().setFlagsFromString('--expose-gc');
     collect = process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc') as typeof collect;
     v8().setFlagsFromString('--no-expose-gc');
   }
-  collect?.();
+  if (compacts) collect?.({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+  else collect?.();
 }

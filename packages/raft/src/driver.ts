@@ -104,6 +104,7 @@ export class Driver<Reply> {
     this.compactor = new Compactor({
       ...options,
       maxChunkBytes: options.snapshotChunkBytes,
+      isAlone: () => !this.core.hasOtherMembers,
       state: () => this.applier.state,
       canSnapshot: () => this.exchange.canSend,
       floor: () => compactionFloor(this.core.status(), this.exchange.lowestSending),

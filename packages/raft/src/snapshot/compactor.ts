@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '@dcache/base';
+import { ByteWriter, type Clock, type Logger } from '@dcache/base';
 import { Role, type SnapshotMetadata } from '../core/message.js';
 import type { Status } from '../core/ready.js';
 import type { StateMachine } from '../state-machine.js';
@@ -20,6 +20,8 @@ export interface CompactorOptions {
   readonly canSnapshot: () => boolean;
   /** The lowest index of a follower that is catching up. The entries after it are kept, within the limit in bytes. */
   readonly floor: () => number | undefined;
+  /** Whether the cluster has no other member. */
+  readonly isAlone?: () => boolean;
   /** See `unusedEntries`. */
   readonly unused?: () => IndexRange | undefined;
 }
@@ -33,6 +35,8 @@ const spareBytes = 16 * 1_048_576;
  * the log sometimes.
  */
 const idleBytes = 65_536;
+/** A larger state is written slowly, because a busy node would otherwise spend most of its time on snapshots. */
+const smallStateBytes = 128 * 1_048_576;
 
 /**
  * Compacts the log. Removed entries must be in a snapshot. Without a disk, the state machine itself is that snapshot.
@@ -159,12 +163,14 @@ export class Compactor {
     const metadata = state();
     const bytesBefore = this.#appliedBytes;
     const snapshot = stateMachine.snapshot();
+    // One small chunk in each turn of the event loop falls behind heavy writes, and the log grows meanwhile.
+    const isUrgent = (stateMachine.sizeBytes ?? smallStateBytes) < smallStateBytes || Number.isFinite(this.#shareBytes);
     let written = 0;
     try {
       const file = await storage.writeSnapshot(metadata);
       if (file === undefined) return;
       try {
-        for (const chunk of snapshot.chunks())
+        for (const chunk of isUrgent ? joined(snapshot.chunks(), maxChunkBytes / 2) : snapshot.chunks())
           for (let at = 0; at < chunk.length; at += maxChunkBytes) {
             if (this.#isCancelled) {
               await file.abort();
@@ -191,7 +197,9 @@ export class Compactor {
   /** Removes entries up to `upTo`. Does nothing while the log exceeds its limits by less than a quarter. */
   #compact(upTo: number): void {
     const { storage, trailingEntries, floor } = this.#options;
-    const trailingBytes = Math.min(this.#options.trailingBytes, this.#shareBytes);
+    // Without followers, old entries on disk only prolong a restart.
+    const divisor = storage.isDurable && this.#options.isAlone?.() ? 16 : 1;
+    const trailingBytes = Math.min(this.#options.trailingBytes / divisor, this.#shareBytes);
     const kept = upTo - storage.firstIndex() + 1;
     if (kept <= trailingEntries * 1.25 && storage.sizeBytes <= trailingBytes * 1.25) return;
     const byCount = Math.min(upTo - trailingEntries, floor() ?? upTo);
@@ -199,6 +207,17 @@ export class Compactor {
     const index = Math.min(upTo, Math.max(byCount, byBytes));
     if (index >= storage.firstIndex()) storage.compact(index, this.#options.unused?.());
   }
+}
+
+/** Joins chunks until they have `minBytes`. */
+function* joined(chunks: Iterable<Uint8Array>, minBytes: number): Iterable<Uint8Array> {
+  const writer = new ByteWriter();
+  for (const chunk of chunks) {
+    if (writer.raw(chunk).length < minBytes) continue;
+    yield writer.copy();
+    writer.reset();
+  }
+  yield writer.finish();
 }
 
 /**

@@ -303,7 +303,7 @@ export class Group {
       ...(isFounder ? { bootstrap: { context: localNode.identity(), keepsState: this.#hasState } } : {}),
       leaseReader: this.leaseTable,
       maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
-      snapshotLogBytes: memoryShare(1 / 16, 64 * 1_048_576),
+      snapshotLogBytes: memoryShare(1 / 32, 64 * 1_048_576),
       maxUnappliedBytes: memoryShare(1 / 8, 128 * 1_048_576),
       trailingEntries: settings.trailingEntries,
       trailingBytes: trailingBytesOf(stateMachine.store.stats().maxBytes, settings.inMemory, settings.standalone),

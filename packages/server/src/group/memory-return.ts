@@ -4,13 +4,15 @@ import { collectGarbage, emptyBufferPool, memoryShare } from '@dcache/base';
 const minBytes = memoryShare(1 / 32, 32 * 1_048_576);
 /** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
 const collectingLooks: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
+/** The request that has deleted the data may have left a large and nearly empty heap. */
+const compactingLook = 10;
 
 /**
  * Returns the memory of an idle node to the system. V8 collects garbage only while a program allocates. So this class
  * starts a collection when the store has become much smaller and its size is stable.
  */
 export class MemoryReturn {
-  readonly #collect: () => void;
+  readonly #collect: (compacts?: boolean) => void;
   /** The maximum size of the store since the last collection. */
   #maxBytes = 0;
   #lastBytes = 0;
@@ -21,7 +23,7 @@ export class MemoryReturn {
   #looks = Number.POSITIVE_INFINITY;
   #droppedBytes = 0;
 
-  constructor(collect: () => void = freeUnused) {
+  constructor(collect: (compacts?: boolean) => void = freeUnused) {
     this.#collect = collect;
   }
 
@@ -42,7 +44,8 @@ export class MemoryReturn {
     }
     this.#maxBytes = Math.max(this.#maxBytes, allocatedBytes);
     this.#maxLogBytes = Math.max(this.#maxLogBytes, logBytes);
-    if (collectingLooks.includes(this.#looks++)) this.#collect();
+    if (collectingLooks.includes(this.#looks)) this.#collect(this.#looks === compactingLook && isSteady);
+    this.#looks++;
     return !isSteady;
   }
 
@@ -55,7 +58,7 @@ export class MemoryReturn {
 }
 
 /** Returns spare buffers and garbage to the system. */
-export function freeUnused(): void {
+export function freeUnused(compacts?: boolean): void {
   emptyBufferPool();
-  collectGarbage();
+  collectGarbage(compacts === true);
 }

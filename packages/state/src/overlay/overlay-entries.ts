@@ -25,7 +25,8 @@ export interface KeyState {
   /** The collection of `held`, if it is a private copy. */
   draft: CollectionDraft | undefined;
   isWritten: boolean;
-  readonly hasCheck: boolean;
+  /** False for an absent key without a check, which can be forgotten. */
+  readonly isRemembered: boolean;
 }
 
 /** Whether the transaction must check that a key is still as it was found. */
@@ -70,10 +71,10 @@ const pending = -1;
 export class OverlayEntries implements EntryTable {
   /** The conditions under which the changes are valid. */
   readonly checks: Check[] = [];
-  /** By the names of the keys. */
-  readonly #states = new Map<string, KeyState>();
-  /** The states that `shrink` has not seen. */
-  #recent: KeyState[] = [];
+  /** The states that `shrink` has not seen, by the names of their keys. */
+  #recent = new Map<string, KeyState>();
+  /** Those that it had to keep. */
+  #kept: Map<string, KeyState> | undefined;
   /** All that is kept of the keys that `shrink` has removed. A state of the same key has priority. */
   #shrunk: Map<string, 'read' | 'deleted'> | undefined;
   readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0 };
@@ -101,15 +102,14 @@ export class OverlayEntries implements EntryTable {
 
   /** The state of a key if it was written. Does not count as a use of the key. */
   writtenState(name: string): KeyState | undefined {
-    const state = this.#states.get(name);
+    const state = this.#known(name);
     if (state) return state.isWritten ? state : undefined;
     return this.#shrunk?.get(name) === 'deleted' ? deletedState(name) : undefined;
   }
 
   *writtenStates(): Iterable<KeyState> {
-    for (const state of this.#states.values()) if (state.isWritten) yield state;
-    for (const [name, use] of this.#shrunk ?? [])
-      if (use === 'deleted' && !this.#states.has(name)) yield deletedState(name);
+    for (const state of this.#states()) if (state.isWritten) yield state;
+    for (const [name, use] of this.#shrunk ?? []) if (use === 'deleted' && !this.#known(name)) yield deletedState(name);
   }
 
   /**
@@ -117,16 +117,18 @@ export class OverlayEntries implements EntryTable {
    * fits in the store (ADR 172). Call it between commands, when nothing refers to a state.
    */
   shrink(): void {
-    if (this.#recent.length < maxRecent) return;
+    if (this.#recent.size < maxRecent) return;
     this.#shrunk ??= new Map();
-    for (const { name, held, wasThere, isWritten, hasCheck } of this.#recent) {
-      if ((isWritten && (held || !wasThere)) || name.length > maxHashedBytes) continue;
-      const isRemembered = wasThere || hasCheck || this.#shrunk.has(name);
-      if (isRemembered) this.#shrunk.set(name, isWritten ? 'deleted' : 'read');
-      this.#states.delete(name);
-      this.#meter?.keep(-valueLength(held) - (isRemembered ? 0 : name.length));
+    this.#kept ??= new Map();
+    for (const state of this.#recent.values()) {
+      const { name, held, wasThere, isWritten, isRemembered } = state;
+      if ((isWritten && (held || !wasThere)) || name.length > maxHashedBytes) this.#kept.set(name, state);
+      else {
+        if (isRemembered) this.#shrunk.set(name, isWritten ? 'deleted' : 'read');
+        this.#meter?.keep(-valueLength(held) - (isRemembered ? 0 : name.length));
+      }
     }
-    this.#recent = [];
+    this.#recent = new Map();
     this.#lastKey = undefined;
   }
 
@@ -213,12 +215,21 @@ export class OverlayEntries implements EntryTable {
   clear(database: number): void {
     this.changes++;
     this.cleared.add(database);
-    for (const state of this.#states.values()) {
+    for (const state of this.#states()) {
       if (databaseOf(state.key) !== database) continue;
       state.held = undefined;
       state.draft = undefined;
       state.isWritten = false;
     }
+  }
+
+  #known(name: string): KeyState | undefined {
+    return this.#recent.get(name) ?? this.#kept?.get(name);
+  }
+
+  *#states(): Iterable<KeyState> {
+    if (this.#kept) yield* this.#kept.values();
+    yield* this.#recent.values();
   }
 
   #count(key: Uint8Array, found: Found | undefined): void {
@@ -250,7 +261,7 @@ export class OverlayEntries implements EntryTable {
   /** A key of a cleared database needs no check. */
   #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
-    const known = this.#states.get(name);
+    const known = this.#known(name);
     if (known) return known;
     const earlier = this.#shrunk?.get(name);
     const isWritten = earlier === 'deleted';
@@ -265,9 +276,10 @@ export class OverlayEntries implements EntryTable {
       });
     const held = found && storedOf(found);
     this.#meter?.keep((earlier ? 0 : key.length) + valueLength(held));
-    const state = { key, name, wasThere: isWritten || held !== undefined, held, draft: undefined, isWritten, hasCheck };
-    this.#states.set(name, state);
-    this.#recent.push(state);
+    const wasThere = isWritten || held !== undefined;
+    const isRemembered = wasThere || hasCheck || earlier !== undefined;
+    const state = { key, name, wasThere, held, draft: undefined, isWritten, isRemembered };
+    this.#recent.set(name, state);
     return state;
   }
 
@@ -299,5 +311,5 @@ export class OverlayEntries implements EntryTable {
 
 function deletedState(name: string): KeyState {
   const key = Buffer.from(name, 'latin1');
-  return { key, name, wasThere: true, held: undefined, draft: undefined, isWritten: true, hasCheck: false };
+  return { key, name, wasThere: true, held: undefined, draft: undefined, isWritten: true, isRemembered: true };
 }
