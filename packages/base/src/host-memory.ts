@@ -13,12 +13,23 @@ export function containerBytes(): number {
   return process.constrainedMemory?.() || Number.POSITIVE_INFINITY;
 }
 
+/** The limit for long-lived objects. That of V8 includes the young generation, which can be the larger part. */
+function oldHeapBytes(): number {
+  // Bun has no V8, and derives this number from the present size.
+  if (process.versions['bun']) return Number.POSITIVE_INFINITY;
+  const mib = 1_048_576;
+  const youngMib = process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb ?? 0;
+  const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`;
+  const givenMib = Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) || Number.POSITIVE_INFINITY;
+  return Math.max(32 * mib, Math.min(givenMib * mib, v8().getHeapStatistics().heap_size_limit - youngMib * mib));
+}
+
 /**
  * A part of the memory budget, and at most `maxBytes`. The budget is the size of the container or machine, or twice
  * the heap limit of this thread if that is less.
  */
 export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE_INFINITY): number {
-  budget ??= Math.min(containerBytes(), machineBytes(), 2 * v8().getHeapStatistics().heap_size_limit);
+  budget ??= Math.min(containerBytes(), machineBytes(), 2 * oldHeapBytes());
   return Math.min(maxBytes, Math.floor(budget * fraction));
 }
 
@@ -27,6 +38,7 @@ export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE
  * the process when the heap is full. Collects garbage before it says no.
  */
 export function hasHeapRoom(): boolean {
+  if (process.versions['bun']) return true;
   const usedBytes = (): number => v8().getHeapStatistics().used_heap_size;
   if (usedBytes() < memoryShare(0.33)) return true;
   collectGarbage();
