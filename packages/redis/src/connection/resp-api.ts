@@ -107,7 +107,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     tracking: new Tracking(clients, { listen }),
     subscriptions,
     remoteSubscribers,
-    publisher: new Publisher({ relay, stream, subscriptions, remoteSubscribers, order, onGap }),
+    publisher: new Publisher({ relay, stream, subscriptions, remoteSubscribers, order, clock, onGap }),
     notifications: new Notifications(
       subscriptions,
       listen,

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, equalBytes } from '@dcache/base';
+import { ByteReader, ByteWriter, type Clock, equalBytes, Gathering } from '@dcache/base';
 import { DcacheError, RelayTopic } from '@dcache/protocol/commands';
 import type { RespRelay, RespStream, StreamFailure } from '../node/peers.js';
 import {
@@ -20,6 +20,7 @@ export interface PublisherContext {
   readonly subscriptions: Subscriptions;
   readonly remoteSubscribers: RemoteSubscribers | undefined;
   readonly order: MessageOrder;
+  readonly clock: Clock;
   /** This node has missed messages. */
   readonly onGap: () => void;
 }
@@ -40,6 +41,7 @@ interface Publication {
  */
 export class Publisher {
   readonly #context: PublisherContext;
+  readonly #gathering: Gathering;
   #waiting: Publication[] = [];
   #waitingBytes = 0;
   /** Those of the request that is on its way. */
@@ -50,6 +52,7 @@ export class Publisher {
 
   constructor(context: PublisherContext) {
     this.#context = context;
+    this.#gathering = new Gathering(context.clock);
     if (!context.stream) return;
     context.stream.listener = {
       count: (body) => this.#countAll(body),
@@ -145,6 +148,7 @@ export class Publisher {
 
   #flush(): void {
     this.#isScheduled = false;
+    if (this.#gathering.expectsMore(this.#waiting.length)) return this.#schedule();
     const messages: Message[] = [];
     let count = 0;
     let bytes = 0;

@@ -61,7 +61,7 @@ export class FanOut {
         });
   }
 
-  /** Sends new batches at once, so that they precede the later writes of their publishers on each connection. */
+  /** Sends new batches to all followers together, so that they precede the later writes of their publishers on each connection. */
   flush(): void {
     for (const [id, progress] of this.#followers) this.#continue(id, progress);
   }

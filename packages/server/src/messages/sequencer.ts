@@ -55,6 +55,7 @@ export class Sequencer {
   #state: Collecting | Open;
   /** A later leader collects the backlogs. This one then only adds the messages of its last scripts, for its report. */
   #isRetired = false;
+  #isFlushDue = false;
 
   constructor(host: SequencerHost, own: Report) {
     this.term = own.term;
@@ -193,12 +194,21 @@ export class Sequencer {
   }
 
   #append(state: Open, batch: Batch): void {
+    this.#host.backlog.append(batch);
+    // The client of a script does not wait for its messages, so they must leave before its next write.
+    if (batch.origin === 0) return this.#flush(state);
+    // The requests of one turn share a frame and its acknowledgement.
+    if (!this.#isFlushDue) setImmediate(() => this.#flush(state));
+    this.#isFlushDue = true;
+  }
+
+  #flush(state: Open): void {
     const { backlog, members } = this.#host;
-    backlog.append(batch);
+    this.#isFlushDue = false;
     if (this.#isRetired) return;
     state.fanOut.flush();
     // No node can be elected without the only voter, so it needs no second copy, and never waits for a learner.
-    if (!members().hasOtherVoter) this.#deliverUpTo(state, batch.position.number);
+    if (!members().hasOtherVoter) this.#deliverUpTo(state, backlog.last.number);
   }
 
   #deliverUpTo({ fanOut }: Open, number: number): void {
