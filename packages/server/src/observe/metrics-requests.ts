@@ -1,4 +1,4 @@
-import { type Logger, settingAdvice, redactKey } from '@dcache/base';
+import { type Logger, redactKey, settingAdvice } from '@dcache/base';
 import type { DcacheError, ErrorCode } from '@dcache/protocol';
 import { KeyFrequencies } from './key-frequencies.js';
 import { printableKey, type SlowLog } from './slow-log.js';

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import { type Address, concatBytes, settingName, equalBytes } from '@dcache/base';
+import { type Address, concatBytes, equalBytes, settingName } from '@dcache/base';
 import type { Tls } from '../security/tls.js';
 import {
   answerHello,

@@ -98,9 +98,8 @@ export class HttpService {
   #refuse(exchange: HttpExchange, thrown: unknown, id: number | undefined): DcacheError {
     const error = toDcacheError(thrown);
     // A query can contain a token, and the path of a command contains values.
-    const url = isRestTarget(exchange.target) ? restPath : pathOf(exchange.target);
-    if (error.code === 'internal')
-      this.#options.logger.error({ err: thrown, url: `/${redactKey(url?.slice(1) ?? '')}` }, 'a request failed');
+    const url = isRestTarget(exchange.target) ? restPath : `/${redactKey(pathOf(exchange.target)?.slice(1) ?? '')}`;
+    if (error.code === 'internal') this.#options.logger.error({ err: thrown, url }, 'a request failed');
     refuse(exchange, error, id);
     return error;
   }
