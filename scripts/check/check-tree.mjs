@@ -53,6 +53,7 @@ const entries = {
   'dcache/simulation': ['sim'],
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
+  '@dcache/base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
   '@dcache/redis/thread': ['server', 'embedded'],
   'dcache/embedding/application': ['embedded'],
   'dcache/embedding/command-line': ['embedded'],

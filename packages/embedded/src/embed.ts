@@ -1,9 +1,9 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
-import { type Logger, memoryShare, silentLogger, withSettingNames } from '@dcache/base';
-import { Accelerator } from './accelerate/accelerator.js';
-import { type CallSite, callSiteOf } from './call-site.js';
+import { assert, type Logger, memoryShare, silentLogger, withSettingNames } from '@dcache/base';
+import type { Accelerator } from './accelerate/accelerator.js';
+import type { CallSite } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
 import { answerCredentials } from './credentials-link.js';
 import { addExitHook } from './exit-hooks.js';
@@ -49,6 +49,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly #asked = new Map<number, (text: string | undefined) => void>();
   /** Leads to the node, for the `Accelerator`. */
   readonly #toNode: MessagePort;
+  readonly #acceleratorClass: typeof Accelerator | undefined;
   #accelerator: Accelerator | undefined;
   #lastId = 0;
   #logger: Logger = silentLogger;
@@ -56,8 +57,9 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   #isStopping = false;
   #hasLostWrites = false;
 
-  constructor(plan: ResolvedOptions) {
+  constructor(plan: ResolvedOptions, acceleratorClass: typeof Accelerator | undefined) {
     super();
+    this.#acceleratorClass = acceleratorClass;
     this.#plan = plan;
     // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
     const { secret } = plan;
@@ -150,7 +152,8 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     if (typeof (client as Partial<Promise<unknown>>).then === 'function')
       throw new TypeError('accelerate takes a client, got a promise; await it first');
     const warn = (message: string): void => this.#logger.warn({}, message);
-    this.#accelerator ??= new Accelerator(this.#toNode, `${this.host}:${this.port}`, warn);
+    assert(this.#acceleratorClass !== undefined, 'only embedRedis gives its node to an application');
+    this.#accelerator ??= new this.#acceleratorClass(this.#toNode, `${this.host}:${this.port}`, warn);
     this.#accelerator.accelerate(client);
     return client;
   }
@@ -222,26 +225,21 @@ function isWorkerProcess(): boolean {
 }
 
 /**
- * Starts a node in a worker thread of this process. Resolves when it serves, which with `expect` is after the instances have met.
- * It keeps the process alive until `stop`. Rejects with an error that names the option if one cannot be used.
- * When a development server runs the calling module again, the result is the node of its earlier run.
+ * Starts a node for either entry point. Without `site`, the caller is never reloaded. The accelerator is an argument,
+ * so that `dcache run` does not load the Redis commands in its main thread.
  */
-export function embedRedis(options: EmbeddedOptions = {}): Promise<EmbeddedRedis> {
-  return embedWith(options, 'embedRedis', callSiteOf(embedRedis));
-}
-
-/** `embedRedis` for either entry point. Without `site`, the caller is never reloaded. */
 export async function embedWith(
   options: EmbeddedOptions,
   entryPoint: EntryPoint,
   site?: CallSite,
+  acceleratorClass?: typeof Accelerator,
 ): Promise<EmbeddedRedis & { readonly hasLostWrites: boolean; noteCrash(): void }> {
   const { signal } = options;
   signal?.throwIfAborted();
   const plan = withSettingNames(settingNamesOf(entryPoint), () =>
     resolveOptions(options, isWorkerProcess(), entryPoint),
   );
-  const redis = await keepOrStart(site, plan, () => new Embedded(plan));
+  const redis = await keepOrStart(site, plan, () => new Embedded(plan, acceleratorClass));
   const onConsole = new ConsoleLogger();
   if (entryPoint === 'embedRedis' && 'secret' in options && plan.secret === undefined)
     (options.logger ?? onConsole).warn({}, emptySecretWarning);

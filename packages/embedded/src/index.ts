@@ -15,7 +15,7 @@
  * `last-wish.ts`, `reload.ts`, `routes.ts`.
  */
 export type { BackupStatus } from 'dcache/embedding/application';
-export { embedRedis } from './embed.js';
+export { embedRedis } from './embed-redis.js';
 export type {
   EmbeddedError,
   EmbeddedEvents,
