@@ -54,7 +54,12 @@ async function writeSessions({ client }, count) {
 }
 
 async function runJobs({ client, queue }, count, opts) {
-  const worker = new Worker('mail', async () => {}, { connection: client, concurrency: 20, lockDuration: 600_000 });
+  const worker = new Worker('mail', async () => {}, {
+    connection: client,
+    concurrency: Math.min(count, 20),
+    skipStalledCheck: true,
+    lockDuration: 600_000,
+  });
   for (let done = 0; done < count; done += 50) {
     let left = Math.min(50, count - done);
     const jobs = Array.from({ length: left }, (_, at) => ({ name: 'mail', data: payloadOf(done + at), opts }));

@@ -46,6 +46,7 @@ export async function createSnapshotFile(
 ): Promise<SnapshotFile> {
   const path = `${directory}/${temporary}`;
   const file = await fileSystem.open(path, 'create');
+  const writer = new ByteWriter();
   let position = 0;
   let syncedAt = 0;
   let stateBytes = 0;
@@ -73,14 +74,14 @@ export async function createSnapshotFile(
   return {
     async write(chunk) {
       if (chunk.length === 0) return;
-      await put(encodeChunk(chunk, chunk.length));
+      await put(encodeChunk(writer, chunk, chunk.length));
       stateBytes += chunk.length;
       if (position - syncedAt < syncEveryBytes) return;
       await file.sync();
       syncedAt = position;
     },
     async finish() {
-      await put(encodeChunk(new ByteWriter(8).u64(stateBytes).finish(), 0));
+      await put(encodeChunk(writer, new ByteWriter(8).u64(stateBytes).finish(), 0));
       await file.sync();
       await close();
       await onFinish(path);
@@ -111,8 +112,9 @@ function encodeHeader(metadata: SnapshotMetadata): Uint8Array {
   return new ByteWriter(128).raw(magic).u32(version).u32(bytes.length).raw(bytes).u32(crc32(bytes)).copy();
 }
 
-function encodeChunk(bytes: Uint8Array, length: number): Uint8Array {
-  return new ByteWriter(8 + bytes.length).u32(length).u32(crc32(bytes)).raw(bytes).finish();
+function encodeChunk(writer: ByteWriter, bytes: Uint8Array, length: number): Uint8Array {
+  writer.reset();
+  return writer.u32(length).u32(crc32(bytes)).raw(bytes).finish();
 }
 
 async function readHeader(file: DiskFile, path: string): Promise<{ metadata: SnapshotMetadata; end: number }> {

@@ -209,12 +209,12 @@ export class Compactor {
   }
 }
 
-/** Joins chunks until they have `minBytes`. */
+/** Joins chunks until they have `minBytes`. Each result is valid until the next one. */
 function* joined(chunks: Iterable<Uint8Array>, minBytes: number): Iterable<Uint8Array> {
   const writer = new ByteWriter();
   for (const chunk of chunks) {
     if (writer.raw(chunk).length < minBytes) continue;
-    yield writer.copy();
+    yield writer.finish();
     writer.reset();
   }
   yield writer.finish();

@@ -193,3 +193,8 @@ export function withAllowances(cache: RespCache): RespCache {
     },
   };
 }
+
+/** Counts arguments that a script keeps until its transaction is applied, as those of a message. */
+export function keepArguments(args: readonly Uint8Array[]): void {
+  for (const { length } of args) Allowance.current?.keep(length);
+}

@@ -3,7 +3,7 @@ import { keyWithoutDatabase, ok, RespError, type RespReply } from '@dcache/proto
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { rightOf } from '../command/rights.js';
 import { type ReadForm, runOn, runRead, whole } from '../execution/invoke.js';
-import { Allowance, briefly } from '../node/allowance.js';
+import { Allowance, briefly, keepArguments } from '../node/allowance.js';
 import type { FunctionFlag } from '../shared/function-libraries.js';
 import { writeReply, writeTypedReply } from '../shared/lua-values.js';
 import { sha1 } from '../shared/scripts.js';
@@ -73,6 +73,7 @@ export function call(
   }
   const { database } = selected;
   const { monitors, clock } = entries.server;
+  if (monitors.isOn) keepArguments(args);
   // Once, even if the script runs again.
   if (monitors.isOn) entries.later(() => monitors.tellOfScript(args, database, clock.wallMs()));
   if (isSelect) return ok;
@@ -81,6 +82,7 @@ export function call(
   if (command.subcommands && word(args[1]) === 'HELP') return help(command.name, command.subcommands);
   if (kind === 'session') {
     if (!mayWrite && rightOf(command, args) === 'write') throw noWrites();
+    keepArguments(args);
     return command.runInScript!(args, entries);
   }
   const called = { command, args: stored, database };
@@ -184,6 +186,7 @@ export function answer(
     }
     case 'log': {
       const [level, text] = [logLevels[Number(textOf(args[0]!))]!, textOf(args[1]!)];
+      keepArguments(args);
       later(() => server.logger[level]({ script }, text));
       writeReply(result, undefined);
       return;

@@ -1,4 +1,4 @@
-import { finish } from '@dcache/base';
+import { finish, memoryShare } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -26,6 +26,8 @@ import { updateCommand } from './strings.js';
 
 /** Maximum number of entries that KEYS checks. It returns all keys at once. */
 const maxKeys = 1_000_000;
+/** Each key of its reply takes about 250 bytes of heap. */
+const maxFoundKeys = memoryShare(1 / 1_024);
 
 /** A page of SCAN ends when its keys have this many bytes. */
 const maxScannedBytes = 1_048_576;
@@ -183,6 +185,8 @@ function* keysLike(pattern: Uint8Array, entries: Pick<Entries, 'scan' | 'sizeOf'
       if (matches(pattern, key)) found.push(key);
       if (key.length * pattern.length > longMatch) yield;
     }
+    if (found.length > maxFoundKeys)
+      throw new RespError(`ERR the memory of this node allows KEYS to return at most ${maxFoundKeys} keys; use SCAN`);
     place = page.next;
     yield;
   } while (place !== 0);

@@ -4,6 +4,7 @@ import { RaftNode, type RaftStatus } from '@dcache/raft';
 import { type CacheStateMachine, librariesIn } from '@dcache/state';
 import { LeaseTable } from '../lease/lease-table.js';
 import { LeaseView } from '../lease/lease-view.js';
+import { checkApplyMemory } from '../log/apply-memory.js';
 import { expireInTime } from '../log/expiry-clock.js';
 import { FeatureGate } from '../log/feature-gate.js';
 import { GroupCommit, type Propose } from '../log/group-commit.js';
@@ -262,7 +263,10 @@ export class Group {
         // Raft's own refusal names the nodes whose disks are full.
         if (volume.maxBytes < Number.POSITIVE_INFINITY && !log.node.isOutOfSpace) volume.check(command);
       },
-      delay: (command) => longWrites.delay(command),
+      delay: (command) => {
+        checkApplyMemory(command, stateMachine.store);
+        return longWrites.delay(command);
+      },
       conflict: (command) => longWrites.conflict(command),
       admit: (command) => near.admit(command),
       defer: (run) => log.beforeTurn(run),
