@@ -27,8 +27,8 @@ async function exportsOf(folder: string, name: string): Promise<[entry: string, 
   const { exports } = manifestOf(folder);
   for (const entry of Object.keys(exports)) {
     const { types, default: code } = exports[entry].import ?? exports[entry];
-    // The entry for the simulation says that it can change in any version.
-    if (!types || entry === './simulation') continue;
+    // The entries for the simulation and for packages/embedded are internal, and can change in any version.
+    if (!types || entry === './simulation' || entry === './embedding/*') continue;
     const values = Object.keys(await import(pathToFileURL(join(folder, code)).href));
     const required =
       exports[entry].require && createRequire(import.meta.url)(join(folder, exports[entry].require.default));

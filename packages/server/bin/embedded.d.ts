@@ -1,3 +1,12 @@
 // The entry point `dcache/embedded`. Like the executable, it sits above the package that it loads.
-// biome-ignore lint/performance/noReExportAll: the package has the list of names
-export * from '@dcache/embedded';
+export type {
+  BackupStatus,
+  EmbeddedError,
+  EmbeddedEvents,
+  EmbeddedOptions,
+  EmbeddedRedis,
+  EmbeddedStatus,
+  FetchHandler,
+  NodeHandler,
+} from '@dcache/embedded';
+export { embedRedis } from '@dcache/embedded';
