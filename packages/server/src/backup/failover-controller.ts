@@ -200,9 +200,14 @@ export class FailoverController {
     if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
     // The addresses of a writer that has shut down may belong to other programs by now.
     const recorded = chain.head?.isReleased ? [] : (chain.head?.addresses ?? []);
-    // Raft can reconnect before gossip does.
-    const isFound = hasLeader && (group.log.isLeader || localNode.membersOf(localNode.openLog.cluster).length > 0);
-    localNode.discover(isFound ? [] : [...this.#probe.otherProbers, ...recorded]);
+    localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...recorded]);
+  }
+
+  /** Raft can reconnect before gossip does. The node then still needs the addresses of the latest record. */
+  #hasFoundCluster(): boolean {
+    const { group, localNode, node } = this.#basis;
+    if (!isLed(this.#state)) return false;
+    return !localNode.discovery || group.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
   }
 
   /** Shorter just before the failover timeout ends, because clients wait. */
@@ -218,7 +223,7 @@ export class FailoverController {
     const { state, hasWritten, leads: isLeader } = this.facts();
     if (state.name === 'claiming') return;
     const leads = state.name === 'member' && isLeader;
-    const isSteady = hasWritten && isLed(state) && !this.#handover.isSealed;
+    const isSteady = hasWritten && this.#hasFoundCluster() && !this.#handover.isSealed;
     // The leader polls for its followers.
     if (isSteady && !leads) {
       lease.forget();

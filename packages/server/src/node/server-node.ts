@@ -97,15 +97,17 @@ export class ServerNode {
     const { localNode, group, backup } = member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
-    const isReady = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
+    const isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
     const canServe = (): boolean => group.hasLeader && member.isAvailable;
-    const limits = new LimitsUpkeep(basis, member, () => member.isAvailable && isReady());
+    const limits = new LimitsUpkeep(basis, member, isCaughtUp);
     this.#limits = limits;
+    // Clients that wait for a failover are served when this is true, so all conditions of readiness belong here.
+    const isReady = (): boolean => {
+      if (!limits.hasTried) limits.run();
+      return isCaughtUp() && (limits.hasTried || !settings.followsOptions);
+    };
     const diagnostics = new NodeDiagnostics(basis, context, {
-      isReady: () => {
-        if (!limits.hasTried) limits.run();
-        return member.isAvailable && isReady() && (limits.hasTried || !settings.followsOptions);
-      },
+      isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
       apiServer: () => this.apiServer,
