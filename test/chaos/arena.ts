@@ -77,12 +77,16 @@ export class Arena {
   }
 
   /** Writes large values, which no client reads, until the status of each machine satisfies `isTrue`. */
-  async writeUntil(what: string, machines: readonly Machine[], isTrue: (status: NodeStatus) => boolean): Promise<void> {
+  async writeUntil(what: string, machines: readonly Machine[], isTrue: (status: NodeStatus) => boolean, beforeWrite?: () => void): Promise<void> {
     let writes = 0;
     await eventually(
       what,
       async () => {
         const url = `http://${this.machines[writes % this.machines.length]!.rpcAddress}/ballast${++writes % 10}`;
+        beforeWrite?.();
+        // More data is refused before a disk is full. Deletions of long keys still fill the log.
+        const remove = () => fetch(url.padEnd(60_000, 'x'), { method: 'DELETE', signal: AbortSignal.timeout(5_000) });
+        await Promise.allSettled(Array.from({ length: 8 }, remove));
         // The write may fail because the disks are full.
         await fetch(url, { method: 'PUT', body: ballast, signal: AbortSignal.timeout(5_000) }).catch(() => {});
         return (await Promise.all(machines.map((machine) => machine.status()))).every(isTrue);

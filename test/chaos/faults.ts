@@ -77,8 +77,11 @@ const dayMs = 86_400_000;
 
 /** Fills the disks of these machines, and writes until their nodes notice it. */
 async function fill(arena: Arena, machines: readonly Machine[]): Promise<() => Promise<void>> {
-  for (const machine of machines) machine.fill();
-  await arena.writeUntil('full disks', machines, ({ isDiskFull }) => isDiskFull);
+  // A node frees what it can, so that space is taken as well.
+  const takeSpace = (): void => {
+    for (const machine of machines) machine.fill();
+  };
+  await arena.writeUntil('full disks', machines, ({ isDiskFull }) => isDiskFull, takeSpace);
   return async () => {
     for (const machine of machines) machine.empty();
     await arena.writeUntil('disks with room', machines, ({ isDiskFull }) => !isDiskFull);

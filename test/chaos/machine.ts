@@ -13,7 +13,6 @@ const hungDisk = fileURLToPath(new URL('./hung-disk.cjs', import.meta.url));
 const rpcPort = 9200;
 const serfPort = 9000;
 const applicationPort = 9300;
-/** There are always at least two log files of 16 MiB. */
 const diskBytes = 400 * 1_048_576;
 
 /** The part of a node's status that these tests use. */

@@ -354,6 +354,12 @@ export class ByteReader {
     return view;
   }
 
+  /** As `raw`, without a result. */
+  skip(length: number): void {
+    if (this.remaining < length) this.#need(length, `${length} bytes`);
+    this.#at += length;
+  }
+
   /** Reads a length as a varint, and returns a view of as many bytes. */
   bytes(): Uint8Array {
     return this.raw(this.varint());

@@ -317,5 +317,8 @@ const writer = new ByteWriter(8_192);
 
 /** Reads all items. Throws a `BytesError` if they are not those of a collection of this type. */
 export function checkPacked(type: CollectionType, reader: ByteReader): void {
-  while (reader.remaining > 0) readItem(reader, type);
+  // Most of a snapshot of a queue is hashes, and reading their fields would create two arrays for each.
+  while (reader.remaining > 0)
+    if (type === CollectionType.hash) reader.skip(reader.varint() + reader.varint());
+    else readItem(reader, type);
 }
