@@ -77,7 +77,12 @@ export class Arena {
   }
 
   /** Writes large values, which no client reads, until the status of each machine satisfies `isTrue`. */
-  async writeUntil(what: string, machines: readonly Machine[], isTrue: (status: NodeStatus) => boolean, beforeWrite?: () => void): Promise<void> {
+  async writeUntil(
+    what: string,
+    machines: readonly Machine[],
+    isTrue: (status: NodeStatus) => boolean,
+    beforeWrite?: () => void,
+  ): Promise<void> {
     let writes = 0;
     await eventually(
       what,

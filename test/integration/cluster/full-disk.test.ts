@@ -194,7 +194,7 @@ test('a single node refuses growth while a snapshot fits, and deletes even on a 
   const value = 'x'.repeat(50_000);
   await assert.rejects(async () => {
     for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
-  }, /OOM the volume/);
+  }, /MISCONF the volume/);
   assert.equal(await client.del('blob:0'), 1);
 
   const other = join(path, 'other');

@@ -179,7 +179,9 @@ export class JobQueue {
   /** With `hasNotRun`, the cache has refused before it asked for a batch, as on a follower. That concerns all queued and parked jobs, too. */
   #failed(batch: JobBatch, error: unknown, hasNotRun: boolean): void {
     // One step may have caused the error, or only their total size. Each runs alone, so that no client gets the error of another.
-    if (batch.stepCount > 1 && isOfOneWrite(error)) return this.#again(batch, batch.stepCount);
+    // A nearly full volume refuses only the steps that add data.
+    const isOfOne = isOfOneWrite(error) || (error instanceof DcacheError && error.code === 'disk-full');
+    if (batch.stepCount > 1 && isOfOne) return this.#again(batch, batch.stepCount);
     const result = error instanceof NotAppendedError ? notRun : toDcacheError(error);
     const others = hasNotRun ? [...this.#jobs.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
     for (const queued of [...batch.jobs, ...batch.taken.map((batched) => batched.queued), ...others])

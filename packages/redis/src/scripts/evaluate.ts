@@ -154,13 +154,13 @@ export function evaluate(
       writeReply(result, undefined);
     },
   };
-  const { usedKeys = { count: 0, max: 0, bonus: 0, items: 0 } } = entries;
+  const { usedKeys = { count: 0, max: 0, bonus: 0, items: 0, largest: 0 } } = entries;
   const { count, max, items } = usedKeys;
   const work = (): number => usedKeys.count - count + (usedKeys.items - items) / itemsPerKey;
   usedKeys.max = count + maxKeys;
   usedKeys.bonus = storedKeyBonus;
   try {
-    return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host, work);
+    return server.scripts.run(source, keys.map(keyWithoutDatabase), args, host, work, () => usedKeys.largest);
   } finally {
     usedKeys.max = max + usedKeys.count - count;
     usedKeys.bonus = 0;

@@ -3,10 +3,18 @@ import { test } from 'node:test';
 import { timeLimit } from './script-time-limit.js';
 
 /** The time at which a script is ended, and how often it was announced. `keysAt` gives the keys that it has used by a time. */
-function endOf(keysAt: (ms: number) => number, timeoutMs?: number): { endMs: number; announcements: number } {
+function endOf(
+  keysAt: (ms: number) => number,
+  timeoutMs?: number,
+  largestSize = 0,
+): { endMs: number; announcements: number } {
   let [nowMs, announcements] = [0, 0];
   const options = { monotonicMs: () => nowMs, timeoutMs, announceBusy: () => void announcements++ };
-  const look = timeLimit(options, () => keysAt(nowMs));
+  const look = timeLimit(
+    options,
+    () => keysAt(nowMs),
+    () => largestSize,
+  );
   assert.throws(
     () => {
       for (; nowMs < 1e6; nowMs += 10) look();
@@ -34,4 +42,8 @@ test('work on new keys does not count, and earns at most as much time again for 
 
 test('a script cannot extend its time by using a new key now and then', () => {
   assert.equal(endOf((ms) => ms / 10).endMs, 1_000);
+});
+
+test('a script has the time to read a large collection before it uses further keys', () => {
+  assert.equal(endOf(() => 1, 1_000, 1_000_000).endMs, 6_000);
 });

@@ -5,6 +5,8 @@ import { DcacheError } from '@dcache/protocol/commands';
 export const defaultScriptTimeoutMs = 1_000;
 /** The CPU time that a script may spend for each key that it uses for the first time, without counting. In milliseconds. */
 const keyMs = 0.03;
+/** The same for each item of the largest collection that it uses. Reading a million ids into Lua takes seconds. */
+const itemMs = 0.005;
 /** Reading the CPU time costs as much as a short script. So it begins after this time, in milliseconds. */
 const shortScriptMs = 1;
 /** Interval of the later readings. */
@@ -27,7 +29,11 @@ export interface TimeLimitOptions {
  * different keys that it has used. Work on new keys does not count, because their number has a limit of its own. So a script that
  * deletes a large queue gets the time that it needs, and an endless loop gets only `timeoutMs`.
  */
-export function timeLimit(options: TimeLimitOptions, usedKeys: () => number): () => void {
+export function timeLimit(
+  options: TimeLimitOptions,
+  usedKeys: () => number,
+  largestSize: () => number = () => 0,
+): () => void {
   const { monotonicMs, cpuMs = monotonicMs, timeoutMs = defaultScriptTimeoutMs, announceBusy } = options;
   const startMs = monotonicMs();
   let nextReadingMs = startMs + shortScriptMs;
@@ -51,7 +57,7 @@ export function timeLimit(options: TimeLimitOptions, usedKeys: () => number): ()
       // Twice: after its last key, a script may remove as many members from an index, or return what it has read.
       uncountedMs = Math.min(2 * usedMs, keys * keyMs);
     }
-    if (usedMs - uncountedMs > timeoutMs)
+    if (usedMs - uncountedMs > timeoutMs + largestSize() * itemMs)
       throw new DcacheError(
         'timeout',
         `the script ran for more than ${timeoutMs} ms and was ended; nothing was done. Divide its work, or raise ` +

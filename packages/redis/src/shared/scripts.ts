@@ -69,7 +69,7 @@ export class Scripts {
 
   /**
    * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was interrupted;
-   * then none of its writes are applied. `usedKeys`: see `timeLimit`.
+   * then none of its writes are applied. The last two arguments are those of `timeLimit`.
    */
   run(
     script: LuaSource,
@@ -77,9 +77,10 @@ export class Scripts {
     args: readonly Uint8Array[],
     host: LuaHost,
     usedKeys: () => number = noKeys,
+    largestSize: () => number = noKeys,
   ): RespReply {
     try {
-      return this.#ready().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys));
+      return this.#ready().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys, largestSize));
     } catch (error) {
       throw translated(error);
     }

@@ -32,6 +32,6 @@ export function isUnavailable(error: unknown): boolean {
 export function isOfOneWrite(error: unknown): boolean {
   return (
     error instanceof DcacheError &&
-    ['too-large', 'bad-argument', 'unsupported', 'precondition-failed', 'full'].includes(error.code)
+    ['too-large', 'bad-argument', 'unsupported', 'precondition-failed'].includes(error.code)
   );
 }

@@ -24,7 +24,7 @@ export class VolumeGate {
     this.#passedBytes = 0;
   }
 
-  /** Throws a `DcacheError` with the code `full`. */
+  /** Throws a `DcacheError` with the code `disk-full`. */
   check(command: Command): void {
     const { sizeBytes, revision } = this.#state;
     if (revision !== this.#revision) this.#passedBytes = 0;
@@ -41,7 +41,7 @@ export class VolumeGate {
     }
     this.refusals++;
     throw new DcacheError(
-      'full',
+      'disk-full',
       'the volume of the data directory has no space for more data; nothing was done, so delete keys or enlarge it',
     );
   }

@@ -38,8 +38,9 @@ export interface UsedKeys {
   max: number;
   /** Each stored key raises `max` by this much. */
   bonus: number;
-  /** The number of items in their collections. */
+  /** The number of items in all their collections, and in the largest one. */
   items: number;
+  largest: number;
 }
 
 /** Counts the memory of an overlay, in bytes. `keep` and `copy` throw at the limit. */
@@ -77,7 +78,7 @@ export class OverlayEntries implements EntryTable {
   #kept: Map<string, KeyState> | undefined;
   /** All that is kept of the keys that `shrink` has removed. A state of the same key has priority. */
   #shrunk: Map<string, 'read' | 'deleted'> | undefined;
-  readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0 };
+  readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0, largest: 0 };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
   changes = 0;
@@ -246,6 +247,7 @@ export class OverlayEntries implements EntryTable {
     const collection = found?.collection;
     if (!collection) return;
     usedKeys.items += collection.size;
+    usedKeys.largest = Math.max(usedKeys.largest, collection.size);
     this.#meter?.found?.(collection.bytes + collection.size * objectBytes);
   }
 
