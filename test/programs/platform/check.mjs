@@ -83,7 +83,9 @@ async function play(name, platform) {
       `${lost} writes lost, ${twice} jobs run twice`,
   );
   // Commands that were on their way to a killed leader have an unknown outcome.
-  const limits = name === 'old-killed' ? { errors: 20, waitMs: 15_000 } : { errors: 0, waitMs: 2_000 };
+  // node-redis resends nothing, and version 6 gives a queued command up after 5 s.
+  const failoverErrors = values.client === 'ioredis' ? 20 : 80;
+  const limits = name === 'old-killed' ? { errors: failoverErrors, waitMs: 15_000 } : { errors: 0, waitMs: 2_000 };
   assert.ok(errors.length <= limits.errors, [...new Set(errors)].join('\n'));
   assert.ok(values.untimed || longestMs <= limits.waitMs, 'a request has waited too long');
   assert.ok(lost === 0 && keys >= 1_000 * Number(values.megabytes), 'acknowledged writes are lost');

@@ -14,5 +14,7 @@ export interface RespBackup {
 export type Availability =
   /** With `electing`, commands wait at their admission, because a leader is expected in a moment. */
   | { readonly kind: 'normal' | 'electing'; readonly reason?: undefined }
-  /** Commands fail. With `failing-over`, all clients are disconnected, so that they reconnect and queue their commands. */
+  /**
+   * Commands fail. With `failing-over`, all clients are disconnected, so that they reconnect and queue their commands.
+   */
   | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };

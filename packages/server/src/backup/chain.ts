@@ -3,7 +3,9 @@ import { type Archive, type Head, isDamage, isRequest, NewerFormatError } from '
 /** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
 export class Chain {
   readonly archive: Archive;
-  /** The last record. It stays if its object is deleted, so that an earlier writer does not seem to be the present one. */
+  /**
+   * The last record. It stays if its object is deleted, so that an earlier writer does not seem to be the present one.
+   */
   head: Head | undefined;
   /** An object that a start would need, and that is gone or damaged. The next upload is a snapshot then. */
   missing: string | undefined;
@@ -31,8 +33,9 @@ export class Chain {
   }
 
   /**
-   * Reads the request and, with `asksNext`, whether a record has followed. Lists cost ten times as much, so it only reads the head after a
-   * change. Each new writer changes the request. So a node that has slept until its next record was pruned notices it, too.
+   * Reads the request and, with `asksNext`, whether a record has followed. Lists cost ten times as much, so it only
+   * reads the head after a change. Each new writer changes the request. So a node that has slept until its next record
+   * was pruned notices it, too.
    */
   async poll(asksNext: boolean): Promise<void> {
     const { archive, head } = this;

@@ -3,11 +3,15 @@ import type { BackupBasis } from './basis.js';
 
 type Basis = Pick<BackupBasis, 'group' | 'node' | 'chain' | 'uploader' | 'lease' | 'timing' | 'clock' | 'logger'>;
 
-/** A cluster that has released the backup takes writes again if its successor has not come after this many times `takeoverMs`. */
+/**
+ * A cluster that has released the backup takes writes again if its successor has not come after this many times
+ * `takeoverMs`.
+ */
 const abandonedAfter = 3;
 
 /**
- * The steps of the old writer in a handover (ADR 157). The seal is an entry of the log, so that a new leader takes no writes either.
+ * The steps of the old writer in a handover (ADR 157). The seal is an entry of the log, so that a new leader takes no
+ * writes either.
  *
  *   open      takes writes. `release` leads to
  *   sealing   this leader has proposed the seal, and refuses writes. Earlier ones are still acknowledged
@@ -72,7 +76,8 @@ export class Handover {
     try {
       await group.groupCommit.append({ type: CommandType.seal, isSealed });
     } catch (error) {
-      // A member of version 0.3.0 cannot read a seal. Then only this leader refuses writes, after those that it has accepted.
+      // A member of version 0.3.0 cannot read a seal. Then only this leader refuses writes, after those that it has
+      // accepted.
       if (!(error instanceof DcacheError && error.code === 'unsupported')) throw error;
       await node.catchUp();
     }

@@ -2,7 +2,10 @@ import type { CredentialsProvider } from '@dcache/backup';
 
 /** The state of the backup, as the leader sees it. */
 export interface BackupStatus {
-  /** The time for which writes have waited for their upload, in milliseconds. A crash loses these. 0 if the backup has all. */
+  /**
+   * The time for which writes have waited for their upload, in milliseconds. A crash loses these. 0 if the backup has
+   * all.
+   */
   readonly ageMs: number;
   /** The time of the latest state in the backup, in milliseconds since 1970. Undefined before this node has read it. */
   readonly savedAtMs: number | undefined;
@@ -24,7 +27,10 @@ export interface BackupHooks {
   readonly onStatus?: (status: BackupStatus) => void;
   /** Called when another cluster has taken over the backup. This node refuses all requests, and enters standby. */
   readonly onHandedOver?: () => void;
-  /** Called when a standby serves again, with the data of its successor or of the backup. It has closed all connections before. */
+  /**
+   * Called when a standby serves again, with the data of its successor or of the backup. It has closed all connections
+   * before.
+   */
   readonly onResumed?: () => void;
   /** Called when the data goes on from a state that may lack acknowledged writes. Also during the start. */
   readonly onWritesLost?: () => void;

@@ -21,8 +21,8 @@ import { ForeignBackupError, Uploader, type UploadingNode } from './uploader.js'
 import { WriterLease } from './writer-lease.js';
 
 /**
- * Time limit for the last upload, in milliseconds. It must fit into the 15 seconds of the whole stop. It is shorter than the timeout
- * of a request to S3, so only `hedged` gives a stalled request a second chance.
+ * Time limit for the last upload, in milliseconds. It must fit into the 15 seconds of the whole stop. It is shorter
+ * than the timeout of a request to S3, so only `hedged` gives a stalled request a second chance.
  */
 const finishMs = 10_000;
 /** Time limit for a request whose result the node can do without, in milliseconds. */
@@ -49,8 +49,8 @@ export interface NodeBackupOptions
 }
 
 /**
- * The backup of one node. It puts the components together, and is their interface to requests and to the stop. `FailoverController` and
- * `Handover` list the states. No request waits for the storage.
+ * The backup of one node. It puts the components together, and is their interface to requests and to the stop.
+ * `FailoverController` and `Handover` list the states. No request waits for the storage.
  */
 export class NodeBackup implements RespBackup {
   readonly failover: FailoverController;
@@ -199,7 +199,10 @@ export class NodeBackup implements RespBackup {
     this.#basis.tasks.wake('upload');
   }
 
-  /** Uploads the rest when the node has stopped taking requests, unless it has left a cluster that goes on. Never rejects. */
+  /**
+   * Uploads the rest when the node has stopped taking requests, unless it has left a cluster that goes on. Never
+   * rejects.
+   */
   async finish(): Promise<void> {
     const { group, chain, uploader, machine, lease, tasks, clock, logger } = this.#basis;
     tasks.stop();
@@ -297,7 +300,8 @@ export class NodeBackup implements RespBackup {
     const { isSealed } = this.#handover;
     // With other voters, the cluster may go on.
     const isReleased = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
-    // The writes come first, because the process may be killed. The release comes last, because a successor starts from it at once.
+    // The writes come first, because the process may be killed. The release comes last, because a successor starts from
+    // it at once.
     if (!isSealed) await Promise.all([uploader.upload(), this.#ifInTime(this.#maintenance.audit())]);
     if (isSealed || log.isLeader) await uploader.upload({ isReleased });
     if (uploader.isComplete) logger.info({}, 'uploaded the rest of the backup');

@@ -4,8 +4,9 @@ import { inheritOwnership } from '@dcache/base/data-directory';
 import { nodeFileSystem } from '@dcache/raft';
 
 /**
- * Moves the log of a replaced cluster into a subfolder, which is a data folder itself, and returns its path. A log that the backup has
- * completely (`isSaved`) takes the place of the last such log. Otherwise an hourly one-off command would fill the disk.
+ * Moves the log of a replaced cluster into a subfolder, which is a data folder itself, and returns its path. A log that
+ * the backup has completely (`isSaved`) takes the place of the last such log. Otherwise an hourly one-off command would
+ * fill the disk.
  */
 export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: number): Promise<string> {
   const folder = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);

@@ -23,7 +23,10 @@ type Basis = Pick<
 
 /** Interval of the progress in the log, in milliseconds. */
 const progressMs = 2_000;
-/** Log time may be this far ahead of a founder's clock, in milliseconds. It runs at half speed then, so they meet in twice that time. */
+/**
+ * Log time may be this far ahead of a founder's clock, in milliseconds. It runs at half speed then, so they meet in
+ * twice that time.
+ */
 const maxAheadMs = 60_000;
 
 /**
@@ -148,17 +151,20 @@ async function firstRecord(
 }
 
 /**
- * Log time never decreases in a cluster, so one instance with a clock in the future would pass its time on to all successors. A new
- * cluster begins at its own clock instead. This does not bring back the keys that have expired early. (ADR 161)
+ * Log time never decreases in a cluster, so one instance with a clock in the future would pass its time on to all
+ * successors. A new cluster begins at its own clock instead. This does not bring back the keys that have expired early.
+ * (ADR 161)
  */
 async function setTimeBack({ chain, machine, clock, logger }: Basis, head: Head): Promise<void> {
   const nowMs = Math.floor(clock.wallMs());
-  // A clock that precedes the whole backup is probably the wrong one. Expiry times stay then, or the next instance would expire all keys.
+  // A clock that precedes the whole backup is probably the wrong one. Expiry times stay then, or the next instance
+  // would expire all keys.
   const isPlausible = (await chain.archive.checkpoints()).some(({ timeMs }) => timeMs <= nowMs);
   machine.setTimeBack(Math.min(nowMs, machine.stampMs), isPlausible);
   logger.warn(
     {},
-    `the backup ends at ${formatTime(head.timeMs)}, and this machine has ${formatTime(nowMs)}, so one clock is wrong; the cluster continues with this one`,
+    `the backup ends at ${formatTime(head.timeMs)}, and this machine has ${formatTime(nowMs)}, ` +
+      `so one clock is wrong; the cluster continues with this one`,
   );
 }
 

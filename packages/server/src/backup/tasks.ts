@@ -5,7 +5,10 @@ const sayAgainMs = 60_000;
 
 export type Task = 'upload' | 'snapshot' | 'handover' | 'retention' | 'audit' | 'access' | 'restore';
 
-/** Runs the background tasks of a backup, and keeps the last error of each. No task waits for another, so a full volume is still pruned. */
+/**
+ * Runs the background tasks of a backup, and keeps the last error of each. No task waits for another, so a full volume
+ * is still pruned.
+ */
 export class Tasks {
   readonly errors: Map<Task, Error> = new Map();
   failures = 0;

@@ -64,7 +64,8 @@ export class UploadSchedule {
     });
     machine.onEntry = () => {
       this.#waitingSinceMs ??= clock.monotonicMs();
-      // Some hosts give a process no processor time between requests, so the first write after a quiet time must not wait for a timer.
+      // Some hosts give a process no processor time between requests, so the first write after a quiet time must not
+      // wait for a timer.
       const isEarly = (this.#isQuiet && machine.revision !== this.#revision) || machine.buffer.bytes >= earlyBytes;
       // A failing storage is not asked more often.
       if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');

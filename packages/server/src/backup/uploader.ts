@@ -10,7 +10,10 @@ export interface UploadingNode {
   cluster(): string | undefined;
   /** The Raft term in which this node leads. Undefined on a follower and on a standby. */
   leaderTerm(): number | undefined;
-  /** Resolves when this node has applied all entries that were committed at the call. On a leader, this proves that it still leads. */
+  /**
+   * Resolves when this node has applied all entries that were committed at the call. On a leader, this proves that it
+   * still leads.
+   */
   catchUp(): Promise<void>;
   /** Log time. */
   nowMs(): number;
@@ -23,7 +26,9 @@ export interface UploadingNode {
   onCompared(unproven: Head | undefined): void;
 }
 
-/** The last record belongs to another cluster, or to another history of this one. `decideAction` decides what follows. */
+/**
+ * The last record belongs to another cluster, or to another history of this one. `decideAction` decides what follows.
+ */
 export class ForeignBackupError extends BackupError {
   constructor(url: string, { cluster, predecessors }: Head, own: string) {
     const whose = predecessors.includes(own)
@@ -35,8 +40,9 @@ export class ForeignBackupError extends BackupError {
 }
 
 /**
- * Brings the backup to the state of this node. Committed entries are the same on all nodes, so any node may add those that follow the last
- * record, and a new leader continues where the old one has ended. If it lacks some of them, the leader uploads a snapshot instead.
+ * Brings the backup to the state of this node. Committed entries are the same on all nodes, so any node may add those
+ * that follow the last record, and a new leader continues where the old one has ended. If it lacks some of them, the
+ * leader uploads a snapshot instead.
  *
  * Adding a record does not show whether the earlier objects still exist. The audit does, and sets `Chain.missing`.
  */

@@ -3,8 +3,9 @@ import type { Clock } from '@dcache/base';
 import type { Timing } from './timing.js';
 
 /**
- * The leader's answer to a `LivenessProbe`. A standby replaces an unresponsive writer, which may only have lost the storage. So while a node probes, the
- * leader serves only for `leaseMs` after its last heartbeat. Without a probe there is no lease, and the storage delays no write.
+ * The leader's answer to a `LivenessProbe`. A standby replaces an unresponsive writer, which may only have lost the
+ * storage. So while a node probes, the leader serves only for `leaseMs` after its last heartbeat. Without a probe there
+ * is no lease, and the storage delays no write.
  */
 export class WriterLease {
   readonly #archive: Archive;
@@ -64,8 +65,8 @@ export class WriterLease {
   }
 
   /**
-   * After the end of the lease, a standby may already restore the backup, and reads no more heartbeats. Only a record stops it, because
-   * that takes the number which its claim needs. `append` adds one, and returns whether it has.
+   * After the end of the lease, a standby may already restore the backup, and reads no more heartbeats. Only a record
+   * stops it, because that takes the number which its claim needs. `append` adds one, and returns whether it has.
    */
   async regain(append: () => Promise<boolean>): Promise<void> {
     const sentMs = this.#clock.monotonicMs();
