@@ -68,7 +68,11 @@ export function handlePeerFrame(
       return;
     case ForwardFrame.jobRequest:
       if (payload.length >= largeEntryBytes) log.announceBusy();
-      jobs.receive(from, payload, reply);
+      jobs.receive(from, payload, (resultKind, results) => {
+        // The entry goes first: if the only voter dies, its learner must have what it has acknowledged to its clients.
+        if (log.isLeader && log.status().confState.voters.length === 1) log.hurry(from);
+        return reply(resultKind, results);
+      });
       return;
     case ForwardFrame.jobResults:
       jobs.onResults(payload);

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '@dcache/base';
+import { ForwardFrame } from '../peers/forwarder.js';
+import type { Reply } from '../peers/peers.js';
+import type { Group } from './group.js';
+import { handlePeerFrame } from './peer-frames.js';
+
+test('the only voter sends its delayed entries to a learner before the result of its job', () => {
+  const sent: string[] = [];
+  const group = {
+    log: {
+      isLeader: true,
+      status: () => ({ confState: { voters: [1] } }),
+      hurry: (to: number) => sent.push(`entries for ${to}`),
+    },
+    jobs: { receive: (_: number, payload: Uint8Array, answer: Reply) => answer(ForwardFrame.jobResults, payload) },
+  } as unknown as Group;
+  handlePeerFrame(group, 2, ForwardFrame.jobRequest, new Uint8Array(), () => sent.push('result') > 0, silentLogger);
+  assert.deepEqual(sent, ['entries for 2', 'result']);
+});
