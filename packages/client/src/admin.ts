@@ -112,8 +112,10 @@ export class Admin {
     if (!member) throw new ClientError('not-found', `there is no member ${name}`);
     const request = v1LeaveRequest(name);
     try {
-      await this.#direct(member.rpcAddr, adminService.leave, request, 'once', limit);
-      return;
+      if (member.rpcAddr !== '') {
+        await this.#direct(member.rpcAddr, adminService.leave, request, 'once', limit);
+        return;
+      }
     } catch (error) {
       // Only if the member cannot be reached at all. If it has received the request, it leaves, even if the connection
       // broke.

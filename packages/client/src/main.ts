@@ -101,9 +101,7 @@ async function connect(connection: Connection): Promise<Client> {
   const { addresses, timeoutMs } = connection;
   const { token, tls } = await readSecrets(connection);
   const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
-  // The local node forwards requests itself, so that the secret need not leave the machine.
-  const discover = connection.dataDir === undefined;
-  return withFlags(connection, 'tls', () => new Client({ ...options, discover }));
+  return withFlags(connection, 'tls', () => new Client(options));
 }
 
 async function importSettings(

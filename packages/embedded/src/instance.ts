@@ -173,7 +173,7 @@ export class Instance {
   }
 
   async #runNode(folder: SharedFolder | undefined): Promise<void> {
-    const { listen, secret, otherSecrets } = this.#plan;
+    const { listen, discovery, host, secret, otherSecrets } = this.#plan;
     const { signal } = this.#ending;
     if (folder) await checkNotSuperseded(folder.path);
     // Before the node joins a cluster, because the port may be in use.
@@ -187,6 +187,7 @@ export class Instance {
       application: this.#application,
       namesFlags: true,
       loadsOnDemand: true,
+      hidesAddresses: Boolean(secret && (listen || discovery || host)),
       refusesPlainClients: () => this.#clientListener.requiresTls,
       defaultEviction: 'none',
       followsOptions: true,

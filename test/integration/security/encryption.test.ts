@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { eventually, freePort } from '@dcache/testing';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { dcacheBin, run } from '../support/harness.js';
+import { clientBin, dcacheBin, run } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 
 const secret = 'the-secret-of-this-cluster';
@@ -127,12 +127,26 @@ async function observe(t: TestContext, isEncrypted: boolean): Promise<{ traffic:
     ? clientOf(`rediss://:${secret}@127.0.1.2:${port}`, await rootsOf(secret))
     : clientOf(`redis://127.0.1.2:${port}`);
   assert.equal(await worker.echo(marker('worker')), marker('worker'));
+  if (isEncrypted) {
+    const caFile = join(folder, 'ca.pem');
+    writeFileSync(caFile, await rootsOf(secret));
+    // HTTP/2 compresses the token, so the test looks for the preface of a plain connection.
+    for (const flags of [
+      ['--addr', `127.0.0.1:${port}`],
+      ['--addr', `127.0.1.2:${port}`, '--tls-ca-file', caFile],
+    ]) {
+      const args = [clientBin, ...flags, '--token', secret, '--timeout', '60s', 'status'];
+      const { code, stdout, stderr } = await run(process.execPath, args);
+      assert.equal(code, 0, stderr);
+      assert.match(stdout, /127\.0\.1\.2:.*\nother members: /);
+    }
+  }
   return { traffic: Buffer.concat(seen.flat()), log: lines.join('\n') };
 }
 
 test('with a secret, neither the traffic nor the logs show a key, a value or the secret', { skip }, async (t) => {
   const { traffic, log } = await observe(t, true);
-  const hidden = [...paths.map(marker), secret, nextSecret];
+  const hidden = [...paths.map(marker), secret, nextSecret, 'PRI * HTTP/2.0'];
   assert.deepEqual(
     hidden.filter((text) => traffic.includes(text) || log.includes(text)),
     [],
@@ -153,7 +167,8 @@ test('workers verify the node, and each mistake says what to check', { skip }, a
   const port = await freePort();
   const streamPort = await freePort();
   const shared = { secret, dataDir: folder, listen: `${host}:${await freePort()}`, streamPort };
-  await start(shared);
+  const plain = await start(shared);
+  await assert.rejects(once(connectTls(plain.port, plain.host), 'secureConnect'), { code: 'ECONNRESET' });
   // The process that hosts the node has no TLS options itself.
   await start({ ...shared, host, port, tlsNames: ['web', host], tlsOnly: true });
   const ca = await rootsOf(`${nextSecret} ${secret}`, '--tls-names', `web,${host}`);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ClusterFault, faultOf, type View } from './health.js';
+import { type ClusterFault, faultOf, faultSeenBy, type View } from './health.js';
 
 const voter = (id: string) => ({ id, voteStatus: 'Voter' as const });
 const ids: Readonly<Record<string, number>> = { a: 1, b: 2, c: 3, d: 4 };
@@ -100,4 +100,9 @@ test('a message names a server that knows no members, and what to do', () => {
   faulty(faultOf([], [anew('a')]), /^a belongs to no cluster yet, and knows no members\. .*--addr.*Lost quorum/);
   faulty(faultOf([], [anew('a'), anew('b'), down('c')]), /^a and b belong to no cluster yet, and know no members/);
   faulty(faultOf([], [down('-')]), /^no server tells who the members/);
+});
+
+test('if only one node can be asked, it must know a leader', () => {
+  assert.equal(faultSeenBy({ id: 'a', leader: 'b' }), undefined);
+  assert.equal(faultSeenBy({ id: 'a', leader: undefined })?.reason, 'no-leader');
 });

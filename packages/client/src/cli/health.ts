@@ -57,6 +57,12 @@ export function faultOf(
   return undefined;
 }
 
+/** As `faultOf`, if only one node can be asked. It notices a lost majority after an election timeout. */
+export function faultSeenBy({ id, leader }: Pick<NodeStatus, 'id' | 'leader'>): ClusterFault | undefined {
+  if (leader !== undefined) return undefined;
+  return noLeader(`${id} knows no leader, and takes no writes; a majority of the voters must run and reach each other`);
+}
+
 /**
  * Nodes that answer under the name of a voter but have another Raft id. The node with the highest applied index knows
  * the correct ids. Older servers report no ids; then no node counts as a stranger.

@@ -138,9 +138,10 @@ async function set(client: Client, action: Of<'set'>, { isJson, signal }: Surrou
 
 /** Prints the status of every server, and why the cluster accepts no writes, if that is the case. */
 async function status(client: Client, { addresses, isJson, signal }: Surroundings): Promise<ExitCode> {
-  const { views, fault } = await statusOf(client, addresses, signal);
+  const { views, unasked, fault } = await statusOf(client, addresses, signal);
   if (isJson) json(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
   else for (const text of formatStatus(views)) line(text);
+  if (unasked && !isJson) line(`other members: ${unasked.join(', ')}; run this command on their machines for details`);
   if (fault === undefined) return ExitCode.ok;
   reportError(isJson, `${fault.message} [${fault.reason ?? fault.code}]`, fault);
   return fault.code === 'unavailable' ? ExitCode.unavailable : ExitCode.error;

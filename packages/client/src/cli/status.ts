@@ -1,6 +1,6 @@
 import type { NodeStatus, ServerInfo } from '@dcache/protocol';
 import type { Client } from '../client.js';
-import { type ClusterFault, faultOf } from './health.js';
+import { type ClusterFault, faultOf, faultSeenBy } from './health.js';
 
 /** The status of a server, or why there is none. */
 type ToldView = (NodeStatus & { readonly version: string }) | Unanswered;
@@ -13,6 +13,8 @@ interface Unanswered {
 /** The output of `dcache-client status`. */
 export interface ClusterStatus {
   readonly views: readonly ToldView[];
+  /** The members that were not asked, because the node does not tell their addresses. */
+  readonly unasked?: readonly string[];
   /** Why the cluster accepts no writes. Undefined if it does. */
   readonly fault: ClusterFault | undefined;
 }
@@ -24,6 +26,13 @@ export async function statusOf(
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
   let servers: readonly Pick<ServerInfo, 'id' | 'rpcAddr' | 'voteStatus'>[] = await client.servers({ signal });
+  if (servers.length > 0 && servers.every(({ rpcAddr }) => rpcAddr === '')) {
+    const view = await client.admin.status(undefined, { signal });
+    const unasked = servers.map(({ id }) => id).filter((id) => id !== view.id);
+    return unasked.length === 0
+      ? { views: [view], fault: faultOf(servers, [view]) }
+      : { views: [view], unasked, fault: faultSeenBy(view) };
+  }
   let asked: readonly ToldView[] | undefined;
   if (servers.length === 0) {
     // The server that answered knows no members. Another of the given addresses may know them.
@@ -32,7 +41,8 @@ export async function statusOf(
       addresses.map((rpcAddr) => ({ id: '-', rpcAddr })),
       signal,
     );
-    servers = asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((told) => told.length > 0) ?? [];
+    if (addresses.length > 1)
+      servers = asked.flatMap((view) => ('error' in view ? [] : [view.servers])).find((told) => told.length > 0) ?? [];
   }
   const views = servers.length === 0 && asked ? asked : await viewsOf(client, servers, signal);
   return { views, fault: faultOf(servers, views) };

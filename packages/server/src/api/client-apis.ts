@@ -1,14 +1,12 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '@dcache/base';
 import type { RespApi, RespApiOptions } from '@dcache/redis';
-import type { NearCaches } from '../near/near-caches.js';
 import type { RequestMetrics } from '../observe/metrics-requests.js';
 import type { InputGuard } from '../security/input-guard.js';
 import { version } from '../version.js';
 import type { ApiOptions } from './api-options.js';
 import type { ClientResources } from './client-resources.js';
-import type { AdminHandler } from './grpc/admin.js';
-import type { GrpcApi } from './grpc/grpc.js';
+import type { GrpcApi, GrpcApiOptions } from './grpc/grpc.js';
 import type { HttpApi, HttpApiOptions } from './http/http.js';
 import type { ClientProtocols } from './port.js';
 
@@ -27,7 +25,7 @@ export interface ProtocolContext {
   /** A server for tests gives its Redis commands a clock of their own. */
   readonly resp?: (Own<RespApiOptions> & { readonly clock?: Clock }) | undefined;
   readonly http?: Own<HttpApiOptions> | undefined;
-  readonly grpc?: { readonly admin: AdminHandler; readonly near?: NearCaches | undefined } | undefined;
+  readonly grpc?: Pick<GrpcApiOptions, 'admin' | 'near' | 'hidesAddresses'> | undefined;
 }
 
 /**

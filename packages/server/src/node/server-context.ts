@@ -43,6 +43,11 @@ export interface ServerContext {
    * memory before its first client. Not with `ioThreads`. Default false.
    */
   readonly loadsOnDemand?: boolean;
+  /**
+   * `GetServers` lists the members without their addresses. gRPC clients then stay at the address that they were given,
+   * and do not send their token to an RPC port, which has no TLS for them. Default false.
+   */
+  readonly hidesAddresses?: boolean;
   /** While it returns true, the RPC port refuses clients of other machines, but not other nodes. Not with `ioThreads`. */
   readonly refusesPlainClients?: () => boolean;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */

@@ -143,6 +143,7 @@ export class ServerNode {
       isAlive: (name) => group.membership.gossip().some((one) => one.name === name && one.status === 'alive'),
       portOf: (name, role) => portInTags(localNode.serf.members().find((one) => one.name === name)?.tags, role),
       refusesPlainClients: context.refusesPlainClients,
+      hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
       canServe,
       disk: () => (settings.inMemory ? undefined : localNode.log),

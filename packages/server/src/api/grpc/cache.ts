@@ -41,7 +41,11 @@ import type { UnaryCalls } from './answer.js';
 import { submitTo, WriteCall } from './write-call.js';
 
 /** Service `pb.Cache`: the calls of the first version, and `Delete`. */
-export function originalCacheCalls(handler: CommandHandler, limits: Limits): UnaryCalls<typeof cacheService> {
+export function originalCacheCalls(
+  handler: CommandHandler,
+  limits: Limits,
+  hidesAddresses = false,
+): UnaryCalls<typeof cacheService> {
   const submit = submitTo(handler);
   return {
     set: new WriteCall(submit, (request) => grpcSetCommand(request, limits), emptyResponse),
@@ -49,7 +53,8 @@ export function originalCacheCalls(handler: CommandHandler, limits: Limits): Una
       const level = v1ReadLevel(0, textOf(metadata, consistencyMetadata));
       return handler.read(requestKey(request, limits), { level, deadlineMs, admit }).then(grpcGetResponse);
     },
-    getServers: async () => grpcServers(handler.servers()),
+    getServers: async () =>
+      grpcServers(handler.servers().map((one) => (hidesAddresses ? { ...one, rpcAddr: '' } : one))),
     delete: new WriteCall(submit, (request) => grpcDeleteCommand(request, limits), emptyResponse),
   };
 }

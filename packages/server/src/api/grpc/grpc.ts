@@ -17,6 +17,8 @@ export interface GrpcApiOptions extends ApiOptions {
   readonly admin: AdminHandler;
   /** Default: near caches are not supported. */
   readonly near?: NearCaches | undefined;
+  /** As in `ServerContext`. */
+  readonly hidesAddresses?: boolean | undefined;
   readonly clock: Clock;
 }
 
@@ -31,7 +33,8 @@ export class GrpcApi {
   constructor(options: GrpcApiOptions) {
     const { handler, admin, pages, watches, near, limits, logger, clock, nowMs, hold, metrics } = options;
     this.#server = grpcServer(options, { logger, clock });
-    this.#server.addService(cacheService, unaryCalls(originalCacheCalls(handler, limits), logger, metrics));
+    const originalCalls = originalCacheCalls(handler, limits, options.hidesAddresses);
+    this.#server.addService(cacheService, unaryCalls(originalCalls, logger, metrics));
     this.#server.addService(cacheServiceV1, {
       ...unaryCalls(cacheCalls(handler, limits, nowMs, pages), logger, metrics),
       ...unaryCalls<Pick<typeof cacheServiceV1, 'getNear'>>(nearReads(near, limits, nowMs), logger, metrics),
