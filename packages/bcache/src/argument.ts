@@ -15,9 +15,11 @@ export function checkKnown(options: object, known: Readonly<Record<string, true>
 /**
  * Refuses half of a surrogate pair. UTF-8 cannot represent it, so different names would become equal on other nodes.
  */
-export function checkWellFormed(of: string, text: string): void {
+export function checkWellFormed(of: string, text: string, redact: (text: string) => string = String): void {
   if (!text.isWellFormed())
-    throw new ArgumentError(`${of} takes text that UTF-8 can hold, got ${show(text)} with half of a surrogate pair`);
+    throw new ArgumentError(
+      `${of} takes text that UTF-8 can hold, got ${show(redact(text))} with half of a surrogate pair`,
+    );
 }
 
 export function checkMethods(option: string, value: unknown, methods: readonly string[]): void {

@@ -291,7 +291,7 @@ export class MemoryNamespace<V> {
     if (typeof key !== 'string') throw noKey(key);
     if (key.length > maxKeyLength)
       throw new ArgumentError(`a key has at most ${maxKeyLength} characters, got ${key.length}`);
-    checkWellFormed('a key', key);
+    checkWellFormed('a key', key, redactKey);
     this.checkOpen();
   }
 

@@ -123,7 +123,7 @@ test('wrong arguments and options of methods are refused, and nothing changes', 
   }
   assert.throws(() => cache.set('x'.repeat(16_385), 1), refuses(16_384, 16_385));
   const half = 'user:\ud800';
-  assert.throws(() => cache.set(half, 1), refuses('a key', 'UTF-8', '"user:\\ud800"', 'surrogate'));
+  assert.throws(() => cache.set(half, 1), refuses('a key', 'UTF-8', '"user:*"', 'surrogate'));
   assert.throws(() => cache.delete(half), refuses('a key', 'surrogate'));
   await assert.rejects(
     cache.getOrSet(half, () => 1),

@@ -78,7 +78,7 @@ test('text with half of a surrogate pair is refused as a key and as a value, and
   for (const half of ['\ud800', 'a\udfff', '\udc00\ud800']) {
     await refused(
       client.set(half, 'x'),
-      /^key is ".*\\ud[8-f].*", with half of a surrogate pair; it takes text .*UTF-8/,
+      /^key is text with half of a surrogate pair at index \d+; it takes text .*UTF-8/,
     );
     await refused(client.set('k', half), /^value is .*surrogate/);
     await refused(client.get(half), /^key is .*surrogate/);

@@ -85,7 +85,8 @@ export function toBytes(name: string, value: unknown): Uint8Array {
     // Encoding would replace each half by U+FFFD. Different keys would become the same one, and a value would change.
     if (!value.isWellFormed())
       throw new ArgumentError(
-        `${name} is ${show(value)}, with half of a surrogate pair; it takes text that UTF-8 can hold, or bytes`,
+        `${name} is text with half of a surrogate pair at index ${value.search(/\p{Surrogate}/u)}; ` +
+          'it takes text that UTF-8 can hold, or bytes',
       );
     return utf8(value);
   }

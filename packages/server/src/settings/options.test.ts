@@ -137,3 +137,9 @@ test('--engine excludes the options that need data on this node', () => {
   ] as const)
     assert.throws(() => resolveOptions({ ...http, ...more } as never), { name: 'TypeError', message });
 });
+
+test('the error for a URL in place of an address does not show its password', () => {
+  const url = 'redis://:hunter2@web:6379';
+  for (const options of [{ join: [url] }, { bootstrap: true, advertise: url }])
+    assert.throws(() => resolveOptions({ http: true, ...options }), /"redis:\/\/\(secret\)@web:6379"/);
+});

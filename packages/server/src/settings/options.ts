@@ -1,4 +1,4 @@
-import { type Address, isUnspecified, memoryShare, parseAddress, settingName } from '@dcache/base';
+import { type Address, isUnspecified, memoryShare, parseAddress, settingName, show } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
 import { fitToContainer } from './container-memory.js';
@@ -299,7 +299,7 @@ function address(option: string, text: string): Address {
   const takes = isBareV6
     ? 'an IPv6 address takes brackets, such as [::1]:9000'
     : 'it takes host:port, such as 127.0.0.1:9000';
-  throw new TypeError(`${settingName(option)} is ${JSON.stringify(text)}; ${takes}`);
+  throw new TypeError(`${settingName(option)} is ${show(text)}; ${takes}`);
 }
 
 /** A port that the node binds, and the flag that changes it. */
@@ -422,6 +422,6 @@ function advertised(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
   const whole =
     parseAddress(text) ?? parseAddress(text.includes(':') && !text.startsWith('[') ? `[${text}]:0` : `${text}:0`);
-  if (!whole) throw new TypeError(`${settingName('advertise')} is ${JSON.stringify(text)}; it takes host or host:port`);
+  if (!whole) throw new TypeError(`${settingName('advertise')} is ${show(text)}; it takes host or host:port`);
   return { host: whole.host, port: whole.port === 0 ? undefined : whole.port };
 }
