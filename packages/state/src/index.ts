@@ -29,7 +29,7 @@ export { damageMessage, describeKey } from './damage.js';
 export { keyCountOf, maxSwapped } from './database-content.js';
 export { Directory, type Identity, readIdentity, writeIdentity } from './directory.js';
 export { type Find, type FindView, foundOf } from './found.js';
-export { librariesIn } from './kept-libraries.js';
+export { librariesIn, replaceLibraries } from './kept-libraries.js';
 export { nameOf } from './key-name.js';
 export { Overlay, type ScannedPage } from './overlay/overlay.js';
 export type { NeedsCheck, UsedKeys } from './overlay/overlay-entries.js';

@@ -1,4 +1,4 @@
-import { librariesKey } from '@dcache/protocol/commands';
+import { CommandType, ConditionType, ifAbsent, librariesKey, type TransactionCommand } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 
 /**
@@ -22,4 +22,17 @@ export function isFilledByLibraries(store: Store): boolean {
 /** The value of `librariesKey`. The read does not count for eviction. */
 export function librariesIn(store: Store): Uint8Array | undefined {
   return store.withoutTouches(() => store.get(librariesKey)?.value);
+}
+
+/** Replaces the value of `librariesKey`, if it still has this revision. Undefined means that it was absent. */
+export function replaceLibraries(value: Uint8Array, revision: number | undefined): TransactionCommand {
+  // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
+  const condition = revision === undefined ? ifAbsent : { type: ConditionType.revision, revision };
+  return {
+    type: CommandType.transaction,
+    checks: [{ key: librariesKey, condition }],
+    writes: [{ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0 }],
+    // Programs send CONFIG SET when they start, so a full cache must accept it, as Redis does.
+    atomic: { mayExceed: true, receipts: [] },
+  };
 }

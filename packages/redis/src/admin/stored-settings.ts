@@ -1,14 +1,7 @@
 /** The settings of CONFIG SET are replicated state, so they reach later nodes, and survive restarts and a start from a backup. (ADR 170) */
 
-import {
-  CommandType,
-  ConditionType,
-  checkReply,
-  librariesKey,
-  RelayTopic,
-  ReplyType,
-  RespError,
-} from '@dcache/protocol/commands';
+import { checkReply, librariesKey, RelayTopic, ReplyType, RespError } from '@dcache/protocol/commands';
+import { replaceLibraries } from '@dcache/state';
 import type { RespServer } from '../command/command.js';
 import { limitName } from '../shared/encodings.js';
 import { FunctionLibraries } from '../shared/function-libraries.js';
@@ -90,15 +83,7 @@ async function write(settings: Settings, { cache, notifications }: RespServer): 
     const present = FunctionLibraries.decode(found?.value);
     if (!isOverridden && settings.every(([name, text]) => present.settings.get(name) === text)) return;
     const value = new FunctionLibraries(present.all, [...present.settings, ...settings]).encode();
-    // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
-    const condition = { type: found ? ConditionType.revision : ConditionType.absent, revision: found?.revision ?? 0 };
-    const reply = await cache.write({
-      type: CommandType.transaction,
-      checks: [{ key: librariesKey, condition }],
-      writes: [{ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0 }],
-      // Programs send CONFIG SET when they start, so a full cache must accept it, as Redis does.
-      atomic: { mayExceed: true, receipts: [] },
-    });
+    const reply = await cache.write(replaceLibraries(value, found?.revision));
     if (reply.type === ReplyType.preconditionFailed) continue;
     checkReply(reply.results?.[0] ?? reply);
     // A follower gets the reply before it has applied the write.

@@ -1,6 +1,6 @@
 import { containerBytes, settingName } from '@dcache/base';
-import { CommandType, ConditionType, checkReply, ifAbsent, librariesKey } from '@dcache/protocol/commands';
-import { librariesIn } from '@dcache/state';
+import { CommandType, checkReply, librariesKey } from '@dcache/protocol/commands';
+import { librariesIn, replaceLibraries } from '@dcache/state';
 import type { Group } from '../group/group.js';
 import { maxDataBytes, segmentBytesFor } from '../log/volume.js';
 import type { LocalNode } from '../members/local-node.js';
@@ -142,7 +142,8 @@ export class StoredOptions {
     // The record is last, so that a node which fails before it repeats the change.
     if (JSON.stringify(record) !== text) {
       const added = Object.entries({ ...rest, [recordName]: JSON.stringify(record) }) as [string, string][];
-      await this.#store(new FunctionLibraries(present.all, [...present.settings, ...added]).encode(), revision);
+      const value = new FunctionLibraries(present.all, [...present.settings, ...added]).encode();
+      checkReply(await router.write(replaceLibraries(value, revision)));
     }
     this.#hasRecord = true;
     for (const name of settingNames) {
@@ -155,18 +156,6 @@ export class StoredOptions {
         {},
         `the stored memory limit of ${maxBytes} bytes is below the default for this host; CONFIG SET maxmemory raises it`,
       );
-  }
-
-  async #store(value: Uint8Array, revision: number | undefined): Promise<void> {
-    // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET.
-    const condition = revision === undefined ? ifAbsent : { type: ConditionType.revision, revision };
-    const reply = await this.#group.router.write({
-      type: CommandType.transaction,
-      checks: [{ key: librariesKey, condition }],
-      writes: [{ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0 }],
-      atomic: { mayExceed: true, receipts: [] },
-    });
-    checkReply(reply);
   }
 
   #reportOverride(
