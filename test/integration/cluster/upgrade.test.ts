@@ -178,6 +178,19 @@ test('a cluster of the released version can be upgraded node by node under load,
   }
 });
 
+test('the released version opens a data directory that this version has created', {
+  skip: whyNotReleased(),
+}, async (t) => {
+  const node = await Node.create('node1', ['--in-memory=false', '--data-dir', join(folder, 'downgrade')]);
+  t.after(() => node.kill());
+  await new Cluster([node.start('--bootstrap')]).formed(1);
+  await node.set('key', 'kept');
+  assert.equal(await node.stop(), 0, node.output);
+  node.bin = (await builtRelease()).server;
+  await new Cluster([node.start()]).formed(1);
+  assert.equal((await node.get('key')).text, 'kept');
+});
+
 test('the released version and this one exclude each other from a data folder', {
   skip: whyNotReleased(),
 }, async () => {

@@ -202,7 +202,7 @@ export function commandCommand(table: () => Table): Definition {
     session: (args, client) => {
       const { reply, bytes } = answer(args, client.role);
       if (bytes === 0) return reply;
-      return client.openRoom().read(async (admit) => {
+      return client.openReplyMemory().read(async (admit) => {
         new Allowance(admit).spend(bytes);
         return reply;
       });

@@ -269,7 +269,7 @@ export class RespClient extends ClientState implements TrackedClient {
   /** Ends the connection after the pending replies. */
   readonly end: () => void;
   /** Returns the memory for the reply to the session command that runs. */
-  readonly openRoom: () => ReplyRoom;
+  readonly openReplyMemory: () => ReplyRoom;
   /** The address that the client has connected to. */
   readonly localAddress: string;
   /** Bytes of incomplete requests and of replies that the client has not read. */
@@ -293,7 +293,7 @@ export class RespClient extends ClientState implements TrackedClient {
 
   constructor(
     parts: Pick<RespClient, 'id' | 'address' | 'server' | 'writer' | 'sinceMs' | 'push' | 'end' | 'access'> &
-      Partial<Pick<RespClient, 'openRoom' | 'localAddress' | 'buffered' | 'moved'>>,
+      Partial<Pick<RespClient, 'openReplyMemory' | 'localAddress' | 'buffered' | 'moved'>>,
   ) {
     super();
     this.id = parts.id;
@@ -305,7 +305,7 @@ export class RespClient extends ClientState implements TrackedClient {
     this.push = parts.push;
     this.end = parts.end;
     const { resources } = parts.server;
-    this.openRoom = parts.openRoom ?? (() => resources.roomIn(resources.answers.open(parts.end)));
+    this.openReplyMemory = parts.openReplyMemory ?? (() => resources.roomIn(resources.answers.open(parts.end)));
     this.localAddress = parts.localAddress ?? '';
     this.buffered = parts.buffered ?? (() => ({ requests: 0, replies: 0 }));
     this.moved = parts.moved ?? (() => ({ received: 0, sent: 0 }));

@@ -69,7 +69,7 @@ export class CommandStarter {
     this.#host = host;
     this.#owner = {
       client: host.client,
-      openRoom: () => host.memory.openRoom(),
+      openReplyMemory: () => host.memory.openReplyMemory(),
       moment: () => this.#moment ?? new Moment(host.client.server),
       ended: (step) => this.#ended(step),
     };
@@ -95,9 +95,9 @@ export class CommandStarter {
   }
 
   /** Returns the memory for the reply to the command that runs outside of the steps. */
-  openRoom(): ReplyRoom {
+  openReplyMemory(): ReplyRoom {
     const slot = this.#running;
-    const room = slot?.room ?? this.#host.memory.openRoom();
+    const room = slot?.room ?? this.#host.memory.openReplyMemory();
     if (slot) slot.room = room;
     return room;
   }

@@ -79,7 +79,7 @@ export class ConnectionMemory {
     return false;
   }
 
-  openRoom(): ReplyRoom {
+  openReplyMemory(): ReplyRoom {
     return this.#resources.roomIn(this.#answers);
   }
 }

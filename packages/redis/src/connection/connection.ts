@@ -63,8 +63,8 @@ export class RespConnection implements QuickConnection {
   #failed: FailedPipeline | undefined;
   #receivedBytes = 0;
   /** Reading is paused for a turn, so that other clients are served. */
-  #givesWay = false;
-  /** Input has arrived since the last call of `endHalf`. */
+  #isYielding = false;
+  /** Input has arrived since the last call of `endIfStalled`. */
   #hasNewInput = false;
   #isScheduled = false;
   /** Created at the first pub/sub command. */
@@ -101,7 +101,7 @@ export class RespConnection implements QuickConnection {
       access: server.authorize ? undefined : 'write',
       push: (reply) => this.#push(reply),
       end: () => this.#end(),
-      openRoom: () => this.#starter.openRoom(),
+      openReplyMemory: () => this.#starter.openReplyMemory(),
       moved: () => ({ received: socket.bytesRead ?? 0, sent: socket.bytesWritten ?? 0 }),
       buffered: () => ({
         requests: this.#reader.heldBytes,
@@ -186,10 +186,10 @@ export class RespConnection implements QuickConnection {
   }
 
   /** Must be called periodically. Disconnects a client that has begun a command and sent nothing since the last call. */
-  endHalf(): void {
-    const isHalf = this.#reader.heldBytes > 0 && this.#replies.length === 0 && !this.#next;
+  endIfStalled(): void {
+    const isIncomplete = this.#reader.heldBytes > 0 && this.#replies.length === 0 && !this.#next;
     // While reading is paused, the client cannot be blamed, and the held bytes may contain complete commands.
-    if (isHalf && !this.#hasNewInput && !this.#socket.isPaused())
+    if (isIncomplete && !this.#hasNewInput && !this.#socket.isPaused())
       this.#refuse(new RespError('ERR Protocol error: the rest of a command did not arrive in time'));
     this.#hasNewInput = false;
   }
@@ -205,17 +205,17 @@ export class RespConnection implements QuickConnection {
     if (at === chunk.length) return;
     this.#reader.push(at === 0 ? chunk : chunk.subarray(at));
     this.#pump();
-    if (chunk.length >= largeChunkBytes) this.#giveWay();
+    if (chunk.length >= largeChunkBytes) this.#yieldToOthers();
   }
 
   /** After much input, other clients are served before the rest is read. */
-  #giveWay(): void {
+  #yieldToOthers(): void {
     const { slices } = this.client.server.resources;
-    if (slices.hasTime || this.#givesWay) return;
-    this.#givesWay = true;
+    if (slices.hasTime || this.#isYielding) return;
+    this.#isYielding = true;
     this.#socket.pause();
     void slices.next().then(() => {
-      this.#givesWay = false;
+      this.#isYielding = false;
       this.#pump();
     });
   }
@@ -264,7 +264,7 @@ export class RespConnection implements QuickConnection {
     // disconnected. Otherwise it would keep its place while others wait for memory.
     const isBusy = this.#next || steps.first || this.#starter.isRunning || this.#sync?.isAnnouncing || !this.#hasRoom();
     const isFull = this.#reader.heldBytes >= maxAheadBytes && isBusy;
-    if (isFull || this.#givesWay || this.#memory.waitsForRequests) this.#socket.pause();
+    if (isFull || this.#isYielding || this.#memory.waitsForRequests) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#flush();
   };

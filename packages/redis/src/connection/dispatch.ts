@@ -73,9 +73,9 @@ export function dispatch(
   if (engine?.takes(known)) {
     const isRead = known.kind === 'read' && !known.canWait;
     const ask = (): Promise<RespReply> => engine.run(known, stored, client);
-    if (known.kind === 'session') return fromEngine(client, client.openRoom(), isRead, ask);
+    if (known.kind === 'session') return fromEngine(client, client.openReplyMemory(), isRead, ask);
     const step = new Step(owner, known, stored, database);
-    step.run = () => fromEngine(client, step.openRoom(), isRead, ask);
+    step.run = () => fromEngine(client, step.openReplyMemory(), isRead, ask);
     // One connection to the engine keeps the order of commands. Several shards do not.
     if (!known.canWait && !engine.isCluster) step.kind = 'engine';
     return step;

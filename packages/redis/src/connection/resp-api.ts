@@ -178,7 +178,7 @@ function hear(
 /** How often a starting node checks whether it is ready, in milliseconds. Without clients, nothing else would notice it. */
 const lookMs = 250;
 /** An incomplete command is refused after a pause between this time and twice as long, in milliseconds. */
-const halfMs = 30_000;
+const stalledCommandMs = 30_000;
 
 /** Serves RESP2 and RESP3 on sockets that the caller has accepted. */
 export class RespApi {
@@ -263,8 +263,8 @@ export class RespApi {
     this.#server.accepted++;
     this.#clients.set(client.id, client);
     this.#connections.add(connection);
-    this.#stopLooking ??= this.#clock.every(halfMs, () => {
-      for (const one of this.#connections) one.endHalf();
+    this.#stopLooking ??= this.#clock.every(stalledCommandMs, () => {
+      for (const one of this.#connections) one.endIfStalled();
     });
     const leave = (): void => {
       this.#clients.delete(client.id);

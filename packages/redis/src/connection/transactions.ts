@@ -32,7 +32,7 @@ const dropped = new RespError(
 /** Runs the session commands of one transaction, after the others. They cannot be repeated, so a reply without memory is dropped. */
 function sessionsOf(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
   const { slices } = client.server.resources;
-  const room = client.openRoom();
+  const room = client.openReplyMemory();
   let heldBytes = 0;
   return async (command, args) => {
     let reply: RespReply;
@@ -108,7 +108,7 @@ async function execOn(
 ): Promise<RespReply> {
   const taken = queue.filter(({ command }) => engine.takes(command));
   const isRead = taken.every(({ command }) => command.kind === 'read');
-  const results = await fromEngine(client, client.openRoom(), isRead, () =>
+  const results = await fromEngine(client, client.openReplyMemory(), isRead, () =>
     engine.transact(taken, checks, client.writer.version),
   );
   if (results === nullArray) return nullArray;

@@ -24,7 +24,8 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
   const { client } = first.owner;
   const { server } = client;
   let hasTexts = false;
-  let maxBytes = hints.replyBytes > freeBytes && first.openRoom().fits(hints.replyBytes) ? hints.replyBytes : freeBytes;
+  let maxBytes =
+    hints.replyBytes > freeBytes && first.openReplyMemory().fits(hints.replyBytes) ? hints.replyBytes : freeBytes;
   hints.replyBytes >>= 1;
   while (!first.isDone) {
     const endTracking = server.tracking.beginWrite(client);
@@ -34,7 +35,7 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
       maxBytes,
       isAlone: endTracking !== undefined,
       hasTexts,
-      fits: (bytes) => bytes <= maxBytes || first.openRoom().fits(bytes),
+      fits: (bytes) => bytes <= maxBytes || first.openReplyMemory().fits(bytes),
     };
     let result: JobResult | undefined;
     try {
@@ -63,7 +64,7 @@ export async function runJob(steps: readonly Step[], hints: JobHints): Promise<v
     if (first.isDone || !result.neededBytes) continue;
     // The data can grow before the next attempt. With the exact size, a job on a growing key would be repeated without end.
     maxBytes = Math.max(Math.ceil(1.25 * result.neededBytes), 2 * maxBytes);
-    await first.openRoom().read(async (admit) => admit(maxBytes));
+    await first.openReplyMemory().read(async (admit) => admit(maxBytes));
   }
 }
 

@@ -87,7 +87,7 @@ function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Fa
       if (reply === later) break;
       const bytes = bytesOf(reply);
       // A large reply may have to wait for memory. Then the command runs again.
-      if (bytes > smallBytes && !step.openRoom().fits(bytes)) break;
+      if (bytes > smallBytes && !step.openReplyMemory().fits(bytes)) break;
       allBytes += bytes;
       results.push(reply);
     } catch (error) {
@@ -171,7 +171,7 @@ export async function readAlone(step: Step): Promise<RespReply> {
   const command = step.command as ReadCommand;
   if (command.list || command.combine) return readCollections(step);
   if (needsSteps(step)) return readInSteps(step);
-  const room = step.openRoom();
+  const room = step.openReplyMemory();
   // A script must not be interrupted.
   const isWhole = members !== undefined || command.runsScript;
   return room.read((admit) =>
@@ -210,7 +210,7 @@ class LaterWork {
 function readCollections(step: Step): Promise<RespReply> {
   const { server, writer } = step.owner.client;
   const { version } = writer;
-  const room = step.openRoom();
+  const room = step.openReplyMemory();
   const nextTurn = (): Promise<void> => room.nextTurn();
   const begin = (find: Find, admit: (bytes: number) => void): RespReply | LaterWork => {
     const allowance = Allowance.current;
@@ -256,7 +256,7 @@ const inSteps: ReadForm<Steps> = (command, { args, database }, entries) => comma
  */
 function readInSteps(step: Step): Promise<RespReply> {
   const { server } = step.owner.client;
-  const room = step.openRoom();
+  const room = step.openReplyMemory();
   return room.read(async (admit) => {
     room.begin();
     const allowance = new Allowance(admit);

@@ -10,7 +10,12 @@ export function runStep(
 ): Promise<RespReply> {
   return new Promise((resolve, reject) => {
     const ended = ({ reply, error }: Step): void => (error === undefined ? resolve(reply) : reject(error));
-    const step = make({ client, openRoom: client.openRoom, moment: () => new Moment(client.server), ended });
+    const step = make({
+      client,
+      openReplyMemory: client.openReplyMemory,
+      moment: () => new Moment(client.server),
+      ended,
+    });
     if (!(step instanceof Step)) return resolve(step);
     if (step.isDone) return;
     const queue: StepQueue = new StepQueue({

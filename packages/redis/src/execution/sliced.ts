@@ -31,11 +31,11 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
       throw at > from && isRefusal ? partlyApplied(at - from, error) : error;
     }
     bytes += bytesOf(replies.at(-1));
-    step.openRoom().hold(bytes);
+    step.openReplyMemory().hold(bytes);
     await slices.next();
   }
   if (!Array.isArray(replies[0])) return replies.reduce((sum: number, one) => sum + Number(one), 0);
-  return encodedIfLarge(replies.flat(), owner.client.writer.version, () => step.openRoom().nextTurn());
+  return encodedIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
 }
 
 async function runSlice({ owner, asked, database, remember }: Step, args: Arguments): Promise<RespReply> {

@@ -51,7 +51,7 @@ export class Moment {
 export interface StepOwner {
   readonly client: RespClient;
   /** Returns new memory for a reply. */
-  readonly openRoom: () => ReplyRoom;
+  readonly openReplyMemory: () => ReplyRoom;
   /** The time at which the commands that have arrived are admitted. */
   readonly moment: () => Moment;
   /** Called when a step has its reply. */
@@ -122,8 +122,8 @@ export class Step {
   }
 
   /** The memory for the reply. */
-  openRoom(): ReplyRoom {
-    this.room ??= this.owner.openRoom();
+  openReplyMemory(): ReplyRoom {
+    this.room ??= this.owner.openReplyMemory();
     return this.room;
   }
 
@@ -185,8 +185,8 @@ function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): 
 }
 
 /** The owner of steps whose replies become a part of another reply. */
-export function insideOf({ client, openRoom, moment }: StepOwner): StepOwner {
-  return { client, openRoom, moment, ended: ignore };
+export function insideOf({ client, openReplyMemory, moment }: StepOwner): StepOwner {
+  return { client, openReplyMemory, moment, ended: ignore };
 }
 
 /** Makes `step` the transaction of these commands. The caller runs the session commands among them. */

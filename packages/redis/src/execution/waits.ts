@@ -44,7 +44,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
     const reply = await take(step, plan, stop, () => isGone);
     if (reply === nullArray) return last;
     if (!isGone || !plan.giveBack) {
-      step.openRoom().hold(bytesOf(reply));
+      step.openReplyMemory().hold(bytesOf(reply));
       return reply;
     }
     // An item is returned or sent, never both. Others may have filled the cache meanwhile.
@@ -68,7 +68,7 @@ async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boo
   while (!isGone()) {
     // A read needs the leader only if this node has nothing for it.
     if (command.kind === 'read') {
-      const [reply, fixed] = await step.openRoom().read((admit) =>
+      const [reply, fixed] = await step.openReplyMemory().read((admit) =>
         server.cache.look({ admit }, (find) => {
           const entries = entriesOf(server, find);
           return [

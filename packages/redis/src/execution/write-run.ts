@@ -115,7 +115,7 @@ export class WriteRun implements WriteReceiver {
         const bytes = bytesOf(reply);
         this.#readBytes += bytes;
         // Other clients have made the values much larger meanwhile.
-        if (this.#readBytes <= maxReadBytes + smallBytes || this.#steps.at(-1)!.openRoom().fits(this.#readBytes))
+        if (this.#readBytes <= maxReadBytes + smallBytes || this.#steps.at(-1)!.openReplyMemory().fits(this.#readBytes))
           step.reply = reply;
         else step.error = missed();
       } catch (error) {
@@ -220,6 +220,7 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   }
   client.revision = Math.max(client.revision, reply.revision);
   const removal = command.removal?.(args);
-  const encoded = removal && encodedRemoval(removal, reply, client.writer.version, () => step.openRoom().nextTurn());
+  const encoded =
+    removal && encodedRemoval(removal, reply, client.writer.version, () => step.openReplyMemory().nextTurn());
   return encoded ?? command.toReply(reply, args);
 }

@@ -252,17 +252,17 @@ test('small reads share one barrier once their size is known', async () => {
 test('an incomplete command is refused after some time, but not while its client sends more', async () => {
   const one = visit();
   await one.tell('*2\r\n$3\r\nGET\r\n$4\r\nab');
-  one.connection.endHalf();
+  one.connection.endIfStalled();
   await one.tell('c');
-  one.connection.endHalf();
+  one.connection.endIfStalled();
   await turn(10);
   assert.equal(one.said, '');
-  one.connection.endHalf();
+  one.connection.endIfStalled();
   await turn(10);
   assert.match(one.said, /^-ERR Protocol error: the rest of a command did not arrive in time\r\n$/);
   assert.ok(one.socket.writableEnded);
   const idle = visit();
-  for (let i = 0; i < 3; i++) idle.connection.endHalf();
+  for (let i = 0; i < 3; i++) idle.connection.endIfStalled();
   assert.ok(!idle.socket.writableEnded, 'a client may be silent between its commands');
 });
 
@@ -318,7 +318,7 @@ test('commands that wait for a slow reader do not count as incomplete', async ()
   const one = visit();
   one.stopReading();
   await one.tell(`*2\r\n$4\r\nECHO\r\n$200000\r\n${'x'.repeat(200_000)}\r\n`.repeat(20));
-  for (let i = 0; i < 3; i++) one.connection.endHalf();
+  for (let i = 0; i < 3; i++) one.connection.endIfStalled();
   await turn(10);
   assert.doesNotMatch(one.said, /did not arrive in time/);
   assert.ok(!one.socket.writableEnded);

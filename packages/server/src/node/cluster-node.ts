@@ -11,12 +11,11 @@ import { keySeedOf } from '../log/cluster-id.js';
 import { FoundingBounds } from '../members/founding-bounds.js';
 import { endFounding } from '../members/founding-file.js';
 import { LocalNode, type LocalNodeOptions } from '../members/local-node.js';
-import { featureLevel } from '../peers/handshake.js';
 import { depart } from './shutdown.js';
 import { StoredOptions } from './stored-options.js';
 
-/** The feature level of version 0.4.0. It refuses a snapshot of a higher one, and must start again after a failed deployment. */
-const backupLevel = 9;
+/** The highest feature level of a log command. A higher one would only prevent a downgrade to 0.5.0 or 0.4.0. */
+const commandLevel = 9;
 
 export interface ClusterNodeOptions
   extends Omit<LocalNodeOptions, 'onCluster' | 'backup' | 'usesDiscovery'>,
@@ -162,7 +161,7 @@ export class ClusterNode {
    */
   async #configure(): Promise<void> {
     const { router } = this.group;
-    await router.write({ type: CommandType.raise, level: this.backup ? backupLevel : featureLevel });
+    await router.write({ type: CommandType.raise, level: commandLevel });
     const { maxBytes } = this.storedOptions;
     const { eviction } = this.#options.settings;
     if (!this.#isRestoring) await router.write({ type: CommandType.configure, maxBytes, eviction });

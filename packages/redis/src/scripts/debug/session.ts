@@ -86,7 +86,7 @@ export class DebugSession {
 
   /** An exception ends the session. */
   async #answer(run: () => Promise<RespReply>): Promise<RespReply> {
-    const room = this.#client.openRoom();
+    const room = this.#client.openReplyMemory();
     this.#memory.moved();
     const reply = await room
       .nextTurn()
