@@ -180,6 +180,26 @@ test('a log in memory acknowledges an append in the same turn, a durable log whe
   );
 });
 
+test('entries that arrive in the same turn as a snapshot are stored before they are acknowledged', async (t) => {
+  const storage = new MemoryStorage();
+  const { loop, sent, turns } = await makeFollower(storage);
+  const applySnapshot = t.mock.method(storage, 'applySnapshot');
+  const metadata = { index: 10, term: 2, confState: storage.initialState().confState };
+  const entries = [11, 12].map((index) => ({ index, term: 2, type: EntryType.normal, data: utf8('x') }));
+  const leader = { from: 1, term: 2 };
+  loop.run(() => {
+    loop.step(makeMessage(MessageType.snapshot, 2, { ...leader, snapshot: { metadata, data: utf8('') } }));
+    loop.receive(1, [makeMessage(MessageType.append, 2, { ...leader, logTerm: 2, index: 10, commit: 12, entries })]);
+  });
+  await until('the entries are acknowledged', () => {
+    turns.shift()?.();
+    return sent.some(({ index }) => index === 12);
+  });
+  assert.deepEqual([storage.firstIndex(), storage.lastIndex()], [11, 12]);
+  assert.equal(applySnapshot.mock.calls[0]!.arguments[1]!.commit, 10);
+  assert.equal(storage.initialState().hardState.commit, 12);
+});
+
 /** The number of ticks until a follower that has just heard its leader requests votes. */
 async function ticksUntilItStands(event: (loop: CoreLoop) => void): Promise<number> {
   const clock = new HandClock();

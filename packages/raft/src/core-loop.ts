@@ -4,6 +4,7 @@ import type { LogReader } from './core/log-reader.js';
 import {
   type Entry,
   EntryType,
+  type HardState,
   localAppendThread,
   localApplyThread,
   type Message,
@@ -12,6 +13,7 @@ import {
   noNode,
   type ReadState,
   Role,
+  type SnapshotMetadata,
   type SoftState,
 } from './core/message.js';
 import { RawNode } from './core/raw-node.js';
@@ -23,6 +25,7 @@ import { LeaseGrants } from './lease-grants.js';
 import type { ResolvedOptions } from './options.js';
 import { Outbox } from './outbox.js';
 import { countedTicks, overduePart } from './pace.js';
+import type { LogStorage } from './storage.js';
 import { successionTurn } from './succession.js';
 
 /** Callbacks of the loop. */
@@ -377,7 +380,7 @@ export class CoreLoop {
     const written =
       snapshot === undefined
         ? storage.append(entries, hardState, this.core.isAlone)
-        : storage.applySnapshot(snapshot.metadata, hardState);
+        : replaceLog(storage, snapshot.metadata, entries, hardState);
     // The write needs no sync, or is in memory: acknowledge in this turn.
     if (written === undefined) return done();
     if (this.#writes++ === 0) this.#writingSinceMs = startMs;
@@ -391,6 +394,19 @@ export class CoreLoop {
       (error: unknown) => this.#handler.onFailure(error),
     );
   }
+}
+
+/** Entries can arrive in the same turn as the snapshot that they follow. The response then acknowledges both. */
+function replaceLog(
+  storage: LogStorage,
+  snapshot: SnapshotMetadata,
+  entries: readonly Entry[],
+  hardState: HardState | undefined,
+): Promise<unknown> {
+  if (entries.length === 0) return storage.applySnapshot(snapshot, hardState);
+  // After a crash between the two writes, the commit index must not be beyond the end of the log.
+  const replaced = storage.applySnapshot(snapshot, hardState && { ...hardState, commit: snapshot.index });
+  return Promise.all([replaced, storage.append(entries, hardState)]);
 }
 
 /**

@@ -44,7 +44,7 @@ export interface LogStorage extends LogReader {
   noteAlone?(): void;
   /**
    * Replaces the log by an empty one that begins after `metadata.index`. Resolves when this and the hard state are
-   * durable.
+   * durable. `append` can be called before that.
    */
   applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void>;
   /** Removes the entries up to `index`, but keeps the term of `index`. Missing entries are not an error. */
