@@ -84,7 +84,7 @@ test('a long queue is applied in order, in slices of a few milliseconds (pitfall
 });
 
 test('heartbeats continue while entries are applied for much longer than an election timeout (pitfall 21)', async () => {
-  await using cluster = new TestCluster({ electionTicks: 60 });
+  await using cluster = new TestCluster({ electionTicks: 60, proposalTimeoutMs: 120_000 });
   const leader = await cluster.found(3);
   const { term } = leader.status();
   for (const id of [1, 2, 3]) {

@@ -68,7 +68,7 @@ test('a snapshot with a key above the limit opens to the same state, and the key
     await other.inner.restore(cut(machine.bytes(), 100_000));
     assert.equal(other.inner.stateHash(), machine.inner.stateHash());
     assert.equal(textAt(to), '1');
-    assert.match(warnings.join(), new RegExp(`^the key "*" \\(${bytes} bytes\\) in database 0 exceeds the limit`));
+    assert.match(warnings.join(), new RegExp(`^the key "\\*" \\(${bytes} bytes\\) in database 0 exceeds the limit`));
   }
 });
 

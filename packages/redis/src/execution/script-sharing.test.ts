@@ -13,7 +13,12 @@ function cluster() {
   const nodes = [new Scripts({ monotonicMs: () => 0 }), new Scripts({ monotonicMs: () => 0 })] as const;
   const send = ({ topic, parts }: RelayMessage): void =>
     receive(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
-  const server = { scripts: nodes[0], relay: { send, ask: async () => [] }, monitors: new Monitors() };
+  const server = {
+    scripts: nodes[0],
+    relay: { send, ask: async () => [] },
+    monitors: new Monitors(),
+    cutOff: { isOn: false },
+  };
   const connect = (access: 'read' | 'write', authorization: string) => {
     const client = { access, authorization, writer: { version: 2 }, server } as unknown as RespClient;
     return (...words: readonly string[]): void => {
