@@ -1,4 +1,4 @@
-import type { GrpcMethod } from '@dcache/protocol';
+import { addressesMetadata, cacheService, type GrpcMethod } from '@dcache/protocol';
 import { connectivityState, Client as GrpcClient, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { splitAddress } from './address.js';
 import { type ConnectFault, noAnswer, speaksNoTls, wantsTls } from './connect-fault.js';
@@ -108,7 +108,7 @@ export class Link {
           method.requestSerialize,
           method.responseDeserialize,
           request,
-          this.#metadata(),
+          this.#metadata(method.path),
           { deadline: toDeadline(options) },
           settle,
         ),
@@ -350,8 +350,9 @@ export class Link {
     if (this.#isRetired && this.#calls.size === 0) this.close();
   }
 
-  #metadata(): Metadata {
+  #metadata(path?: string): Metadata {
     const metadata = new Metadata();
+    if (path === cacheService.getServers.path) metadata.set(addressesMetadata, 'optional');
     if (this.#token !== undefined) metadata.set('authorization', `Bearer ${this.#token}`);
     return metadata;
   }

@@ -187,7 +187,8 @@ export class Instance {
       application: this.#application,
       namesFlags: true,
       loadsOnDemand: true,
-      hidesAddresses: Boolean(secret && (listen || discovery || host)),
+      hidesAddresses: (isSupported) =>
+        Boolean(secret && (listen || discovery || host)) && (isSupported || this.#clientListener.requiresTls),
       refusesPlainClients: () => this.#clientListener.requiresTls,
       defaultEviction: 'none',
       followsOptions: true,

@@ -56,6 +56,7 @@ export {
   v1TouchResponse,
 } from './grpc/cache-more.js';
 export {
+  addressesMetadata,
   cacheService,
   consistencyMetadata,
   grpcDeleteCommand,

@@ -9,8 +9,9 @@ import { Client } from '@dcache/client';
 import { encodeLogEntry } from '@dcache/protocol';
 import { type Command, CommandType, ExpireOnly, ExpiryType, type Update, UpdateType } from '@dcache/protocol/commands';
 import { RandomWrites } from '@dcache/sim';
-import { eventually } from '@dcache/testing';
+import { eventually, freePort } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
+import { embedRedis } from 'dcache/embedded';
 import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
 import { Load } from '../support/load.js';
 import { RedisLoad } from '../support/redis-load.js';
@@ -419,4 +420,15 @@ test('version 0.2.0 is refused with the way to upgrade it', {
     await old.kill();
     await cluster.destroy();
   }
+});
+
+test('the released client shows the status of an embedded node with a secret', { skip: whyNotReleased() }, async () => {
+  const secret = 'the-secret-of-this-cluster';
+  const { client } = await builtRelease(released[0]);
+  const ports = { listen: `127.0.0.1:${await freePort()}`, streamPort: await freePort() };
+  await using redis = await embedRedis({ secret, http: true, ...ports });
+  const flags = ['--addr', `127.0.0.1:${redis.port}`, '--token', secret, '--timeout', '60s'];
+  const { code, stdout, stderr } = await run(process.execPath, [client, ...flags, 'status']);
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /leader/i);
 });

@@ -1,5 +1,7 @@
 /** What an observer of the network or the logs can learn from embedded nodes with a secret. */
+
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -172,6 +174,9 @@ test('workers verify the node, and each mistake says what to check', { skip }, a
   // The process that hosts the node has no TLS options itself.
   await start({ ...shared, host, port, tlsNames: ['web', host], tlsOnly: true });
   const ca = await rootsOf(`${nextSecret} ${secret}`, '--tls-names', `web,${host}`);
+  const env = { DCACHE_SECRET: `${nextSecret} ${secret}`, DCACHE_TLS_NAMES: `web,${host}` };
+  const { stdout } = await run(process.execPath, [dcacheBin, 'certificate'], { env });
+  assert.ok(new X509Certificate(stdout).raw.includes('web'), 'the variable restricts the certificate too');
 
   const worker = await createClient({
     url: `rediss://:${secret}@${host}:${port}`,

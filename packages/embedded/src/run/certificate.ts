@@ -54,7 +54,7 @@ function rootsFor(args: readonly string[]): string {
   const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile).filter(Boolean);
   if (secrets.length === 0)
     throw new TypeError('the secret is missing; give that of the node in DCACHE_SECRET or --secret-file');
-  const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') }, true);
+  const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] }, true);
   const permitted = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
   return secrets.map((secret) => deriveRoot(secret, 'client', permitted)).join('');
 }

@@ -49,6 +49,9 @@ function withFlatMessages(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeo
 /** Request metadata with the consistency level of a read. */
 export const consistencyMetadata = 'dcache-consistency';
 
+/** Request metadata of `GetServers`. With the value `optional`, the client accepts members without an address. */
+export const addressesMetadata = 'dcache-addresses';
+
 /** Creates the command of a `Set`. Throws a `DcacheError` if the key or value exceeds the limits. */
 export function grpcSetCommand(request: SetRequest, limits: Limits): Command {
   const key = requestKey(request, limits);

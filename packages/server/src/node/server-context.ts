@@ -44,10 +44,11 @@ export interface ServerContext {
    */
   readonly loadsOnDemand?: boolean;
   /**
-   * `GetServers` lists the members without their addresses. gRPC clients then stay at the address that they were given,
-   * and do not send their token to an RPC port, which has no TLS for them. Default false.
+   * Whether `GetServers` lists the members without their addresses. A gRPC client then stays at the address that it was
+   * given, and does not send its token to an RPC port, which has no TLS for it. `isSupported` says whether all calls of
+   * that client work without addresses. Default: never.
    */
-  readonly hidesAddresses?: boolean;
+  readonly hidesAddresses?: (isSupported: boolean) => boolean;
   /** While it returns true, the RPC port refuses clients of other machines, but not other nodes. Not with `ioThreads`. */
   readonly refusesPlainClients?: () => boolean;
   /** Whether the errors of the constructor and of `start` name flags instead of options. Default false. */

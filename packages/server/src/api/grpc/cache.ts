@@ -1,4 +1,5 @@
 import {
+  addressesMetadata,
   type CommandHandler,
   type cacheService,
   type cacheServiceV1,
@@ -44,7 +45,7 @@ import { submitTo, WriteCall } from './write-call.js';
 export function originalCacheCalls(
   handler: CommandHandler,
   limits: Limits,
-  hidesAddresses = false,
+  hidesAddresses?: (isSupported: boolean) => boolean,
 ): UnaryCalls<typeof cacheService> {
   const submit = submitTo(handler);
   return {
@@ -53,8 +54,10 @@ export function originalCacheCalls(
       const level = v1ReadLevel(0, textOf(metadata, consistencyMetadata));
       return handler.read(requestKey(request, limits), { level, deadlineMs, admit }).then(grpcGetResponse);
     },
-    getServers: async () =>
-      grpcServers(handler.servers().map((one) => (hidesAddresses ? { ...one, rpcAddr: '' } : one))),
+    getServers: async (_request, { metadata }) => {
+      const isHidden = hidesAddresses?.(textOf(metadata, addressesMetadata) === 'optional');
+      return grpcServers(handler.servers().map((one) => (isHidden ? { ...one, rpcAddr: '' } : one)));
+    },
     delete: new WriteCall(submit, (request) => grpcDeleteCommand(request, limits), emptyResponse),
   };
 }

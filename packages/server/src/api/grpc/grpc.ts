@@ -18,7 +18,7 @@ export interface GrpcApiOptions extends ApiOptions {
   /** Default: near caches are not supported. */
   readonly near?: NearCaches | undefined;
   /** As in `ServerContext`. */
-  readonly hidesAddresses?: boolean | undefined;
+  readonly hidesAddresses?: ((isSupported: boolean) => boolean) | undefined;
   readonly clock: Clock;
 }
 
