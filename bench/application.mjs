@@ -53,7 +53,7 @@ const warm = {
   page: (application, count) => application.loadPages(count),
   'add a job': (application, count) => application.ask('add', count),
   'run a job': (application, count) => application.ask('run', count, 1),
-  '20 jobs at once': (application, count) => application.ask('run', 2 * count, 20),
+  'per job, with 20 at once': (application, count) => application.ask('run', 2 * count, 20),
 };
 const warmUpCount = Number(options['warm-up']);
 const roundCount = 200;

@@ -4,7 +4,7 @@ import { median } from '../cluster.mjs';
 
 const lossColumn = 'a power failure loses';
 const tables = {
-  'README.md': ['page', 'add a job', 'run a job', '20 jobs at once', lossColumn],
+  'README.md': ['page', 'add a job', 'run a job', 'per job, with 20 at once', lossColumn],
   'docs/performance.md': ['`GET`', 'with `accelerate`', '`SET`', 'add the first 200 jobs'],
 };
 
