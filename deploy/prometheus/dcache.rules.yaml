@@ -13,7 +13,7 @@ groups:
         expr: max by (job) (increase(dcache_renewals_total[1h])) > 0
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.job }} began again, empty, because a majority of its nodes restarted at once.'
+          summary: '{{ $labels.job }} was reset to an empty state, because a majority of its nodes restarted at once.'
           runbook: docs/operations.md#lost-quorum
       - alert: DcacheNotReady
         expr: dcache_ready == 0

@@ -245,7 +245,7 @@ export class Archive {
     if (isReplaced)
       throw new BackupError(
         'unsupported',
-        `${this.url}: the storage ignores the condition If-None-Match, so two clusters could mix their data there; use a storage with conditional writes, which Google Cloud Storage, Backblaze B2 and Garage lack (docs/hosts.md)`,
+        `${this.url}: the object store ignores the condition If-None-Match, so two clusters could mix their data there; use one with conditional writes, which Google Cloud Storage, Backblaze B2 and Garage lack (docs/hosts.md)`,
       );
     this.#isProbed = true;
   }

@@ -103,7 +103,7 @@ export class FolderStorage implements ObjectStorage {
       this.#signal?.throwIfAborted();
       return await run();
     } catch (cause) {
-      const advice = codeOf(cause) === 'ENOENT' ? `; the folder ${dirname(this.#root)} must exist` : '';
+      const advice = codeOf(cause) === 'ENOENT' ? `; the directory ${dirname(this.#root)} must exist` : '';
       throw new BackupError('storage', `${this.url}: cannot ${what}: ${(cause as Error).message}${advice}`, { cause });
     } finally {
       this.#freeLanes++;

@@ -18,7 +18,7 @@ export interface StorageOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const forms = 's3://bucket/prefix or file:///absolute/folder';
+const forms = 's3://bucket/prefix or file:///absolute/directory';
 
 /** Contacts nothing. Throws a `TypeError` that tells what is wrong, without the URL: it may contain a secret by mistake. */
 export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
@@ -32,7 +32,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   if (url.hash || [...url.searchParams.keys()].some((key) => !known.includes(key)))
     throw wrong('has an unknown part after ? or #', 'only endpoint, region and style, and only with s3://');
   if (url.protocol === 'file:') {
-    if (url.host) throw wrong('has a host or a relative path', 'three slashes: file:///absolute/folder');
+    if (url.host) throw wrong('has a host or a relative path', 'three slashes: file:///absolute/directory');
     return new FolderStorage(fileURLToPath(url), signal);
   }
 

@@ -119,13 +119,13 @@ function adviceOf(
   if (/^[\w-]{1,40}$/.test(region) && region !== own.region)
     return `the bucket is in ${region}, so add region=${region} to the URL`;
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
-  if (status === 501) return 'a backup needs a storage with the condition If-None-Match for writes (docs/hosts.md)';
+  if (status === 501) return 'a backup needs an object store with the condition If-None-Match for writes (docs/hosts.md)';
   if (isOutdated(code)) return 'the credentials are unknown or have expired; those in variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return 'set the clock of this machine';
   const style =
     own.base.pathname === '/'
       ? ''
-      : '; a storage that wants the bucket in its host name needs style=virtual in the URL';
+      : '; an object store that expects the bucket in its host name needs style=virtual in the URL';
   if (status === 400) return `check the region and the credentials${style}`;
   if (status === 404) return `check the endpoint, and create the bucket${style}`;
   if (status !== 403) return undefined;

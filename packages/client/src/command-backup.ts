@@ -24,7 +24,7 @@ export function addBackupCommands(
     );
   command(
     'backup-list <url>',
-    'print the snapshots and the latest state of the backup at s3://bucket/prefix or file:///folder',
+    'print the snapshots and the latest state of the backup at s3://bucket/prefix or file:///directory',
   ).action((url: string) => act({ kind: 'backup-list', url }));
   command('backup-check <url>', 'read all objects of a backup and rebuild its state; with --at, only that state')
     .addOption(at())
@@ -32,7 +32,7 @@ export function addBackupCommands(
   command('backup-restore <url>', 'write a state of a backup to the cluster')
     .addOption(at())
     .option('--to <url>', 'instead, make it the latest state of this backup, which may be the same; needs no server')
-    .option('--replace', 'replace existing data; otherwise the cluster or the place of --to must be empty')
+    .option('--replace', 'replace existing data; otherwise the cluster or the location of --to must be empty')
     .action((url: string, options: { at?: number; to?: string; replace?: true }) =>
       act({ kind: 'backup-restore', url, atMs: options.at, to: options.to, replace: options.replace ?? false }),
     );

@@ -106,7 +106,7 @@ test('a node whose folder is deleted names that cause, and does not blame other 
   rmSync(dataDir, { recursive: true });
   await assert.rejects(application.call('SET', 'key', 'w'));
   await application.ended;
-  assert.match(application.output, /the folder was deleted/);
+  assert.match(application.output, /the directory was deleted/);
   assert.doesNotMatch(application.output, /voters/);
 });
 

@@ -11,8 +11,8 @@
  * await redis.stop();
  * ```
  *
- * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-door.ts`, `shared-folder.ts`,
- * `last-wish.ts`, `reload.ts`, `routes.ts`.
+ * Read next: `embed.ts` (the thread of the application), `instance.ts` (the worker thread), `client-listener.ts`,
+ * `shared-folder.ts`, `exit-hooks.ts`, `reload.ts`, `routes.ts`.
  */
 export type { BackupStatus } from 'dcache/embedding/application';
 export { embedRedis } from './embed-redis.js';

@@ -35,7 +35,7 @@ export function leaving(plan: ResolvedOptions, { expectEnd, abandon, nextReport,
       for (let report = nextReport(); report; report = nextReport()) {
         if (report.kind === 'log') log(report.level, withError(report.fields, report.error), report.message);
         else if (report.kind === 'ended')
-          log('error', { err: unpackError(report.error) }, 'the node has not stopped in order');
+          log('error', { err: unpackError(report.error) }, 'the node has not shut down cleanly');
       }
       return hasEnded;
     },

@@ -18,7 +18,7 @@ export async function markSuperseded(folder: string, error: SupersededError): Pr
 export async function checkNotSuperseded(folder: string): Promise<void> {
   if ((await readSmallFile(nodeFileSystem, folder, name)) === undefined) return;
   const message =
-    `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it met an older ` +
+    `${settingName('data-dir')} ${folder} belongs to a cluster that has stopped, because it discovered an older ` +
     `one. ${advice(folder)}`;
   throw Object.assign(new Error(message), { code: 'superseded' });
 }

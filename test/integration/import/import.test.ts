@@ -327,7 +327,7 @@ describe('an import', { skip: noRedis }, () => {
       assert.match(await ends(start(t, file, '--replace'), 1), message);
     }
     const aof = join(engine.file, '..', 'appendonlydir');
-    assert.match(await ends(start(t, aof, '--dry-run'), 1), /folder with append-only files/);
+    assert.match(await ends(start(t, aof, '--dry-run'), 1), /directory with append-only files/);
     assert.match(await ends(start(t, join(aof, 'appendonly.aof.1.base.rdb'), '--merge'), 7), /only the base/);
   });
 

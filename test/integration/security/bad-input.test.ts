@@ -177,10 +177,10 @@ test('the error for an unusable data directory contains the reason', async () =>
   const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
   try {
     const file = join(folder, 'file');
-    await writeFile(file, 'not a folder');
+    await writeFile(file, 'not a directory');
     // In /proc, creating a folder fails with another error than in a folder without write permission.
     for (const [path, reason] of [
-      [file, 'it is a file, not a folder'],
+      [file, 'it is a file, not a directory'],
       [join(file, 'below'), 'ENOTDIR'],
       ['/proc/dcache-test', ''],
     ] as const) {

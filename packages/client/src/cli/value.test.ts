@@ -67,7 +67,7 @@ test('a directory as standard input is refused, and does not count as an empty v
         encoding: 'utf8',
       });
       assert.deepEqual([ended.status, ended.stdout], [2, ''], ended.stderr);
-      assert.match(ended.stderr, /^dcache-client: standard input is a folder; it takes a file or a pipe/);
+      assert.match(ended.stderr, /^dcache-client: standard input is a directory; it takes a file or a pipe/);
     }
   } finally {
     closeSync(folder);

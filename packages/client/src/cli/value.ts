@@ -48,7 +48,7 @@ export async function readValue(
   }
   // Reading a directory as standard input returns nothing.
   if (bytes === 0 && !isFile && input === process.stdin && isFolder(0))
-    throw new ArgumentError('standard input is a folder; it takes a file or a pipe');
+    throw new ArgumentError('standard input is a directory; it takes a file or a pipe');
   if (bytes === 0 && file === undefined)
     throw new ArgumentError(
       "there is no value: none was given, and standard input is empty; it takes one after the key, in --file or on standard input, and '' or --file - for an empty one",

@@ -38,7 +38,7 @@ export function otherFormat(head: Buffer): string | undefined {
 /** The next step for a folder with these entries. */
 export function folderAdvice(names: readonly string[]): string {
   if (names.some((name) => /\.aof(\.manifest)?$|^appendonlydir$/.test(name)))
-    return `it is a folder with append-only files (AOF); ${aofAdvice}`;
+    return `it is a directory with append-only files (AOF); ${aofAdvice}`;
   const file = names.find((name) => /\.rdb(\.gz)?$/.test(name));
-  return `it is a folder; name the RDB files in it${file ? `, such as ${file}` : ''}`;
+  return `it is a directory; name the RDB files in it${file ? `, such as ${file}` : ''}`;
 }

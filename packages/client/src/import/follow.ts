@@ -128,7 +128,7 @@ export class Follower {
     if (keys < size / 2)
       throw new ClientError(
         'precondition-failed',
-        `the source has restarted with ${amount(keys, 'key')} instead of ${size}; the cluster keeps what was copied, and --replace begins again`,
+        `the source has restarted with ${amount(keys, 'key')} instead of ${size}; the cluster keeps what was copied, and --replace starts over`,
       );
   }
 

@@ -12,7 +12,7 @@ export async function narrowUsers(source: Source): Promise<string | undefined> {
   const tokens = 'A token may read all keys, or also write all keys';
   if (reply instanceof ServerError) {
     const hasUsers = Number.parseInt(source.info.get('redis_version')!, 10) >= 6;
-    return hasUsers ? `the source refuses ACL LIST, so the rights of its users are unknown. ${tokens}` : undefined;
+    return hasUsers ? `the source refuses ACL LIST, so the permissions of its users are unknown. ${tokens}` : undefined;
   }
   const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
   const names = users.flatMap(([name, ...rules]) =>

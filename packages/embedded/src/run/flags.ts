@@ -16,7 +16,6 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
   Partial<Record<Name, Partial<Setting>>> = {
   dataDir: {
     description: 'data directory; commands with the same directory share one node',
-    placeholder: 'directory',
     byDefault: undefined,
   },
   port: { kind: 'count', placeholder: 'port', description: 'port for clients on 127.0.0.1', otherwise: 'a free one' },
@@ -30,7 +29,7 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
     placeholder: 'names',
     description: 'also accept rediss:// on --port, for clients that dial these names; see dcache certificate',
   },
-  tlsOnly: { kind: 'boolean', description: 'refuse clients of other machines that do not use TLS' },
+  tlsOnly: { kind: 'boolean', otherwise: 'false', description: 'refuse clients of other machines that do not use TLS' },
   discovery: {
     kind: 'text',
     placeholder: 'backup',
@@ -45,6 +44,7 @@ const own: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'de
     description: 'instances needed to bootstrap a new cluster; 0 only joins',
   },
   streamPort: { kind: 'count', placeholder: 'port', description: 'port for replication', otherwise: 'a free one' },
+  maxBytes: { description: 'memory limit of all keys; by default at most a quarter of the container' },
   eviction: { description: 'which keys are evicted at --max-bytes: none, volatile or sieve', byDefault: 'none' },
   http: { description: 'also serve the web UI, metrics and commands over HTTP on the port' },
   drainMs: {
@@ -83,7 +83,7 @@ export const flags: readonly Setting[] = [
     name: 'env',
     kind: 'list',
     placeholder: 'NAME=text',
-    description: 'a further variable for the command, in which {url}, {host}, {port} and {password} are replaced',
+    description: 'another environment variable for the command, in which {url}, {host}, {port} and {password} are replaced',
     group: 'cluster',
   },
 ];

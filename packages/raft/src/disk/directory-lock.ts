@@ -59,7 +59,7 @@ async function staleOwner(directory: string, path: string): Promise<Owner | unde
   const owner = await readOwner(path);
   if (!owner || !(await isAlive(directory, owner))) return owner;
   const who = `process ${owner.pid}${owner.host ? ` on ${owner.host}` : ''}`;
-  throw new RaftError('foreign', `${directory} is in use by ${who}; stop that process first, or use another folder`);
+  throw new RaftError('foreign', `${directory} is in use by ${who}; stop that process first, or use another directory`);
 }
 
 /** Watches the lock that this thread has just got. Returns the function that releases it. */

@@ -146,7 +146,7 @@ async function makeDirectory(path: string): Promise<void> {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'EEXIST') {
       if ((await stat(path)).isDirectory()) return;
-      throw Object.assign(new Error(`${path}: it is a file, not a folder`), {
+      throw Object.assign(new Error(`${path}: it is a file, not a directory`), {
         code: 'ENOTDIR',
         syscall: 'mkdir',
         path,

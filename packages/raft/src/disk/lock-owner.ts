@@ -44,7 +44,7 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
   } catch {
     // The content is invalid, as for an unknown lock.
   }
-  throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the folder`);
+  throw new RaftError('foreign', `${path} is not a lock of this program; remove it if no process uses the directory`);
 }
 
 /** The token depends on the name of the file. Otherwise an empty takeover file would be its own takeover file. */

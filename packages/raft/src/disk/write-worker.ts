@@ -266,7 +266,7 @@ export function checkOwned(fd: number, lock: LockMark | undefined): void {
   const loss = lossNow(lock);
   if (loss) throw new Error(loss);
   if (mayBeDeleted(fd) && fstatSync(fd).nlink === 0)
-    throw new Error('the file was deleted or replaced. Restore the folder, and start the node again');
+    throw new Error('the file was deleted or replaced. Restore the directory, and start the node again');
 }
 
 /**

@@ -146,7 +146,7 @@ async function describeFullDisk(folder: string, neededBytes: number): Promise<st
     ({ bavail, bsize }) => `only ${inMiB(bavail * bsize)} are free`,
     () => 'there is less',
   );
-  return `${folder}: the disk is full. The log needs ${inMiB(neededBytes)} to start, and ${free}; delete other files there, or choose another folder`;
+  return `${folder}: the disk is full. The log needs ${inMiB(neededBytes)} to start, and ${free}; delete other files there, or choose another directory`;
 }
 
 /**

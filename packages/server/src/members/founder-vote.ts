@@ -26,7 +26,7 @@ export class FounderVote {
   readonly #expect: number;
   readonly #newId: () => string;
   #backed: Claim | undefined;
-  #obstacle = 'no other node was met';
+  #obstacle = 'no other node was discovered';
 
   constructor(name: string, expect: number, newId: () => string) {
     this.#name = name;
@@ -83,10 +83,10 @@ export class FounderVote {
   #tooFew(equals: readonly PoolMember[], met: number, listed: number): string | undefined {
     const expect = Math.max(this.#expect, ...equals.map(({ tags }) => Number(tags.get(memberTags.expect)) || 0));
     if (equals.length + 1 < expect)
-      return `${equals.length + 1} of the ${expect} nodes of ${settingName('bootstrap-expect')} have met`;
+      return `${equals.length + 1} of the ${expect} nodes of ${settingName('bootstrap-expect')} were discovered`;
     // Of two groups that cannot reach each other, only one can have the majority.
     if (2 * met <= listed)
-      return `${settingName('join')} leads to ${listed} nodes, and only ${met} have met, which is no majority`;
+      return `${settingName('join')} leads to ${listed} nodes, and only ${met} were discovered, which is no majority`;
     return undefined;
   }
 }

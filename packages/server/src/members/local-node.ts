@@ -130,9 +130,9 @@ export class LocalNode {
     if (!inMemory && dataDir === defaultDataDir)
       logger.warn(
         { id },
-        `the log is kept in ${dataDir}, the default of ${settingName('data-dir')}: temporary folders are emptied ` +
+        `the log is kept in ${dataDir}, the default of ${settingName('data-dir')}: temporary directories are emptied ` +
           'by a restart of the machine or after some time, and this node then loses its data; set ' +
-          `${settingName('data-dir')} to a permanent folder`,
+          `${settingName('data-dir')} to a persistent directory`,
       );
     const fsync = settings.isForOneBoot ? 'no' : settings.fsync;
     this.#log =

@@ -81,7 +81,7 @@ export class Recovery {
     }
     logger.warn(
       { lost },
-      `${lost.join(', ')}, a majority of the voters, ${ended}; acknowledged writes may be lost, so the cluster begins again, empty`,
+      `${lost.join(', ')}, a majority of the voters, ${ended}; acknowledged writes may be lost, so the cluster resets to an empty state`,
     );
     const commands: Command[] = [{ type: CommandType.renew }];
     const value = this.#options.libraries();

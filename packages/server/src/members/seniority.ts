@@ -42,7 +42,7 @@ export class SupersededError extends Error {
 
   constructor(own: string, senior: string) {
     super(
-      `this node stops, because its cluster ${own} has met the older cluster ${senior}; they share no data. The younger one was bootstrapped while it could not reach the older one`,
+      `this node stops, because its cluster ${own} has discovered the older cluster ${senior}; they share no data. The younger one was bootstrapped while it could not reach the older one`,
     );
   }
 }

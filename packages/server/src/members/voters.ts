@@ -66,7 +66,7 @@ export function leavingVoter(view: MembershipView): MembershipChange | undefined
   // An instance with discovery rarely returns: its platform starts another one.
   const mayReturn = view.isDurable && !view.gossip.some((one) => ids.includes(one.raftId) && one.usesDiscovery);
   if (mayReturn && ready.length === 0) return undefined;
-  return demotion(view, view.silent, 'it is silent, and the voters that stay would have no majority');
+  return demotion(view, view.silent, 'it is unresponsive, and the voters that stay would have no majority');
 }
 
 /**
@@ -115,7 +115,7 @@ function failedVoter(view: MembershipView, spare: number): MembershipChange | un
   const usable = voters.length < voterCount(voterLimit) ? spare : 0;
   const running = voters.filter((id) => !silent.has(id)).length;
   if (2 * running <= voters.length || !canSurviveMore(voters.length, running, usable, voterLimit)) return undefined;
-  return demotion(view, silent, 'it is silent, and the others survive more failures without its vote');
+  return demotion(view, silent, 'it is unresponsive, and the others survive more failures without its vote');
 }
 
 /** The next change that removes surplus voters, or spreads the voters over the zones. */

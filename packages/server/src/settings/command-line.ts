@@ -34,7 +34,7 @@ const epilogue = `
 are bytes and milliseconds. A flag without <...> takes --flag, --no-flag or --flag=false.
 
 Each flag can also be set in the environment, --rpc-port as DCACHE_RPC_PORT, and in the file of --conf (or DCACHE_CONF)
-as rpc-port. Flags win over the environment, the environment over the file. dcache config prints what holds and why.
+as rpc-port. Flags win over the environment, the environment over the file.
 
 The flags --listen, --peers, --expect, --port and --stream-port of dcache run are aliases of --serf-addr, --join,
 --bootstrap-expect, --redis-port and --rpc-port.

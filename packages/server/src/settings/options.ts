@@ -224,7 +224,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if ((filled.backupRequired || filled.backupMaxAgeMs > 0) && !filled.backup)
     throw new TypeError(
       `${settingName(filled.backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
-        `${settingName('backup')}: the place of the backup`,
+        `${settingName('backup')}: the backup location`,
     );
   if (filled.backupMaxAgeMs > 0 && filled.backupMaxAgeMs < 100)
     throw new TypeError(
@@ -275,11 +275,11 @@ function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledO
   if (bootstrap || standalone)
     throw new TypeError(
       `${settingName('bootstrap-expect')} and --${bootstrap ? 'bootstrap' : 'standalone'} exclude each other: ` +
-        'the second one founds a cluster without waiting for other nodes',
+        'the second one bootstraps a cluster without waiting for other nodes',
     );
   if (join.length === 0)
     throw new TypeError(
-      `${settingName('bootstrap-expect')} needs ${settingName('join')}: the addresses at which the nodes meet`,
+      `${settingName('bootstrap-expect')} needs ${settingName('join')}: the addresses at which the nodes discover each other`,
     );
 }
 

@@ -23,7 +23,7 @@ export function withoutPlaceholders(
       warnings.push(`--${setting.name} (${place}) is taken as it is written: ${why}`);
       return text;
     };
-    const isPath = setting.placeholder === 'file' || setting.placeholder === 'folder';
+    const isPath = setting.placeholder === 'file' || setting.placeholder === 'directory';
     const names = [...text.matchAll(placeholder)].flatMap(([, name, byDefault]) =>
       byDefault === undefined ? name! : [],
     );

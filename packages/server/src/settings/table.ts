@@ -95,7 +95,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       placeholder: 'nodes',
       byDefault: '0',
       description:
-        'bootstrap a cluster when this many nodes have met, unless --join leads to one; all nodes can then have the same settings',
+        'bootstrap a cluster when this many nodes have discovered each other, unless --join leads to one; all nodes can then have the same settings',
     },
     {
       name: 'first-start-file',
@@ -135,7 +135,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       byDefault: 'renew',
       choices: ['renew', 'wait'],
       description:
-        'if a majority of a cluster in memory has restarted without data: renew begins again, empty or from --backup; wait keeps the old data until an operator decides',
+        'if a majority of a cluster in memory has restarted without data: renew resets it, to an empty state or to --backup; wait keeps the old data until an operator decides',
     },
     {
       name: 'drain',
@@ -324,9 +324,9 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
   disk: [
     {
       name: 'data-dir',
-      placeholder: 'folder',
+      placeholder: 'directory',
       byDefault: defaultDataDir,
-      description: 'folder of the Raft log and snapshots, with --in-memory=false',
+      description: 'directory of the Raft log and snapshots, with --in-memory=false',
     },
     {
       name: 'in-memory',
@@ -346,7 +346,7 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       name: 'backup',
       placeholder: 'url',
       description:
-        'keep a continuous backup in s3://bucket/prefix or file:///folder, and start a new cluster from it (docs/backup.md)',
+        'keep a continuous backup in s3://bucket/prefix or file:///directory, and start a new cluster from it (docs/backup.md)',
     },
     {
       name: 'backup-interval',
@@ -360,26 +360,26 @@ export const table: Readonly<Record<keyof typeof groups, readonly Row[]>> = {
       kind: 'duration',
       range: [1_000, maxDurationMs],
       byDefault: '3d',
-      description: 'time for which earlier states can be restored; the latest state always stays',
+      description: 'time for which a point-in-time restore is possible; the latest state always stays',
     },
     {
       name: 'backup-takeover',
       kind: 'duration',
       range: [100, 3_600_000],
       byDefault: '10s',
-      description: 'how long a new cluster waits for an old one that does not answer through the backup',
+      description: 'failover timeout, after which an unresponsive writer of the backup is replaced',
     },
     {
       name: 'backup-max-age',
       kind: 'duration',
       range: [0, maxDurationMs],
       byDefault: '0',
-      description: 'refuse writes while one has waited this long for its upload; 0 never does',
+      description: 'reject writes while the backup lag exceeds this time; 0 for no limit',
     },
     {
       name: 'backup-required',
       kind: 'boolean',
-      description: 'start no new cluster from an empty backup',
+      description: 'fail at startup if there is neither local data nor a backup',
     },
     {
       name: 'trailing-entries',

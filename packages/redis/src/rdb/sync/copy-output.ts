@@ -44,7 +44,7 @@ export class CopyOutput {
   #push(parts: readonly Uint8Array[]): void {
     const client = this.#client;
     // After RESET, or AUTH with another token, revoking the token of SYNC would not end the connection.
-    if (client.access !== 'write') throw new CopyEnded('the client has given up the right to write');
+    if (client.access !== 'write') throw new CopyEnded('the client no longer has write permission');
     if (!client.server.clients.has(client.id) || !client.push(new RespEncoded(parts))) throw new CopyEnded('');
   }
 }

@@ -89,7 +89,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   /** The number of pipelined reads in succession that needed the general path. */
   #slowReads = 0;
   /** Other clients are served before this one. */
-  #givesWay = false;
+  #isYielding = false;
   /** The number of idle checks since the last request. */
   #idleChecks = 0;
   #hasEnded = false;
@@ -253,7 +253,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
       return;
     }
     this.#serveAll(this.#held === undefined ? chunk : Buffer.concat([this.#held, chunk]));
-    if (chunk.length >= largeChunkBytes) this.#giveWay();
+    if (chunk.length >= largeChunkBytes) this.#yieldTurn();
   }
 
   #putBack(bytes: Buffer, at: number): void {
@@ -352,17 +352,17 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   }
 
   #readOn(): void {
-    if (this.#isAnswering || this.#writer.isFull || this.#givesWay || this.#hasLeft) return;
+    if (this.#isAnswering || this.#writer.isFull || this.#isYielding || this.#hasLeft) return;
     if (this.#socket.isPaused()) this.#socket.resume();
   }
 
-  #giveWay(): void {
+  #yieldTurn(): void {
     const { slices } = this.#host.options.resources;
-    if (this.#givesWay || this.#hasLeft || slices.hasTime) return;
-    this.#givesWay = true;
+    if (this.#isYielding || this.#hasLeft || slices.hasTime) return;
+    this.#isYielding = true;
     this.#socket.pause();
     void slices.next().then(() => {
-      this.#givesWay = false;
+      this.#isYielding = false;
       this.#readOn();
     });
   }
