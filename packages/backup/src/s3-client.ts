@@ -119,7 +119,8 @@ function adviceOf(
   if (/^[\w-]{1,40}$/.test(region) && region !== own.region)
     return `the bucket is in ${region}, so add region=${region} to the URL`;
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
-  if (status === 501) return 'a backup needs an object store with the condition If-None-Match for writes (docs/hosts.md)';
+  if (status === 501)
+    return 'a backup needs an object store with the condition If-None-Match for writes (docs/hosts.md)';
   if (isOutdated(code)) return 'the credentials are unknown or have expired; those in variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return 'set the clock of this machine';
   const style =

@@ -83,7 +83,8 @@ export const flags: readonly Setting[] = [
     name: 'env',
     kind: 'list',
     placeholder: 'NAME=text',
-    description: 'another environment variable for the command, in which {url}, {host}, {port} and {password} are replaced',
+    description:
+      'another environment variable for the command, in which {url}, {host}, {port} and {password} are replaced',
     group: 'cluster',
   },
 ];
