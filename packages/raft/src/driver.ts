@@ -368,6 +368,8 @@ export class Driver<Reply> {
     const { storage, maxUnappliedBytes } = this.#options;
     // The whole log is nearly always smaller than the limit. Only compute the unapplied part if it is not.
     if (storage.sizeBytes <= maxUnappliedBytes) return false;
+    // Waiting does not shorten a backlog of uncommitted entries: a new leader must append an entry to commit them.
+    if (this.applier.index >= this.loop.commitIndex) return false;
     return storage.firstIndexWithin(maxUnappliedBytes) > this.applier.index + 1;
   }
 
