@@ -176,7 +176,9 @@ export class LogWriter {
         else {
           // Both a synced frame and a new segment tell recovery that all frames before them are durable.
           if (this.#segments.unsynced > 0) await this.#deferred.now();
-          if (this.#segments.room < this.#neededBytes) await this.#segments.roll(this.#neededBytes);
+          // Compaction would stop at a segment without a frame. So it gets one, even if no write fits into it.
+          if (this.#segments.current?.hasFrame && this.#segments.room < this.#neededBytes)
+            await this.#segments.roll(this.#neededBytes);
           await this.#writeFrame(false);
         }
       }

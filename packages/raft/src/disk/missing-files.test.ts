@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
-import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk-storage.js';
+import { segmentHeaderBytes } from './segment.js';
 import { segmentName } from './segment-store.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'raft-missing-'));
@@ -49,4 +50,20 @@ test('a log of an earlier version gets its marker at the first start', async () 
   await (await open(directory)).close();
   rmSync(join(directory, segmentName(6)));
   await assert.rejects(open(directory), { code: 'corrupt' });
+});
+
+test('a segment that a crash has left empty is removed later, also if the next write does not fit into it', async () => {
+  const directory = copyWithout([]);
+  const newest = join(directory, segmentName(6));
+  writeFileSync(newest, readFileSync(newest).fill(0, segmentHeaderBytes));
+  const storage = await open(directory);
+  for (const index of [6, 7])
+    await storage.append(entriesOf(1, index, index, 100_000), { term: 1, vote: 1, commit: index });
+  await storage.close();
+  const reopened = await open(directory);
+  await writeState(reopened, metadataOf(7, 1), 'state');
+  reopened.compact(7);
+  await reopened.close();
+  const segments = readdirSync(directory).filter((name) => name.endsWith('.wal'));
+  assert.deepEqual(segments, [segmentName(8)]);
 });
