@@ -17,8 +17,8 @@ export class Application {
   output = '';
   readonly #child: ChildProcess;
 
-  /** `moreOptions` is the source of options that are no JSON. */
-  constructor(t: TestContext, options: EmbeddedOptions, code = '', moreOptions = '') {
+  /** `moreOptions` is the source of options that are no JSON. `flags` are for Node.js. */
+  constructor(t: TestContext, options: EmbeddedOptions, code = '', moreOptions = '', flags: readonly string[] = []) {
     const source = `
       const say = (_, message) => console.log(message);
       const logger = { debug() {}, info: say, warn: say, error: say };
@@ -35,7 +35,7 @@ export class Application {
       OVERWRITE_REUSED_MEMORY,
       NODE_COMPILE_CACHE,
     };
-    const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
+    const child = spawn(process.execPath, [...flags, '--input-type=module', '-e', source], {
       env,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });

@@ -1,4 +1,4 @@
-import { finish, memoryShare } from '@dcache/base';
+import { finish, memoryShare, objectBytes } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -18,6 +18,7 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
 import type { Steps } from '../command/item-replies.js';
+import { Allowance } from '../node/allowance.js';
 import { checkRefused, integer, textOf, word } from '../syntax/arguments.js';
 import { expireConditions, never, timeOf } from '../syntax/expiry-arguments.js';
 import { checkPattern, matches } from '../syntax/glob.js';
@@ -182,7 +183,11 @@ function* keysLike(pattern: Uint8Array, entries: Pick<Entries, 'scan' | 'sizeOf'
   do {
     const page = entries.scan(place, 1_000, database);
     for (const key of page.entries.map((entry) => keyWithoutDatabase(entry.key))) {
-      if (matches(pattern, key)) found.push(key);
+      if (matches(pattern, key)) {
+        // Several clients can collect keys at the same time, and only the allowance looks at the whole heap.
+        Allowance.current?.copy(key.length + objectBytes);
+        found.push(key);
+      }
       if (key.length * pattern.length > longMatch) yield;
     }
     if (found.length > maxFoundKeys)
