@@ -69,3 +69,11 @@ test('the flags of a server that restarts do not change the limits', () => {
   start({ maxmemory: '100' });
   assert.deepEqual(start({ maxmemory: '200', eviction: 'sieve' }, { setsLimits: false }), {});
 });
+
+test('a default limit still follows the host if a node has failed between changing and recording it', () => {
+  const { stored, start } = cluster();
+  start({});
+  stored.maxmemory = '400';
+  start({}, host('400'));
+  assert.deepEqual(start({}, host('800')), { maxmemory: '800' });
+});

@@ -56,7 +56,9 @@ export function decide(start: Start): { readonly changes: Values; readonly recor
   if (given.maxmemory === undefined) delete changes.maxmemory;
 
   const maxBytes = Number(stored.maxmemory);
-  const wasDefault = record ? record.defaultBytes === maxBytes : start.knownDefaults.includes(maxBytes);
+  // A node can fail after it has stored a new default, and before it has recorded that.
+  const isUnrecorded = record?.defaultBytes !== undefined && stored.maxmemory === defaults.maxmemory;
+  const wasDefault = record ? record.defaultBytes === maxBytes || isUnrecorded : start.knownDefaults.includes(maxBytes);
   let defaultBytes = changed.includes('maxmemory') ? undefined : record?.defaultBytes;
   if (given.maxmemory === undefined && (wasDefault || changed.includes('maxmemory'))) {
     const wanted = Number(defaults.maxmemory);
