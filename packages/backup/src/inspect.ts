@@ -38,7 +38,9 @@ export async function rebuild(archive: Archive, options: ReplayOptions = {}): Pr
       view.close();
     }
   }
-  return { machine, timeMs: Math.max(replay.head.timeMs, machine.stampMs), entries: machine.keyCount, file };
+  // A record can be uploaded long after its last write.
+  const uploadedMs = Math.min(replay.head.timeMs, options.untilMs ?? Number.POSITIVE_INFINITY);
+  return { machine, timeMs: Math.max(uploadedMs, machine.stampMs), entries: machine.keyCount, file };
 }
 
 /** The snapshots, oldest first, and the latest state. Leaves out damaged objects, and calls `onDamage` for each. */

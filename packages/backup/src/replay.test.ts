@@ -118,6 +118,13 @@ test('a backup gives the state of each time, to the entry', async () => {
   await assert.rejects(lastAt(new MemoryStorage()), { code: 'not-found' });
 });
 
+test('the time of a restored state is not after the requested time, even if its upload was', async () => {
+  const writer = await history();
+  await writer.write(1).upload('entries', { timeMs: 20_000 });
+  const { timeMs, entries } = await rebuild(writer.archive, { untilMs: 16_000 });
+  assert.deepEqual({ timeMs, entries }, { timeMs: 16_000, entries: 16 });
+});
+
 test('a cut, changed, missing or exchanged object gives a named earlier state or an error, never a mixed state', async () => {
   const [{ storage: whole }, { storage: foreign }] = [await history(), await history('b')];
   const [names, foreignObjects] = [[...whole.objects.keys()], [...foreign.objects.values()]];
