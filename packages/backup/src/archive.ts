@@ -136,6 +136,8 @@ export class Archive {
     const header: RecordHeader = {
       sequence: (head?.sequence ?? 0) + 1,
       previous: head?.hash ?? '',
+      // A damaged record has no hash.
+      origin: (head && originOf(head)) || undefined,
       cluster,
       predecessors: isSame || !head ? earlier : [head.cluster, ...earlier].slice(0, maxPredecessors),
       revisions: isSame || !head ? revisions : [head.position.revision, ...revisions].slice(0, maxPredecessors),
@@ -255,6 +257,11 @@ export class Archive {
     if (!bytes) throw new BackupError('damaged', `${this.url}/${name} is missing`);
     return bytes;
   }
+}
+
+/** Identifies a chain of records across all its writers, also after its beginning was pruned. */
+export function originOf({ origin, hash }: Head): string {
+  return origin ?? hash;
 }
 
 export function headOf({ header, hash }: Decoded<RecordHeader>): Head {

@@ -10,7 +10,7 @@
  *
  * Reading order: `record.ts` (the format), `archive.ts` (the objects), `replay.ts`, `claim.ts` (one writer), `storage.ts`.
  */
-export { type Addition, Archive, type Checkpoint, type Head } from './archive.js';
+export { type Addition, Archive, type Checkpoint, type Head, originOf } from './archive.js';
 export { audit } from './audit.js';
 export { abandonClaim, type Claim, claim, claimAfter, isRequest } from './claim.js';
 export { EntryBuffer } from './entry-buffer.js';

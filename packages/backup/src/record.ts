@@ -51,6 +51,8 @@ export interface RecordHeader {
   readonly sequence: number;
   /** The hash of the record before. Empty for the first one. */
   readonly previous: string;
+  /** The hash of the latest record without this field: the first one, or one of version 0.5.0 or earlier. */
+  readonly origin?: string | undefined;
   /** The writer. */
   readonly cluster: string;
   /** The latest earlier writers, so that they can tell that they were replaced. */

@@ -119,7 +119,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     return this.#isStopping;
   }
 
-  /** Whether writes that the node has acknowledged during this run may be lost. */
+  /** Whether the shutdown may have lost acknowledged writes. */
   get hasLostWrites(): boolean {
     return this.#hasLostWrites;
   }

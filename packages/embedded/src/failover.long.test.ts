@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -16,8 +16,8 @@ const newBackup = (): string => pathToFileURL(newDirectory()).href;
 test('two instances that start together find each other, and commands wait when the only voter is killed', async (t) => {
   const options = { backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' } as const;
   const code = "redis.on('data-lost', () => console.log('event data-lost'));";
-  const start = (): Application => new Application(t, { ...options, dataDir: newDirectory() }, code);
-  const both = [start(), start()];
+  const directories = [newDirectory(), newDirectory()];
+  const both = directories.map((dataDir) => new Application(t, { ...options, dataDir }, code));
   await Promise.all(both.map((one) => one.call('INCR', 'n')));
   const voter = both.find(({ output }) => output.includes('bootstrapped cluster'))!;
   const learner = both.find((one) => one !== voter)!;
@@ -31,6 +31,8 @@ test('two instances that start together find each other, and commands wait when 
   assert.deepEqual(await Promise.all([client.incr('n'), learner.call('EXISTS', 'n')]), [3, 1]);
   await eventually('the application is told', () => learner.output.includes('event data-lost'));
   assert.doesNotMatch(voter.output + learner.output, /requests a handover/);
+  const replaced = readdirSync(directories[both.indexOf(learner)]!).filter((name) => name.startsWith('replaced'));
+  assert.deepEqual(replaced, ['replaced'], 'the backup has all of the old log');
 });
 
 test('after three applications have crashed, any two of their disks start again', async (t) => {

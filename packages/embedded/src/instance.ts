@@ -140,7 +140,7 @@ export class Instance {
   }
 
   #onWritesLost(): void {
-    this.#emit({ kind: 'writes-lost' });
+    if (this.#isStopping) this.#report({ kind: 'writes-lost' });
     this.#emit({ kind: 'data-lost' });
   }
 

@@ -43,14 +43,15 @@ export type ToWorker =
 
 export type Question = 'status' | 'metrics';
 
-/** Unlike `data-lost`, `writes-lost` never concerns an earlier run. It sets the exit code of `dcache run`. */
 export type NodeEvent =
-  | { readonly kind: 'data-lost' | 'writes-lost' | 'handed-over' | 'resumed' }
+  | { readonly kind: 'data-lost' | 'handed-over' | 'resumed' }
   | { readonly kind: 'backup'; readonly status: BackupStatus };
 
 /** What the worker thread tells the application. */
 export type FromWorker =
   | { readonly kind: 'ready'; readonly port: number }
+  /** The shutdown of this process may have lost writes. It sets the exit code of `dcache run`. */
+  | { readonly kind: 'writes-lost' }
   | {
       readonly kind: 'log';
       readonly level: LogLevel;

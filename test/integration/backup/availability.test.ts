@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { Archive, openStorage } from '@dcache/backup';
 import { eventually } from '@dcache/testing';
 import { type BackedNode, Site } from './backed-node.js';
 
@@ -81,6 +82,26 @@ describe('a node with a backup', { concurrency: 3 }, () => {
     await blue.stop();
     await green.redis.set('k', 'green');
     assert.equal(await (await site.start('blue', disk)).redis.get('k'), 'green');
+  });
+
+  test('recognizes its backup after more writers than a record names, and still refuses another backup', async (t) => {
+    const site = await Site.open(t);
+    const disk = { inMemory: false, dataDir: site.folder };
+    await (await site.start('blue', disk)).stop();
+    const credentials = () => ({ accessKeyId: 'test', secretAccessKey: 'not checked' });
+    for (const prefix of ['p', 'other']) {
+      const backup = site.s3.url(prefix);
+      const green = await site.start('green', { backup });
+      await green.redis.set('k', prefix);
+      await green.stop();
+      const archive = new Archive(openStorage(backup, { credentials }));
+      let head = await archive.head();
+      for (let n = 0; n < 20; n++) head = await archive.append(head, { ...head!, cluster: `writer-${n}` });
+    }
+    await assert.rejects(site.start('blue', { ...disk, backup: site.s3.url('other') }), /nothing was changed/);
+    const blue = await site.start('blue', disk);
+    assert.equal(await blue.redis.get('k'), 'p');
+    assert.match(blue.log, /is now in \S+replaced-/);
   });
 
   test('withdraws its handover request if its start is interrupted', async (t) => {

@@ -27,8 +27,8 @@ export interface RunLine {
 const epilogue = `
 The command gets ${Object.keys(usualVariables).join(', ')}. DCACHE_SECRET sets the password.
 Each flag is also an environment variable, --data-dir as DCACHE_DATA_DIR. Flags win.
-The exit code is that of the command; 125 if the node fails or loses writes,
-126 if the command cannot run, 127 if it is missing.
+The exit code is that of the command; 125 if the node fails or its shutdown
+loses writes, 126 if the command cannot run, 127 if it is missing.
 
   dcache run --data-dir ./data -- node server.js
   dcache run --backup s3://bucket/app --env 'QUEUE_BULL_REDIS_PORT={port}' -- n8n start`;

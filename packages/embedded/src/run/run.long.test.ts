@@ -145,6 +145,21 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     assert.deepEqual([await one.ended, one.out], [125, 'OK\n']);
   });
 
+  test('a clean shutdown after an earlier failover keeps the exit code of the command', async (t) => {
+    const env = { DCACHE_BACKUP: pathToFileURL(join(cwd, 'failover')).href, DCACHE_SECRET: 's'.repeat(16) };
+    const flags = ['--discovery=backup', '--listen=127.0.0.1:0', '--backup-takeover=3s'];
+    const code = `console.log(await redis.ping());
+      process.stdin.resume().on('end', () => process.exit());`;
+    const voter = run(t, [...flags, ...node(code)], env);
+    await voter.prints('PONG');
+    const learner = run(t, [...flags, ...node(code)], env);
+    await learner.prints('PONG');
+    voter.child.kill('SIGKILL');
+    await eventually('the learner has failed over', () => learner.err.includes('serves again'));
+    learner.child.stdin.end();
+    assert.equal(await learner.ended, 0, learner.err);
+  });
+
   test('a nested run does not take the backup from its parent', async (t) => {
     const DCACHE_BACKUP = pathToFileURL(join(cwd, 'nested')).href;
     const one = run(t, [process.execPath, dcacheBin, 'run', 'echo', 'started'], { DCACHE_BACKUP });

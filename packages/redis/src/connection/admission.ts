@@ -41,7 +41,8 @@ const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name
 function checkAvailable(command: RespCommand, { server }: RespClient): void {
   const { reason } = server.cutOff.availability;
   if (command.name === 'ping') throw reason === undefined ? cutOffError() : new RespError(`CLUSTERDOWN ${reason}`);
-  if (reason === undefined && isPublish(command)) throw cutOffError();
+  // A message that needs no leader would silently miss the subscribers of the other nodes.
+  if (reason === undefined && isPublish(command) && !server.publisher.usesStream) throw cutOffError();
   if (reason !== undefined && needsCluster(command)) throw new DcacheError('not-ready', reason);
 }
 

@@ -1,4 +1,11 @@
-import { type Archive, type Head, isDamage, isRequest, NewerFormatError } from '@dcache/backup';
+import { type Archive, type Head, isDamage, isRequest, NewerFormatError, originOf } from '@dcache/backup';
+
+/** States that a cluster has written the record `sequence` of the chain with this origin. */
+export interface WrittenRecord {
+  readonly cluster: string;
+  readonly origin: string;
+  readonly sequence: number;
+}
 
 /** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
 export class Chain {
@@ -15,6 +22,8 @@ export class Chain {
   newerFormat: NewerFormatError | undefined;
   /** The number of polls that have succeeded. */
   polls = 0;
+  /** What the data directory remembers: see `origin-file.ts`. */
+  written: WrittenRecord | undefined;
   #knownWriter: string | undefined;
 
   constructor(archive: Archive) {
@@ -25,7 +34,13 @@ export class Chain {
   wasWrittenBy(cluster: string | undefined): boolean {
     if (cluster === undefined) return false;
     if (this.head?.cluster === cluster || this.head?.predecessors.includes(cluster)) this.#knownWriter = cluster;
-    return this.#knownWriter === cluster;
+    return this.#knownWriter === cluster || (this.written?.cluster === cluster && this.#hasOutgrown(this.written));
+  }
+
+  /** A copy of the backup from before that record has the same origin, but has not come far enough. */
+  #hasOutgrown({ origin, sequence }: WrittenRecord): boolean {
+    const { head } = this;
+    return head !== undefined && originOf(head) === origin && head.sequence > sequence + head.predecessors.length;
   }
 
   get isRequested(): boolean {

@@ -308,12 +308,13 @@ export class FailoverController {
     let verdict = this.#verdictOf(action);
     if (state.cause === 'unreachable') verdict ??= { kind: 'unreachable', writer: node.cluster()! };
     // If the objects were deleted meanwhile, this log may be the last copy.
-    const isSaved = (await state.isSaved) && !chain.missing;
+    let isSaved = (await state.isSaved) && !chain.missing;
     if (hasUnsavedTail(state) && !isSaved) {
       const mayUpload = action.kind === 'promote' && (chain.head?.cluster ?? node.cluster()) === node.cluster();
       if (!mayUpload) hooks.onWritesLost?.();
       else if (await lease.withHeartbeats(uploader.upload({ isFailover: true })))
         verdict = { kind: 'vacant', after: uploader.head!.hash };
+      isSaved = mayUpload && uploader.isComplete;
     }
     await this.#probe.end();
     if (this.#isStopping) return;

@@ -13,6 +13,7 @@ import { hasUnsavedTail } from './failover-state.js';
 import { Handover } from './handover.js';
 import type { BackupStatus } from './hooks.js';
 import { Maintenance } from './maintenance.js';
+import { OriginFile } from './origin-file.js';
 import { StoreAccess } from './store-access.js';
 import { Tasks } from './tasks.js';
 import { timingOf } from './timing.js';
@@ -59,6 +60,7 @@ export class NodeBackup implements RespBackup {
   readonly #schedule: UploadSchedule;
   readonly #maintenance: Maintenance;
   readonly #diskCheck: DiskCheck;
+  readonly #originFile: OriginFile;
   readonly #access: StoreAccess;
   readonly #monitor: AvailabilityMonitor;
   readonly #openStorage: (signal: AbortSignal) => ObjectStorage;
@@ -118,6 +120,7 @@ export class NodeBackup implements RespBackup {
     this.#maintenance = new Maintenance(basis);
     this.#schedule = new UploadSchedule(basis, this.#handover, () => this.failover.enterStandbyIfReplaced());
     this.#diskCheck = new DiskCheck(basis);
+    this.#originFile = new OriginFile(basis);
     this.#access = new StoreAccess(basis, () => this.#handover.isSealed);
     this.failover = new FailoverController(basis, this.#handover, options);
     // No client waits for the start of a process.
@@ -141,6 +144,7 @@ export class NodeBackup implements RespBackup {
   /** Reads the backup, and polls it from then on. Rejects if the node has a disk that does not fit the backup. */
   async open(): Promise<void> {
     const { localNode, chain, node, changes, settings } = this.#basis;
+    await this.#originFile.load();
     await this.#diskCheck.readBackup();
     this.failover.open();
     if (localNode.openLog.hasHistory && localNode.action().kind === 'refuse') {
@@ -152,6 +156,7 @@ export class NodeBackup implements RespBackup {
       );
     }
     localNode.onGossip(() => changes.notify());
+    changes.listen(() => this.#originFile.update());
     this.#monitor.start();
   }
 
@@ -204,8 +209,12 @@ export class NodeBackup implements RespBackup {
    * rejects.
    */
   async finish(): Promise<void> {
-    const { group, chain, uploader, machine, lease, tasks, clock, logger } = this.#basis;
-    tasks.stop();
+    this.#basis.tasks.stop();
+    await Promise.all([this.#finishUploads(), this.#originFile.saved]);
+  }
+
+  async #finishUploads(): Promise<void> {
+    const { group, chain, uploader, machine, lease, clock, logger } = this.#basis;
     const { isStandby, state } = this.failover;
     if ((isStandby && !hasUnsavedTail(state)) || !group.isMember) return this.#ifInTime(this.#stopping);
     try {

@@ -1,16 +1,21 @@
-import { copyFile, mkdir, rm } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { nodeFileSystem } from '@dcache/raft';
 
+/** Each has a full copy of the data. */
+const maxUnsavedLogs = 3;
+const unsavedName = /^replaced-\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
+
 /**
  * Moves the log of a replaced cluster into a subfolder, which is a data folder itself, and returns its path. A log that
  * the backup has completely (`isSaved`) takes the place of the last such log. Otherwise an hourly one-off command would
- * fill the disk.
+ * fill the disk. Of the other logs, the latest `maxUnsavedLogs` stay.
  */
 export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: number): Promise<string> {
   const folder = join(dataDir, isSaved ? 'replaced' : `replaced-${new Date(wallMs).toISOString().replaceAll(':', '')}`);
   if (isSaved) await rm(join(folder, 'raft'), { recursive: true, force: true });
+  else await deleteOldestUnsaved(dataDir);
   await mkdir(folder, { recursive: true, mode: 0o700 });
   await inheritOwnership(folder);
   await copyFile(join(dataDir, 'dcache.json'), join(folder, 'dcache.json'));
@@ -19,4 +24,12 @@ export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: num
   await nodeFileSystem.rename(join(dataDir, 'raft'), join(folder, 'raft'));
   for (const changed of [folder, dataDir]) await nodeFileSystem.syncDirectory(changed);
   return folder;
+}
+
+/** Makes room for one more log. */
+async function deleteOldestUnsaved(dataDir: string): Promise<void> {
+  const names = (await readdir(dataDir)).filter((name) => unsavedName.test(name)).sort();
+  const oldest = names.slice(0, 1 - maxUnsavedLogs);
+  // A directory that cannot be deleted must not prevent a failover.
+  await Promise.allSettled(oldest.map((name) => rm(join(dataDir, name), { recursive: true })));
 }

@@ -33,7 +33,9 @@ async function stopReplaced(basis: Basis, handover: Handover, isNewProcess: bool
   if (group.log.isLeader) await handover.seal().catch(() => {});
   const isSaved = hasSavedAll(basis, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
-  const lost = isSaved ? '' : '; the last writes of this cluster are not in the backup';
+  // A record has the revisions of its latest predecessors only.
+  const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
+  const lost = isSaved ? '' : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
   const next = isNewProcess
     ? 'This node does not use the outdated data in its directory'
     : 'This node enters standby: it refuses all requests until it can join or replace the other cluster';

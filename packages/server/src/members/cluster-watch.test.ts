@@ -3,12 +3,21 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock } from '@dcache/testing';
+import type { BackupView } from './cluster-action.js';
 import { ClusterWatch, sayAgainMs } from './cluster-watch.js';
 
 const own = 'bbbb';
 
 /** The node `me` of cluster bbbb, with the members that gossip reports. */
-function make(parts: { founds?: boolean; isWrittenTo?: () => boolean; isStandalone?: boolean; isNew?: boolean } = {}) {
+function make(
+  parts: {
+    founds?: boolean;
+    isWrittenTo?: () => boolean;
+    isStandalone?: boolean;
+    isNew?: boolean;
+    backup?: () => BackupView;
+  } = {},
+) {
   const { isNew = false, founds = !isNew, isWrittenTo = () => false, isStandalone = false } = parts;
   const adopted: string[] = [];
   const clock = new HandClock();
@@ -22,6 +31,7 @@ function make(parts: { founds?: boolean; isWrittenTo?: () => boolean; isStandalo
     joins: true,
     isStandalone,
     isWrittenTo,
+    backup: parts.backup,
     clock,
     adopt: async (cluster) => void adopted.push(cluster),
     onFatal: (error) => void ended.push(error.message),
@@ -157,4 +167,17 @@ test('a new founder does not stop for a standalone node, which it cannot join', 
   await seeStandalone('s', 'aaaa');
   assert.deepEqual(ended, []);
   assert.match(said.join(), /holds several clusters/);
+});
+
+test('a leader with a backup reports another cluster only if that does not turn out to be its successor', () => {
+  for (const writer of ['cccc', own]) {
+    const last = { cluster: own, predecessors: [], isReleased: false };
+    const view: Partial<BackupView> = { state: 'active', leads: true, hasWritten: true, last };
+    const { said, see, clock } = make({ backup: () => view as BackupView });
+    see('g', 'cccc');
+    clock.pass(3_000);
+    last.cluster = writer;
+    clock.pass(60_000);
+    assert.match(said.join(), writer === own ? /several clusters .* another backup location/ : /^$/);
+  }
 });

@@ -29,6 +29,8 @@ export interface ClusterWatchOptions {
 
 /** How long a restarted node may see only nodes of other clusters before it stops, in milliseconds. */
 const strangersMs = 3_000;
+/** A leader that was paused finds its successor in the backup within this time, in milliseconds. */
+const successorMs = 10_000;
 /** How often a lasting problem of the pool is logged, in milliseconds. */
 export const sayAgainMs = 300_000;
 
@@ -54,6 +56,8 @@ export class ClusterWatch {
   #isAdopting = false;
   #hasSeenOwn = false;
   #aloneSinceMs: number | undefined;
+  /** The other cluster that a leader with a backup sees, and since when. */
+  #rival: { readonly cluster: string; readonly sinceMs: number } | undefined;
   #hasEnded = false;
   #hasFounded = false;
   /** When the node last logged that it keeps its name, in monotonic milliseconds. */
@@ -163,17 +167,15 @@ export class ClusterWatch {
     if (!foreign || (own === undefined && pool.size < 2)) return;
     const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
     const backup = this.#options.backup?.();
-    // Only a leader polls the backup often enough to tell a stranger from a successor.
-    if (backup && (!backup.leads || this.action().kind === 'enter-standby')) return;
-    if (yields && !backup && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
+    // With a backup, the other cluster may be about to stand by. If this node stopped, none would serve.
+    if (backup) return this.#reportRival(foreign[0], backup);
+    if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#isLed(own)) {
       this.#sayYounger(foreign[0]);
       return;
     }
-    const keeps =
-      !backup && own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
+    const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasFounded && isWrittenTo()));
     this.#sayForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort().join(', '), keeps);
-    // With a backup, the other cluster may be about to stand by. If this node stopped, none would serve.
-    if (own === undefined || this.#hasSeenOwn || backup) return;
+    if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasFounded) {
@@ -201,6 +203,23 @@ export class ClusterWatch {
           ),
         );
     }
+  }
+
+  /** Only a leader polls the backup often enough to tell a stranger from a successor. */
+  #reportRival(seen: string, { leads }: BackupView): void {
+    const { log, clock, logger } = this.#options;
+    if (!leads || this.action().kind === 'enter-standby') return;
+    if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
+    const leftMs = this.#rival.sinceMs + successorMs - clock.monotonicMs();
+    this.#cancelLook?.();
+    if (leftMs > 0) this.#cancelLook = clock.after(Math.ceil(leftMs), () => void this.look());
+    else if (this.#isDue(`rival ${seen}`))
+      logger.error(
+        { cluster: log.cluster, seen },
+        `the gossip pool holds several clusters that share no data: cluster ${seen} has another backup location, ` +
+          'or one of the two cannot reach the object store. Give all nodes of a cluster the same ' +
+          `${settingName('backup')}, and each cluster its own secret or gossip key`,
+      );
   }
 
   /** Whether a member of the cluster has founded it since it started, and would add this node. */

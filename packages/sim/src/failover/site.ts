@@ -123,7 +123,7 @@ export class Site implements World {
   /** Only the storage may prevent a start. The host then tries again. */
   crashed(instance: Instance, error: Error): void {
     const code = error instanceof BackupError && error.code;
-    // A record names 16 predecessors, so an earlier disk is refused. The operator moves it away, as the error says.
+    // A simulated disk has no origin file, so it is refused after 16 later writers. The operator moves it away.
     if (code === 'foreign' && this.instances.length > 17) instance.folder = new Folder(this.newId(), true);
     else if (code !== 'storage') this.fail('exception', `${instance.id} has ended: ${error.stack}`);
     instance.kill();
