@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -33,6 +33,28 @@ test('two instances that start together find each other, and commands wait when 
   assert.doesNotMatch(voter.output + learner.output, /requests a handover/);
   const replaced = readdirSync(directories[both.indexOf(learner)]!).filter((name) => name.startsWith('replaced'));
   assert.deepEqual(replaced, ['replaced'], 'the backup has all of the old log');
+});
+
+test('a voter that was replaced during a pause serves no command from its outdated data', async (t) => {
+  const options = { backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' } as const;
+  const start = (): Application => new Application(t, { ...options, backupTakeoverMs: 3_000 });
+  const voter = start();
+  const client = new Redis(await voter.ready()).on('error', () => {});
+  t.after(() => client.disconnect());
+  await client.set('n', '1');
+  const learner = start();
+  await learner.ready();
+  // The probe of the learner may have begun a lease, which would expire during the pause.
+  const probe = new URL(`${options.backup}/standby`);
+  writeFileSync(probe, 'abandoned');
+  await eventually('the voter has no lease', () => !existsSync(probe));
+  await client.ping();
+  void voter.signal('SIGSTOP');
+  await eventually('the learner has failed over', () => learner.output.includes('serves again'));
+  await learner.call('SET', 'n', '10');
+  const replies = [client.get('n'), client.incr('n')].map((reply) => reply.then(String, () => 'refused'));
+  void voter.signal('SIGCONT');
+  assert.match((await Promise.all(replies)).join(), /^(10|refused),(11|refused)$/);
 });
 
 test('after three applications have crashed, any two of their disks start again', async (t) => {

@@ -34,6 +34,8 @@ before(async () => {
     const own = ports.get(name)!;
     return [
       '--resp',
+      // Doubled like the election timeout, so that a node sends its waiting clients away before their commands fail.
+      '--request-timeout=10s',
       `--redis-port=${own.plain}`,
       `--sentinel-port=${own.sentinel}`,
       `--redis-cluster-port=${own.cluster}`,

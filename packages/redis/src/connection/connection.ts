@@ -201,6 +201,7 @@ export class RespConnection implements QuickConnection {
     this.#failed?.receive(this.#output.sender.waitingBytes > 0);
     this.#memory.moved();
     this.#steps.noteInput();
+    this.client.server.backup?.checkPause();
     const at = this.#quick.run(chunk);
     if (at === chunk.length) return;
     this.#reader.push(at === 0 ? chunk : chunk.subarray(at));

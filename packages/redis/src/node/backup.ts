@@ -2,6 +2,8 @@
 export interface RespBackup {
   /** Whether this node uploads a snapshot. */
   readonly isSaving: boolean;
+  /** Call it when input arrives. If the process was paused, it updates the availability at once. */
+  checkPause(): void;
   /** Begins to upload all acknowledged writes and a snapshot. Throws a `DcacheError` if the node cannot. */
   save(): void;
   /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */

@@ -51,7 +51,13 @@ function action(...changes: Partial<FailoverFacts>[]): string {
 }
 
 function availability(facts: Partial<FailoverFacts>, service: Partial<ServiceFacts> = {}): string {
-  const usual = { holdsClients: true, wasReady: true, hasLeaseExpired: false, isStoreFailing: false };
+  const usual = {
+    holdsClients: true,
+    wasReady: true,
+    hasLeaseExpired: false,
+    isStoreFailing: false,
+    isConfirming: false,
+  };
   return availabilityOf({ ...learner, ...facts }, { ...usual, ...service }).kind;
 }
 
@@ -115,5 +121,6 @@ test('clients wait only while their node expects to serve again', () => {
   assert.equal(availability(replaced), 'unavailable');
   assert.equal(availability({ ...replaced, ...unanswered(takeoverMs - 1) }), 'failing-over');
   assert.equal(availability({ state: { name: 'claiming', verdict: undefined } }, { wasReady: false }), 'failing-over');
+  assert.equal(availability(answered(graceMs), { isConfirming: true }), 'electing');
   assert.equal(availability({}, { hasLeaseExpired: true }), 'unavailable');
 });

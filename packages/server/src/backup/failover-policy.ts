@@ -139,6 +139,8 @@ export interface ServiceFacts {
   /** Whether the lease of the leader has expired, be it this node or another one. */
   readonly hasLeaseExpired: boolean;
   readonly isStoreFailing: boolean;
+  /** As in `PauseGuard`. */
+  readonly isConfirming: boolean;
 }
 
 export const reasons = {
@@ -160,6 +162,7 @@ export function availabilityOf(facts: FailoverFacts, service: ServiceFacts): Ava
   }
   if (service.hasLeaseExpired) return { kind: 'unavailable', reason: reasons.leaseExpired };
   if (mayHold && !service.wasReady) return failingOver;
+  if (service.isConfirming) return { kind: 'electing' };
   if (!mayHold || leaderlessMs(facts) < 0 || !failsOverAutomatically(facts)) return { kind: 'normal' };
   return leaderlessMs(facts) < electionWaitMs(facts) + graceMs ? { kind: 'electing' } : failingOver;
 }

@@ -14,6 +14,7 @@ import { Handover } from './handover.js';
 import type { BackupStatus } from './hooks.js';
 import { Maintenance } from './maintenance.js';
 import { OriginFile } from './origin-file.js';
+import { PauseGuard } from './pause-guard.js';
 import { StoreAccess } from './store-access.js';
 import { Tasks } from './tasks.js';
 import { timingOf } from './timing.js';
@@ -61,6 +62,7 @@ export class NodeBackup implements RespBackup {
   readonly #maintenance: Maintenance;
   readonly #diskCheck: DiskCheck;
   readonly #originFile: OriginFile;
+  readonly #pauseGuard: PauseGuard;
   readonly #access: StoreAccess;
   readonly #monitor: AvailabilityMonitor;
   readonly #openStorage: (signal: AbortSignal) => ObjectStorage;
@@ -123,6 +125,13 @@ export class NodeBackup implements RespBackup {
     this.#originFile = new OriginFile(basis);
     this.#access = new StoreAccess(basis, () => this.#handover.isSealed);
     this.failover = new FailoverController(basis, this.#handover, options);
+    this.#pauseGuard = new PauseGuard({
+      clock,
+      timing,
+      isAtRisk: () => this.#leadsOnlyLearners(),
+      confirm: () => uploader.upload({ isForced: true }).finally(() => this.failover.enterStandbyIfReplaced()),
+      onChange: () => changes.notify(),
+    });
     // No client waits for the start of a process.
     let wasReady = options.restart?.isNewProcess ?? true;
     const compute = (): Availability => {
@@ -132,6 +141,7 @@ export class NodeBackup implements RespBackup {
         wasReady,
         hasLeaseExpired: this.#access.hasLeaseExpired,
         isStoreFailing: tasks.errors.has('handover') || tasks.errors.has('restore'),
+        isConfirming: this.#pauseGuard.isConfirming,
       });
     };
     this.#monitor = new AvailabilityMonitor(basis, compute, (next) => options.onAvailability?.(next));
@@ -250,6 +260,10 @@ export class NodeBackup implements RespBackup {
     };
   }
 
+  checkPause(): void {
+    this.#pauseGuard.check();
+  }
+
   get isSaving(): boolean {
     return this.#saving !== undefined || this.#basis.uploader.checkpoint !== undefined;
   }
@@ -290,6 +304,15 @@ export class NodeBackup implements RespBackup {
     this.#schedule.start();
     this.#maintenance.start();
     this.#access.start();
+    const { localNode, tasks } = this.#basis;
+    if (localNode.discovery) this.#pauseGuard.start(tasks.signal);
+  }
+
+  #leadsOnlyLearners(): boolean {
+    const { group, node } = this.#basis;
+    if (node.leaderTerm() === undefined || this.#handover.isSealed) return false;
+    const { voters, learners } = group.log.status().confState;
+    return voters.length === 1 && learners.length > 0;
   }
 
   #refusal(): string | undefined {

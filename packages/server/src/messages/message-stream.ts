@@ -291,7 +291,8 @@ export class MessageStream implements RespStream {
 
   #sendPending(): void {
     const pending = this.#pending;
-    if (!pending || this.#source === 0) return;
+    // A request to a former leader would only make its outcome unknown.
+    if (!pending || this.#source === 0 || this.#options.log.leader() === 0) return;
     const { links, clock } = this.#options;
     const { request, body } = pending;
     const position = this.#backlog.delivered;
