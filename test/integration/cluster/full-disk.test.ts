@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmdirSync, rmSync, statfsSync, statSync, trunca
 import { appendFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, type TestContext, test } from 'node:test';
 import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.js';
@@ -178,10 +178,10 @@ describe('full disks', { skip }, () => {
   });
 });
 
-test('a single node refuses growth while a snapshot fits, and deletes even on a full volume', { skip }, async (t) => {
+async function startOnSmallDisk(t: TestContext, more: readonly string[]) {
   const path = mkdtempSync(join(tmpdir(), 'dcache-test-'));
   mountDisk(path, smallBytes);
-  const flags = ['--resp', '--in-memory=false', '--data-dir', join(path, 'data'), '--max-bytes', '1gb'];
+  const flags = ['--resp', '--in-memory=false', '--data-dir', join(path, 'data'), ...more];
   const cluster = await Cluster.start(1, () => flags);
   const node = cluster.nodes[0]!;
   const client = new Redis(node.rpcPort, '127.0.0.1').on('error', () => {});
@@ -191,10 +191,16 @@ test('a single node refuses growth while a snapshot fits, and deletes even on a 
     execFileSync('umount', [path]);
     rmdirSync(path);
   });
+  return { path, node, client };
+}
+
+test('a single node refuses growth while a snapshot fits, and deletes even on a full volume', { skip }, async (t) => {
+  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
   const value = 'x'.repeat(50_000);
   await assert.rejects(async () => {
     for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
   }, /MISCONF the volume/);
+  await eventually('it warns', () => /writes are refused.*blob:\*.*enlarge the volume/.test(node.output));
   assert.equal(await client.del('blob:0'), 1);
 
   const other = join(path, 'other');
@@ -206,4 +212,11 @@ test('a single node refuses growth while a snapshot fits, and deletes even on a 
   truncateSync(other, statSync(other).size - mebibyte / 4);
   assert.equal(await client.flushall(), 'OK');
   await eventually('writes work again', async () => (await node.set('again', value)).status === 200);
+});
+
+test('the warning about the memory limit names the volume if that has lowered the default', { skip }, async (t) => {
+  const { node, client } = await startOnSmallDisk(t, ['--eviction', 'none']);
+  const maxBytes = Number(/maxmemory:(\d+)/.exec(await client.info('memory'))![1]);
+  for (let id = 0; id < 42; id++) await client.setrange(`blob:${id}`, Math.floor(maxBytes / 50), 'x');
+  await eventually('it warns', () => /the memory limit is.*enlarge the volume/.test(node.output));
 });

@@ -6,6 +6,7 @@ import type { LocalNode } from '../members/local-node.js';
 import { memberTags } from '../members/member-tags.js';
 import { FillWarning } from '../observe/fill-warning.js';
 import { largestPrefixes } from '../observe/key-prefixes.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { NodeBasis } from './node-basis.js';
 
 const mib = 1_048_576;
@@ -25,13 +26,17 @@ export class CapacityWatch {
   #announcedBytes = unlimited;
 
   /** Create it when the node has applied its log, so that it reports no refusals of the past. */
-  constructor({ clock, logger, settings }: NodeBasis, group: Group, localNode: LocalNode) {
+  constructor({ clock, logger, settings }: NodeBasis, { group, localNode, storedOptions }: ClusterNode) {
     this.#group = group;
     this.#localNode = localNode;
     this.#clock = clock;
     const common = { clock, logger, largestPrefixes: () => largestPrefixes(group.stateMachine.store) };
     const option = settings.followsOptions ? `${settingName('max-bytes')}, a larger container or ` : '';
-    const remedy = `raise the limit with ${option}CONFIG SET maxmemory`;
+    const isLowered = storedOptions.maxBytes < settings.maxBytes;
+    const first = isLowered
+      ? 'enlarge the volume of the data directory, which limits the default, and restart or '
+      : '';
+    const remedy = `${first}raise the limit with ${isLowered ? '' : option}CONFIG SET maxmemory`;
     this.#memory = new FillWarning({ ...common, limit: 'the memory limit', remedy }, group.stateMachine.refusals);
     const limit = 'the disk space for them on the volume of the data directory';
     this.#disk = new FillWarning({ ...common, limit, remedy: 'enlarge the volume: it must hold them twice' }, 0);

@@ -31,10 +31,10 @@ export class LimitsUpkeep {
   }
 
   run(): void {
-    const { group, localNode, storedOptions } = this.#member;
+    const { group, storedOptions } = this.#member;
     const { clock, logger } = this.#basis;
     if (!this.#isStarted || (!this.#capacity && !this.hasTried && !this.#isCaughtUp())) return;
-    this.#capacity ??= new CapacityWatch(this.#basis, group, localNode);
+    this.#capacity ??= new CapacityWatch(this.#basis, this.#member);
     // A raised limit must not be reported as full.
     if (this.hasTried) this.#capacity.check();
     // After the start, the leader acts for all nodes.
