@@ -40,7 +40,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly host = '127.0.0.1';
   declare readonly password: string | undefined;
   port = 0;
-  readonly #plan: ResolvedOptions;
+  readonly #config: ResolvedOptions;
   readonly #thread: Worker;
   readonly #started: Promise<void>;
   /** Resolves when the thread has ended, with its error if there is one. */
@@ -57,26 +57,31 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   #isStopping = false;
   #hasLostWrites = false;
 
-  constructor(plan: ResolvedOptions, acceleratorClass: typeof Accelerator | undefined) {
+  constructor(config: ResolvedOptions, acceleratorClass: typeof Accelerator | undefined) {
     super();
     this.#acceleratorClass = acceleratorClass;
-    this.#plan = plan;
+    this.#config = config;
     // Clients copy the enumerable properties of their options, and `console.log` does not call a getter.
-    const { secret } = plan;
+    const { secret } = config;
     Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
     const { port1, port2: application } = new MessageChannel();
     this.#toNode = port1;
     // Unlike the port of the thread itself, this one can be read while the event loop stands still.
     const { port1: fromNode, port2: reports } = new MessageChannel();
     const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
-    const given = { workerData: { plan, application, reports }, transferList: [application, reports] };
+    const given = { workerData: { config, application, reports }, transferList: [application, reports] };
     // The thread does not need the flags of the process, and some would break it.
     const thread = startThread({ name: 'dcache', ...given, execArgv: [], env: threadEnvironment(), resourceLimits });
     this.#thread = thread;
     // A node without `listen` has no other members, and one without a backup nothing to upload.
-    if (plan.listen !== undefined || plan.backup !== undefined) {
+    if (config.listen !== undefined || config.backup !== undefined) {
       const expectEnd = (): void => thread.postMessage({ kind: 'expect-end' } satisfies ToWorker);
-      const hook = leaving(plan, { expectEnd, abandon: () => this.abandon(), nextReport, logger: () => this.#logger });
+      const hook = leaving(config, {
+        expectEnd,
+        abandon: () => this.abandon(),
+        nextReport,
+        logger: () => this.#logger,
+      });
       thread.once('exit', addExitHook(hook));
     }
     let failure: Error | undefined;
@@ -171,11 +176,11 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   nodeHandler(path: string): NodeHandler {
-    return new Routes(path, this.#plan, this.port).forNode;
+    return new Routes(path, this.#config, this.port).forNode;
   }
 
   fetchHandler(path: string): FetchHandler {
-    return new Routes(path, this.#plan, this.port).forFetch;
+    return new Routes(path, this.#config, this.port).forFetch;
   }
 
   /** Undefined if no node answers in time. */
@@ -236,12 +241,12 @@ export async function embedWith(
 ): Promise<EmbeddedRedis & { readonly hasLostWrites: boolean; noteCrash(): void }> {
   const { signal } = options;
   signal?.throwIfAborted();
-  const plan = withSettingNames(settingNamesOf(entryPoint), () =>
+  const config = withSettingNames(settingNamesOf(entryPoint), () =>
     resolveOptions(options, isWorkerProcess(), entryPoint),
   );
-  const redis = await keepOrStart(site, plan, () => new Embedded(plan, acceleratorClass));
+  const redis = await keepOrStart(site, config, () => new Embedded(config, acceleratorClass));
   const onConsole = new ConsoleLogger();
-  if (entryPoint === 'embedRedis' && 'secret' in options && plan.secret === undefined)
+  if (entryPoint === 'embedRedis' && 'secret' in options && config.secret === undefined)
     (options.logger ?? onConsole).warn({}, emptySecretWarning);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);

@@ -25,7 +25,7 @@ const sayAfterMs = 5_000;
 
 /** What one process contributes: it runs the node, or leads its clients to the process that does, and takes over from that one. */
 export class Instance {
-  readonly #plan: ResolvedOptions;
+  readonly #config: ResolvedOptions;
   readonly #logger: Logger;
   readonly #report: (report: FromWorker) => void;
   readonly #credentials: CredentialsProvider | undefined;
@@ -50,26 +50,26 @@ export class Instance {
   #answer: Answerer | undefined;
 
   constructor(
-    plan: ResolvedOptions,
+    config: ResolvedOptions,
     logger: Logger,
     report: (report: FromWorker) => void,
     application: MessagePort,
     credentials?: CredentialsProvider,
   ) {
     this.#credentials = credentials;
-    this.#plan = plan;
+    this.#config = config;
     this.#application = application;
     this.#logger = logger;
     this.#report = report;
-    this.#clientListener = new ClientListener(plan.secret, logger);
-    this.#clientListener.acceptTls(plan);
+    this.#clientListener = new ClientListener(config.secret, logger);
+    this.#clientListener.acceptTls(config);
   }
 
   /** Serves until `stop`. Rejects if the node cannot start or continue. */
   async run(): Promise<void> {
     try {
-      const folder = await SharedFolder.of(this.#plan);
-      if (!folder && this.#plan.fsync)
+      const folder = await SharedFolder.of(this.#config);
+      if (!folder && this.#config.fsync)
         this.#logger.warn(
           {},
           `${settingName('fsync')} has no effect, because the data is only in memory; ` +
@@ -146,11 +146,11 @@ export class Instance {
 
   /** Returns false if no other process serves. */
   async #followOwner(folder: SharedFolder): Promise<boolean> {
-    const { secret, port } = this.#plan;
+    const { secret, port } = this.#config;
     const owner = await folder.owner();
     const link = owner && (await linkTo(owner, secret));
     if (!link) return false;
-    if (!(await agreeWith(owner, this.#plan, folder.path, this.#logger))) {
+    if (!(await agreeWith(owner, this.#config, folder.path, this.#logger))) {
       link.close();
       return false;
     }
@@ -173,16 +173,16 @@ export class Instance {
   }
 
   async #runNode(folder: SharedFolder | undefined): Promise<void> {
-    const { listen, discovery, host, secret, otherSecrets } = this.#plan;
+    const { listen, discovery, host, secret, otherSecrets } = this.#config;
     const { signal } = this.#ending;
     if (folder) await checkNotSuperseded(folder.path);
     // Before the node joins a cluster, because the port may be in use.
-    const port = await this.#clientListener.open(this.#plan.port, this.#plan.host);
+    const port = await this.#clientListener.open(this.#config.port, this.#config.host);
     const fail = (error: Error): void => {
       this.#failure ??= error;
       this.#ending.abort();
     };
-    const server = new Server(await serverOptions(this.#plan, folder), {
+    const server = new Server(await serverOptions(this.#config, folder), {
       logger: this.#logger,
       application: this.#application,
       namesFlags: true,
@@ -199,7 +199,7 @@ export class Instance {
         : { token: secret, otherTokens: otherSecrets, otherKeys: otherSecrets.map(gossipKey) }),
       onDataLost: () => this.#hasServed && this.#onWritesLost(),
       backup: {
-        usesDiscovery: this.#plan.discovery !== undefined,
+        usesDiscovery: this.#config.discovery !== undefined,
         holdsClients: true,
         hasServed: this.#hasServed,
         credentials: this.#credentials,
@@ -207,7 +207,7 @@ export class Instance {
         onHandedOver: () => this.#hasServed && this.#emit({ kind: 'handed-over' }),
         onResumed: () => this.#hasServed && this.#emit({ kind: 'resumed' }),
         // A data directory still has the writes, and the next start uploads them.
-        onFinalUploadFailed: () => this.#plan.dataDir === undefined && this.#report({ kind: 'writes-lost' }),
+        onFinalUploadFailed: () => this.#config.dataDir === undefined && this.#report({ kind: 'writes-lost' }),
         onWritesLost: () => {
           if (this.#hasServed) this.#onWritesLost();
           else this.#hasLostWrites = true;
@@ -233,14 +233,14 @@ export class Instance {
       while (!server.isReady && !signal.aborted) await pause(systemClock, readyMs);
       if (signal.aborted) return;
       if (folder) {
-        if (this.#plan.port === 0) await folder.rememberPort(port);
+        if (this.#config.port === 0) await folder.rememberPort(port);
         await folder.announce({
           ...(await hosted.open()),
           pid: process.pid,
           listen,
-          port: this.#plan.port,
-          backupId: backupIdOf(this.#plan),
-          options: nodeOptionsOf(this.#plan),
+          port: this.#config.port,
+          backupId: backupIdOf(this.#config),
+          options: nodeOptionsOf(this.#config),
         });
       }
       await this.#serve(port, hosted.accept, answersOf(server), this.#ended);
@@ -263,7 +263,7 @@ export class Instance {
    * others need that to continue, or if it is an additional instance, such as a failed deployment or a one-off command.
    */
   #keepsVote(server: Server): boolean {
-    const { dataDir, discovery, expect = 0 } = this.#plan;
+    const { dataDir, discovery, expect = 0 } = this.#config;
     if (!this.#hasCrashed || !dataDir || discovery) return false;
     const voters = server.servers().filter(({ voteStatus }) => voteStatus === 'Voter').length;
     return voters >= 3 && voters <= (Number(expect) || 3);
@@ -281,34 +281,34 @@ export class Instance {
   }
 }
 
-async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undefined): Promise<WrittenOptions> {
-  const { advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = plan;
-  const addr = plan.listen ?? (plan.discovery ? defaultListen(advertise) : '127.0.0.1:0');
+async function serverOptions(config: ResolvedOptions, folder: SharedFolder | undefined): Promise<WrittenOptions> {
+  const { advertise, peers, expect = 1, secret, streamPort = 0, maxBytes } = config;
+  const addr = config.listen ?? (config.discovery ? defaultListen(advertise) : '127.0.0.1:0');
   // Containers can share a host name and a port, so discovery uses the random name of a free port.
-  const id = idAt(plan.discovery ? '0.0.0.0:0' : addr);
+  const id = idAt(config.discovery ? '0.0.0.0:0' : addr);
   return {
     resp: true,
     // The lease of the only member needs no clock, so its reads are linearizable without a turn of Raft.
-    ...(plan.listen === undefined && !plan.discovery && { readConsistency: 'lease' }),
-    http: plan.http ?? false,
+    ...(config.listen === undefined && !config.discovery && { readConsistency: 'lease' }),
+    http: config.http ?? false,
     id: folder ? await folder.id(hostname().slice(0, 64)) : id,
     addr,
     rpcPort: streamPort,
     join: peers,
     bootstrapExpect: expect,
-    ...(plan.eviction && { eviction: plan.eviction }),
-    notifyKeyspaceEvents: plan.notifyKeyspaceEvents ?? '',
+    ...(config.eviction && { eviction: config.eviction }),
+    notifyKeyspaceEvents: config.notifyKeyspaceEvents ?? '',
     maxValueBytes: memoryShare(1 / 16, maxLimits.maxValueBytes),
     // Only clients of HTTP and gRPC can watch.
     watchBytes: '256kb',
     ...(folder && {
       inMemory: false,
       dataDir: folder.path,
-      fsync: plan.fsync ?? (folder.isTemporary ? 'everysec' : 'always'),
+      fsync: config.fsync ?? (folder.isTemporary ? 'everysec' : 'always'),
     }),
     // A killed instance rarely returns, and while it is a member, a single survivor syncs each write.
-    ...(plan.discovery && { removeFailedAfterMs: 10_000 }),
-    ...passedOptions(plan),
+    ...(config.discovery && { removeFailedAfterMs: 10_000 }),
+    ...passedOptions(config),
     ...(advertise === undefined ? {} : { advertise }),
     ...(maxBytes === undefined ? {} : { maxBytes }),
     ...(secret === undefined ? {} : { encrypt: gossipKey(secret) }),
@@ -316,10 +316,10 @@ async function serverOptions(plan: ResolvedOptions, folder: SharedFolder | undef
 }
 
 /** The options that the server takes under the same name, and checks itself. */
-function passedOptions(plan: ResolvedOptions): WrittenOptions {
+function passedOptions(config: ResolvedOptions): WrittenOptions {
   const isPassed = (name: string): boolean =>
     name.startsWith('backup') || ['scriptTimeoutMs', 'clientMemory', 'skipEntry'].includes(name);
-  return Object.fromEntries(Object.entries(plan).filter(([name, value]) => isPassed(name) && value !== undefined));
+  return Object.fromEntries(Object.entries(config).filter(([name, value]) => isPassed(name) && value !== undefined));
 }
 
 function gossipKey(secret: string): string {

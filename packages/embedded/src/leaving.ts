@@ -17,7 +17,7 @@ export interface LeavingNode {
  * Lets the node leave its cluster and upload the rest while its process ends. The application is blocked meanwhile, so that none of its
  * code runs after the signal, except for its logger. The event loop never runs again, so the log is fetched with `nextReport`.
  */
-export function leaving(plan: ResolvedOptions, { expectEnd, abandon, nextReport, logger }: LeavingNode): ExitHook {
+export function leaving(config: ResolvedOptions, { expectEnd, abandon, nextReport, logger }: LeavingNode): ExitHook {
   const log = (level: LogLevel, fields: object, message: string): void => {
     // A logger that writes in the background would lose the line that tells of lost writes.
     if (level === 'error' && !(logger() instanceof ConsoleLogger)) new ConsoleLogger().error(fields, message);
@@ -31,7 +31,7 @@ export function leaving(plan: ResolvedOptions, { expectEnd, abandon, nextReport,
     prepare: expectEnd,
     begin: abandon,
     wait(ms) {
-      const hasEnded = Atomics.wait(plan.hasEnded, 0, 0, ms) !== 'timed-out';
+      const hasEnded = Atomics.wait(config.hasEnded, 0, 0, ms) !== 'timed-out';
       for (let report = nextReport(); report; report = nextReport()) {
         if (report.kind === 'log') log(report.level, withError(report.fields, report.error), report.message);
         else if (report.kind === 'ended')
@@ -40,7 +40,7 @@ export function leaving(plan: ResolvedOptions, { expectEnd, abandon, nextReport,
       return hasEnded;
     },
     giveUp(ms) {
-      const loss = plan.backup === undefined ? '' : '; the backup may lack the last writes';
+      const loss = config.backup === undefined ? '' : '; the backup may lack the last writes';
       log('error', {}, `the process ends, although its node has not stopped after ${ms} ms${loss}`);
     },
   };

@@ -14,13 +14,13 @@ const notCompared = new Set(
 const ownDefaults: Readonly<Record<string, string>> = { eviction: 'none', expect: '1', streamPort: '0' };
 
 /** The options that only the hosting process decides, by their ids. Equal values have the same text. */
-export function nodeOptionsOf(plan: ResolvedOptions): Record<string, string> {
+export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
   const names = Object.keys(known).filter((name) => !notCompared.has(name));
   return Object.fromEntries(
     names.map((name) => {
       const id = settingIdOf(name);
       const setting = settingNamed(id);
-      const given: unknown = Reflect.get(plan, name) ?? ownDefaults[name] ?? setting?.byDefault ?? '';
+      const given: unknown = Reflect.get(config, name) ?? ownDefaults[name] ?? setting?.byDefault ?? '';
       const value = setting && typeof given === 'string' && given !== '' ? parseSetting(setting, given) : given;
       return [id, [value].flat().sort().join()];
     }),
@@ -32,9 +32,9 @@ export function backupIdOf({ backup = '' }: ResolvedOptions): string {
 }
 
 /** The names of the options in which this process differs from the owner. */
-export function differingOptions({ backupId, options = {} }: Owner, plan: ResolvedOptions): string[] {
-  const ids = Object.entries(nodeOptionsOf(plan))
+export function differingOptions({ backupId, options = {} }: Owner, config: ResolvedOptions): string[] {
+  const ids = Object.entries(nodeOptionsOf(config))
     .filter(([id, own]) => (options[id] ?? own) !== own)
     .map(([id]) => id);
-  return [...(backupId === backupIdOf(plan) ? [] : ['backup']), ...ids].map(settingName);
+  return [...(backupId === backupIdOf(config) ? [] : ['backup']), ...ids].map(settingName);
 }

@@ -47,8 +47,8 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
  * Checks that the node of `owner` can serve this process, and lets it open the fixed port of this one. Returns false if the owner has
  * gone meanwhile. Throws if their options exclude each other.
  */
-export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
-  const { listen, port, host } = plan;
+export async function agreeWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
+  const { listen, port, host } = config;
   const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
   if (owner.listen !== listen)
     throw new Error(
@@ -59,19 +59,19 @@ export async function agreeWith(owner: Owner, plan: ResolvedOptions, path: strin
     if (port === 0 || (owner.port === port && host === undefined)) return true;
     throw new Error(`${uses} with an earlier version, which cannot open port ${port} for this process; stop it first`);
   }
-  const differing = differingOptions(owner, plan);
+  const differing = differingOptions(owner, config);
   if (differing.length > 0)
     logger.warn(
       {},
       `${uses} with another value of ${differing.join(', ')}. The process that hosts the node decides, and any ` +
         'process can become that host, so give all of them the same options',
     );
-  if (plan.http && owner.options && (await askOwner(owner.questions)('http').catch(() => undefined)) === undefined)
+  if (config.http && owner.options && (await askOwner(owner.questions)('http').catch(() => undefined)) === undefined)
     return false;
-  if (plan.tlsNames.length > 0) {
+  if (config.tlsNames.length > 0) {
     if (!owner.options)
       throw new Error(`${uses} with an earlier version, which lacks ${settingName('tls-names')}; stop it first`);
-    const question = `tls ${plan.tlsOnly} ${plan.tlsNames.join(' ')}` as const;
+    const question = `tls ${config.tlsOnly} ${config.tlsNames.join(' ')}` as const;
     if ((await askOwner(owner.questions)(question).catch(() => undefined)) === undefined) return false;
   }
   if (port === 0) return true;

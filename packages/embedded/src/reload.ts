@@ -28,14 +28,14 @@ const registry = Symbol.for('dcache.embedded.nodes');
  */
 export async function keepOrStart<Node extends Reloadable>(
   site: CallSite | undefined,
-  plan: ResolvedOptions,
+  config: ResolvedOptions,
   start: () => Node,
 ): Promise<Node> {
   if (!site) return start();
   const holder = globalThis as { [registry]?: Set<Started<Node>> };
   holder[registry] ??= new Set();
   const all = holder[registry];
-  const [options, needs] = [JSON.stringify({ ...plan, hasEnded: undefined }), needsOf(plan)];
+  const [options, needs] = [JSON.stringify({ ...config, hasEnded: undefined }), needsOf(config)];
   for (;;) {
     const earlier = [...all].filter((one) => isEarlierRun(one.site, site));
     const kept = earlier.find((one) => one.options === options && !one.node.isStopping);

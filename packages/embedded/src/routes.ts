@@ -31,13 +31,13 @@ export class Routes {
   readonly #port: number;
 
   /** Throws an `ArgumentError` if the node cannot serve under `path`. */
-  constructor(path: string, plan: ResolvedOptions, port: number) {
+  constructor(path: string, config: ResolvedOptions, port: number) {
     if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
       throw new ArgumentError(
         `the path is ${show(path)}; it takes the whole path of the route, such as '/admin/redis'`,
       );
-    if (!plan.http) throw new ArgumentError('the web UI needs the option http: true');
-    if (plan.secret === undefined)
+    if (!config.http) throw new ArgumentError('the web UI needs the option http: true');
+    if (config.secret === undefined)
       throw new ArgumentError('the web UI needs the option secret, or every visitor could read and change the data');
     this.#base = parse(path)!.pathname.replace(/\/+$/, '');
     this.#port = port;

@@ -4,4 +4,4 @@ import { useSettingNames } from '@dcache/base';
 import type { ResolvedOptions } from './resolved-options.js';
 import { settingNamesOf } from './setting-names.js';
 
-useSettingNames(settingNamesOf((workerData.plan as ResolvedOptions).entryPoint));
+useSettingNames(settingNamesOf((workerData.config as ResolvedOptions).entryPoint));

@@ -8,7 +8,7 @@ import { Instance } from './instance.js';
 import { packError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions, ToWorker } from './resolved-options.js';
 
-const { plan, application, reports } = workerData as { readonly plan: ResolvedOptions } & Record<
+const { config, application, reports } = workerData as { readonly config: ResolvedOptions } & Record<
   'application' | 'reports',
   MessagePort
 >;
@@ -31,15 +31,15 @@ const log = (level: LogLevel) => (given: { readonly err?: unknown }, message: st
 // The debug log would fill the queue of a blocked application.
 const logger: Logger = {
   debug: () => {},
-  info: plan.logsDetails ? log('info') : () => {},
+  info: config.logsDetails ? log('info') : () => {},
   warn: log('warn'),
   error: log('error'),
 };
 
 const credentials = new CredentialsLink(report);
-const instance = new Instance(plan, logger, report, application, plan.hasCredentials ? credentials.ask : undefined);
+const instance = new Instance(config, logger, report, application, config.hasCredentials ? credentials.ask : undefined);
 parentPort!.on('message', (order: ToWorker | null) => {
-  if (order?.kind === 'stop') instance.stop(plan.drainMs);
+  if (order?.kind === 'stop') instance.stop(config.drainMs);
   else if (order?.kind === 'leave-now') instance.stop(0);
   else if (order?.kind === 'expect-end') instance.expectEnd();
   else if (order?.kind === 'crashed') instance.noteCrash();
@@ -48,8 +48,8 @@ parentPort!.on('message', (order: ToWorker | null) => {
     void instance.answer(order.question).then((text) => report({ kind: 'answer', id: order.id, text }));
 });
 process.on('exit', () => {
-  Atomics.store(plan.hasEnded, 0, 1);
-  Atomics.notify(plan.hasEnded, 0);
+  Atomics.store(config.hasEnded, 0, 1);
+  Atomics.notify(config.hasEnded, 0);
 });
 // As in `main.ts`: a rejected promise is the result of one operation.
 process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation failed'));
