@@ -55,7 +55,7 @@ if (process.argv[2] === '--platform') {
 }
 const platformRuns = process.argv.includes('--quick')
   ? [['deployment', 'new-killed']]
-  : [[], ['--disks', '--client', 'redis']];
+  : [[], ['--disks', '--client', 'redis'], ['--disks', '--megabytes', '200', 'deployment', 'old-killed']];
 
 // Otherwise the tests would report to the test that runs this script.
 delete process.env.NODE_TEST_CONTEXT;
