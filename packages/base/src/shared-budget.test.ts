@@ -160,3 +160,26 @@ test('a client that gives its room back and holds it again at once makes no room
   }
   assert.equal(budget.usedBytes, 300);
 });
+
+test('incomplete requests that grow in steps all complete, and only two of them exceed the limit', async () => {
+  const clock = new StepClock();
+  const budget = new SharedBudget({ maxBytes: 1_000, clock, pausesWaiting: true });
+  let completed = 0;
+  let peakBytes = 0;
+  const receive = async (): Promise<void> => {
+    const share = budget.open(() => assert.fail('a waiting client was evicted'));
+    while (share.bytes < 600) {
+      await share.wait(50);
+      peakBytes = Math.max(peakBytes, budget.usedBytes);
+    }
+    share.close();
+    completed++;
+  };
+  for (let client = 0; client < 10; client++) void receive();
+  for (let turn = 0; turn < 200; turn++) {
+    clock.pass(1);
+    await Promise.resolve();
+  }
+  assert.equal(completed, 10);
+  assert.ok(peakBytes <= 1_000 + 2 * 600, `${peakBytes} bytes were held`);
+});

@@ -113,6 +113,11 @@ export class SharedBudget {
       while (share.next && this.fits(share, share.next.bytes)) share.admit();
       if (!share.next) this.#waiting.delete(share);
     }
+    // A request of unknown size needs room several times, and frees nothing until it is complete.
+    for (const share of this.pausesWaiting ? this.#beyond : []) {
+      share.admit();
+      if (!share.next) this.#waiting.delete(share);
+    }
     if (this.#waiting.size === 0 || this.#beyond.size >= 2) return;
     const able = [...this.#waiting].filter((share) => !this.#beyond.has(share) && this.#isMoving(share));
     for (const share of new Set([able[0], able.at(-1)])) {
