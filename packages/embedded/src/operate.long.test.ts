@@ -197,11 +197,13 @@ test('three rolling deployments change the secret of instances in memory, and ke
 test('a warning on the console has its facts', async (t) => {
   const warn = t.mock.method(console, 'warn', () => {});
   const { client } = await start(t, { logger: undefined });
-  const line = /^dcache: a slow request \(protocol=resp verb=eval key=cart:\S+7 ms=[\d.]+ at=\d{4}-\S+Z\)$/;
+  const line = /^dcache: a slow request \(protocol=resp verb=eval key=cart:\* ms=[\d.]+ at=\d{4}-\S+Z\)$/;
   const lines = (): string[] => warn.mock.calls.map(({ arguments: [text] }) => String(text));
   for (let rounds = 1e6; !lines().some((text) => text.includes('verb=eval')); rounds *= 2)
     await client.eval('for _ = 1, tonumber(ARGV[1]) do end', 1, 'cart:\n7', rounds);
   assert.match(lines().find((text) => text.includes('verb=eval'))!, line);
+  new ConsoleLogger().warn({ name: 'two\nlines' }, 'a field');
+  assert.match(lines().at(-1)!, /^dcache: a field \(name=\S*two\S+lines\S* at=\S+\)$/);
 });
 
 test('the wait for another instance prints nothing, unless it is long or in vain', { timeout: 180_000 }, async (t) => {
