@@ -594,3 +594,15 @@ test("a client's request to remove a dead voter does not expire, and fails if th
   const full = makeDurable(() => Promise.reject(new DcacheError('busy', 'the disk is full')));
   await assert.rejects(full.membership.remove(3, 'client'), /the disk is full/);
 });
+
+test('a removal that must wait for an earlier change is not reported as failed', async () => {
+  const { log, clock, membership, store } = makeDurable();
+  const removed = membership.remove(3, 'client');
+  store();
+  log.under.shift()!.reject(new DcacheError('busy', 'an earlier membership change is not applied yet'));
+  await turn();
+  clock.pass(400);
+  await log.apply();
+  await removed;
+  assert.deepEqual(log.voters, [1, 2]);
+});

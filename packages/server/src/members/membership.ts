@@ -186,11 +186,12 @@ export class Membership {
       (error) => {
         // The next comparison follows at the next interval or after the pause, on this node or the next leader.
         this.#isChanging = false;
-        if (change.type === 'remove') this.#leaveRequests.failed(change.id, error);
         const code = error instanceof DcacheError ? error.code : undefined;
         if (code && stuck.has(code)) this.#pause.begin(log.status());
-        // A new leader refuses changes until it has applied its log.
-        const level = code === 'busy' && !this.#pause.isLong ? 'debug' : 'warn';
+        // A leader refuses changes until it has applied its log. The removal then succeeds, so its caller keeps waiting.
+        const isTransient = code === 'busy' && !this.#pause.isLong;
+        if (change.type === 'remove' && !isTransient) this.#leaveRequests.failed(change.id, error);
+        const level = isTransient ? 'debug' : 'warn';
         logger[level]({ err: error, change: change.type, id: change.id }, 'a membership change failed');
       },
     );
