@@ -29,7 +29,8 @@ const suites = [
   ...(isFullRun ? ['client/client', 'client/command-line', 'redis/redis-clients', 'redis/redis-libraries'] : []),
 ];
 
-test('the protocol tests pass with an engine, too', { skip: noRedis }, async () => {
+/** Runs a test file with an empty engine, and returns the number of tests that have passed. */
+async function runWithEngine(name: string): Promise<number> {
   const engine = await RedisEngine.start(1);
   try {
     const child = spawn(
@@ -38,10 +39,9 @@ test('the protocol tests pass with an engine, too', { skip: noRedis }, async () 
         '--enable-source-maps',
         '--test',
         '--test-reporter=tap',
-        '--test-concurrency=1',
         // Ends a test that would wait forever.
         '--test-timeout=120000',
-        ...suites.map((name) => join(here, '..', `${name}.test.js`)),
+        join(here, '..', `${name}.test.js`),
       ],
       {
         env: { ...process.env, DCACHE_TEST_ENGINE: engine.url, NODE_TEST_CONTEXT: undefined },
@@ -55,10 +55,16 @@ test('the protocol tests pass with an engine, too', { skip: noRedis }, async () 
     const code = await new Promise((resolve) => child.once('close', resolve));
     const failed = output.split(/^(?=# Subtest|\s+# Subtest)/m).filter((part) => /^\s*not ok/m.test(part));
     assert.equal(code, 0, failed.join('\n').slice(0, 10_000));
-    assert.match(output, /^# pass [1-9]\d+$/m);
+    return Number(/^# pass (\d+)$/m.exec(output)?.[1]);
   } finally {
     engine.stop();
   }
+}
+
+test('the protocol tests pass with an engine, too', { skip: noRedis }, async () => {
+  let passed = 0;
+  for (const name of suites) passed += await runWithEngine(name);
+  assert.ok(passed >= 10, `${passed} tests have passed`);
 });
 
 describe('with a cluster of three primaries and their replicas', { skip: noRedis }, () => {
