@@ -75,6 +75,8 @@ export class MessageStream implements RespStream {
   #term = 0;
   /** The leader of `#term`, as soon as this node has caught up with its stream. Until then 0. */
   #source = 0;
+  /** The last term in which this node was elected without the voters that had lost their logs. */
+  #recoveryTerm = 0;
   #isComplete = false;
   /** Whether the leader, or a member according to the leader, runs a version without the stream. */
   #isMixed = false;
@@ -160,6 +162,7 @@ export class MessageStream implements RespStream {
     const term = log.leaderTerm;
     if (term !== this.#sequencer?.term) this.#sequencer?.retire();
     if (log.isLeader) {
+      if (log.status().forsaken.size > 0) this.#recoveryTerm = term;
       const retry = (): void => void clock.after(tickMs, () => !this.#isStopped && this.led());
       Promise.resolve(log.settled()).then(
         () => log.leaderTerm === term && term > this.#term && this.#lead(term),
@@ -225,6 +228,7 @@ export class MessageStream implements RespStream {
       {
         backlog: this.#backlog,
         backlogBytes: this.backlogBytes,
+        hasLostVoters: term === this.#recoveryTerm,
         members: () => this.#members,
         publishingIndex: () => this.#publishingIndex,
         send: (to, frame) => this.#send(to, frame),

@@ -19,6 +19,8 @@ export interface StreamMembers {
 export interface SequencerHost {
   readonly backlog: Backlog;
   readonly backlogBytes: number;
+  /** The lost voters may have had a leader and messages of their own, of which no report tells. */
+  readonly hasLostVoters: boolean;
   readonly members: () => StreamMembers;
   /** The index of the last applied log entry whose script or transaction has published. */
   readonly publishingIndex: () => number;
@@ -160,19 +162,18 @@ export class Sequencer {
 
   #tryToOpen({ own, reports, publishingIndex, waiting, ticks }: Collecting): void {
     const { term } = this;
-    const { backlog, backlogBytes, members, send, adopt, onOpen } = this.#host;
+    const { backlog, backlogBytes, hasLostVoters, members, send, adopt, onOpen } = this.#host;
     const { followers, isMixed } = members();
     const all = [own, ...reports.values()];
-    const continuation = continuationOf({
-      term,
-      members: Math.max(followers.length + 1, all.length),
-      publishingIndex,
-      reports: all,
-    });
+    const collected = { term, members: Math.max(followers.length + 1, all.length), publishingIndex, reports: all };
+    const continuation = hasLostVoters ? undefined : continuationOf(collected);
     const mayReportMore = (report: Report | undefined): boolean =>
       !report || (report.standing === Standing.sequencer && endOf(report.slice).coveredIndex < publishingIndex);
     const isWorthWaiting =
-      !isMixed && ticks < maxCollectingTicks && followers.some((id) => mayReportMore(reports.get(id)));
+      !isMixed &&
+      !hasLostVoters &&
+      ticks < maxCollectingTicks &&
+      followers.some((id) => mayReportMore(reports.get(id)));
     if (!continuation && isWorthWaiting) return;
     adopt(continuation ?? this.#newStream(publishingIndex));
     const fanOut = new FanOut({ term, backlog, windowBytes: backlogBytes, isMixed: () => members().isMixed, send });
