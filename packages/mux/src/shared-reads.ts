@@ -12,7 +12,8 @@ const shared = Buffer.allocUnsafeSlow(65_536);
 const loopBytes = 64;
 const slabBytes = 4_096;
 
-const fields = Object.getOwnPropertySymbols(new Socket());
+// Deno has the fields, but a socket that uses them delivers no further data.
+const fields = 'deno' in process.versions ? [] : Object.getOwnPropertySymbols(new Socket());
 const bufferField = fields.find(({ description }) => description === 'kBuffer');
 const callbackField = fields.find(({ description }) => description === 'kBufferCb');
 

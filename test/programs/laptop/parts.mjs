@@ -52,6 +52,16 @@ await use(inMemory, async (client) => {
     );
 });
 
+// Two nodes with a secret replicate over TLS. Clusters are not supported on Deno.
+if (!process.versions.deno) {
+  const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  const pair = await Promise.all(
+    peers.map((listen) => embedRedis({ listen, peers, expect: 2, secret: process.env.SECRET })),
+  );
+  await use(pair[0], (client) => client.set('replicated', values[1]));
+  await use(pair[1], async (client) => assert.equal(await client.strlen('replicated'), values[1].length));
+}
+
 await use(await startRedis(), async (client) => assert.equal(await client.eval('return 7', 0), 7));
 
 const listen = `127.0.0.1:${await freePort()}`;
