@@ -131,6 +131,10 @@ if (process.argv.includes('--quick')) excluded.push('/[Ff]uzz|[Ss]tress');
 edit(source, 'scripting', (text) =>
   text.replace(/ needs:debug external:skip(?="\}\} \{\s+test \{Test scripting debug)/, ''),
 );
+// Two tests publish on a second connection without waiting for the three replies to UNSUBSCRIBE, which is a race.
+edit(source, 'pubsub', (text) =>
+  text.replace(/^ *p?unsubscribe \$rd1\n(?= *assert_equal 0 \[r publish)/gm, (line) => line + '$rd1 read\n'.repeat(3)),
+);
 // The tests of expiring fields use DEBUG only to delay their removal, and count removed fields in INFO. Their last part needs AOF and replicas.
 edit(newerSource, newerUnits[0], (text) =>
   text
