@@ -81,6 +81,21 @@ export const ordinary: Readonly<Record<string, Episode>> = {
     await linger(site);
     return 'tail';
   },
+  async 'crash beside two standbys'(site) {
+    for (let left = 2; left > 0; left--) await deploy(site, { isAlone: true });
+    await site.sleep(takeoverMs);
+    for (const one of site.serving) one.kill();
+    // The last probe of one standby is slow, so the next thing that it reads is a record of another one.
+    const late = site.scheduler.pick(site.standbys);
+    await site.sleep(site.scheduler.between(0.7, 1) * takeoverMs);
+    late.reach = 'slow';
+    await site.until('a standby resumes', 3 * takeoverMs, () => site.serving.length > 0);
+    const successor = site.serving[0]!;
+    late.reach = 'good';
+    if (await site.waitFor(2 * takeoverMs, () => successor.node?.isStandby === true))
+      throw new Violation('two-clusters', 'a second standby replaces the one that has just resumed');
+    return 'tail';
+  },
   async 'storage outage'(site) {
     await stopAll(site.standbys);
     await site.sleep(2 * takeoverMs);
