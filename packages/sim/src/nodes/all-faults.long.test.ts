@@ -16,9 +16,9 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
   assert.ok(summaries.some(({ isDurable }) => isDurable) && summaries.some(({ isDurable }) => !isDurable));
   const happened = new Set(summaries.flatMap(({ counts }) => [...counts.keys()]));
   // These faults need a rare state of the cluster, which the first seeds do not reach. So each gets runs of its own.
-  for (const rare of ['rebel', 'usurper', 'comeback'] as const)
+  for (const rare of ['rebel', 'usurper', 'comeback', 'damage'] as const)
     for (const { counts } of await hold(3, { size: 3, isDurable: true, faults: [rare] }))
-      if (counts.has(rare)) happened.add(rare);
+      for (const name of counts.keys()) if (name.startsWith(rare)) happened.add(name);
   assert.deepEqual(
     [...countedEvents, ...applicationEvents, 'read under the lease of a follower'].filter(
       (name) => !happened.has(name),

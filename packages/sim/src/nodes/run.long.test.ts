@@ -23,7 +23,7 @@ test('planned changes of the leader lose no message and disconnect no subscriber
 });
 
 test('a paused follower does not delay the messages of other nodes', async () => {
-  const summaries = await hold(seedCount(10), { size: 5, faults: ['pause'], faultEveryMs: 6_000 });
+  const summaries = await hold(10, { size: 5, faults: ['pause'], faultEveryMs: 6_000 });
   assert.ok(counted(summaries, 'message beside a paused node') > 0);
 });
 
