@@ -2,7 +2,7 @@ import { type Random, SeededRandom } from '@dcache/base';
 import { definitions, type RespCommand } from 'dcache/simulation';
 import { CommandGenerator, dataCommands, fillCommands } from './generator.js';
 import { isNewer } from './newer.js';
-import { longShapes } from './values.js';
+import { longShapes, sketches, values } from './values.js';
 import { type Draft, describeDraft, longWord, repeated, type Words } from './words.js';
 
 /** How commands are sent. `session` is a connection of their own, whose replies are ignored. */
@@ -57,7 +57,30 @@ export function caseOf(seed: number): Case {
     );
     steps.push({ database: pick(used), mode, drafts });
   }
-  return { version: pick([2, 3]), steps };
+  const version = pick([2, 3]);
+  // Random commands seldom store an unusual key or value where a later one uses it, so each case ends with that.
+  const [drafts, names] = pick(unusualData(pick));
+  const users = new CommandGenerator(random, { commands: all.filter(({ name }) => names.test(name)) });
+  for (const draft of [...drafts, ...Array.from({ length: 5 }, () => users.draft())])
+    steps.push({ database: used[0], mode: 'pipeline', drafts: [draft] });
+  return { version, steps };
+}
+
+/** Commands that store something unusual, and the names of the commands that it concerns. */
+function unusualData(pick: (words: Words) => string): readonly (readonly [readonly Draft[], RegExp])[] {
+  const largest = longWord('', 'v', '', { times: 1_000_000 });
+  return [
+    [Array.from({ length: 3 }, () => ['SET', pick(values.key.boundary), '1']), /^(swapdb|keys|dbsize)$/],
+    [[['SET', 'hyperloglog1', pick(sketches)]], /^pf/],
+    [[['SET', 'string1', pick([...values.integer.boundary, ...values.float.boundary])]], /^(incr|decr)/],
+    [
+      [
+        ['SET', 'string1', largest],
+        ['MGET', repeated(['string1'], { times: 3_000 })],
+      ],
+      /^(append|getrange|setrange|strlen)$/,
+    ],
+  ];
 }
 
 /** Adds one long word to the value of each type, or many short items. */

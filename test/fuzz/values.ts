@@ -42,11 +42,15 @@ const longKeys = [-8, 0, 0, 1, 1, 1].map((more) => 'k'.repeat(maxKeyBytes + more
 
 /** A HyperLogLog whose estimate is marked as old. */
 const sketch = (encoding: string, body: string): string => `HYLL${encoding}${'\0'.repeat(10)}\x80${body}`;
+/** Valid and damaged values of a HyperLogLog. */
+export const sketches: Words = [
+  ...['\0', '\xaa', '\xff'].map((byte) => sketch('\0', byte.repeat(12_288))),
+  ...['\x7f\xff', '\x7f\xfe', '\x7f\xff\x80', ''].map((runs) => sketch('\x01', runs)),
+];
 const texts = [
   ...['', '\0', 'a\0b', '\r\n', '\xff', '\xc3\xa9', '\xc3', 'nx', '__proto__', 'constructor', 'toString', '*', '#'],
   ...[44, 45, 64, 65, 127, 128, 255, 256, 4_096, 65_535, 65_536].map((bytes) => 'v'.repeat(bytes)),
-  ...['\0', '\xaa', '\xff'].map((byte) => sketch('\0', byte.repeat(12_288))),
-  ...['\x7f\xff', '\x7f\xfe', '\x7f\xff\x80', ''].map((runs) => sketch('\x01', runs)),
+  ...sketches,
   ...[0, 1].map((more) => 'v'.repeat(maxValueBytes + more)),
 ];
 
