@@ -83,6 +83,37 @@ describe('on three nodes', ofCluster, () => {
     await writer.send('CONFIG', 'SET', 'notify-keyspace-events', '');
   });
 
+  for (const { situation, writes, events } of [
+    {
+      situation: 'that follows a change of the settings',
+      writes: (round: number) => [`CONFIG SET latency-monitor-threshold ${1_000 + round}`, 'SET observed 1'],
+      events: ['set'],
+    },
+    {
+      situation: 'that has several',
+      writes: () => ['RPUSH observed 1', 'LPOP observed'],
+      events: ['rpush', 'lpop', 'del'],
+    },
+  ])
+    test(`a message arrives after all notifications of an earlier write ${situation}`, async (t) => {
+      const [subscriber, writer] = [connect(followers[1]), connect(followers[0])];
+      await writer.send('DEL', 'observed');
+      await subscriber.send('CONFIG', 'SET', 'notify-keyspace-events', 'KA');
+      t.after(() => writer.send('CONFIG', 'SET', 'notify-keyspace-events', ''));
+      for (const channel of ['__keyspace@0__:observed', 'news']) await subscriber.send('SUBSCRIBE', channel);
+      const expected = [...events, 'written', ...events, 'written'];
+      for (let round = 0; round < 20; round += 2) {
+        const commands = [round, round + 1].flatMap((one) => [...writes(one), 'PUBLISH news written']);
+        // The node then receives the messages together with the writes, before it has applied those.
+        followers[1].signal('SIGSTOP');
+        await writer.pipeline(commands.map((command) => command.split(' ')));
+        followers[1].signal('SIGCONT');
+        const received: string[] = [];
+        while (received.length < expected.length) received.push((await subscriber.next()).split('\r\n').at(-2)!);
+        assert.deepEqual(received, expected);
+      }
+    });
+
   test('a client of a follower has the invalidation for its own write before its next reply', async () => {
     const wire = connect(followers[0]);
     await wire.pipeline([

@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import { ByteReader, type Clock } from '@dcache/base';
 import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
-import type { ChangeListener } from '@dcache/state';
 import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
@@ -76,8 +75,6 @@ export interface RespApiOptions
 export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<number, RespClient>): RespServer {
   const { authorize, data, clock, engine, relay } = options;
   const cache = 'look' in data ? withAllowances(data) : undefined;
-  // An engine does not report its changes.
-  const listen = (listener: ChangeListener): (() => void) => cache?.listen(listener) ?? (() => {});
   const subscriptions = new Subscriptions();
   const role = options.role ?? 'mixed';
   const { stream } = relay;
@@ -104,13 +101,13 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     accounting: new Accounting(options.metrics),
     unknownCommands: new UnknownCommands(options.metrics, options.logger),
     gets: new GetFastPath(options.metrics.frequencies),
-    tracking: new Tracking(clients, { listen }),
+    tracking: new Tracking(clients, order),
     subscriptions,
     remoteSubscribers,
     publisher: new Publisher({ relay, stream, subscriptions, remoteSubscribers, order, clock, onGap }),
     notifications: new Notifications(
       subscriptions,
-      listen,
+      order.listen,
       stream && (() => disconnectAfterGap(server, 'notifications')),
     ),
     scripts: new Scripts({

@@ -16,26 +16,42 @@ function make() {
     },
   };
   const order = new MessageOrder(cache, clock, { maxBytes: 1_000, onDropped: () => seen.push('dropped') });
-  const write = (): void => {
-    seen.push(`write ${++cache.revision}`);
-    for (const listener of listeners) listener({ revision: cache.revision } as Change);
+  const observe = () => order.listen(({ revision }) => void seen.push(`write ${revision}`));
+  const write = (changes = 1): void => {
+    cache.revision++;
+    for (let count = 0; count < changes; count++)
+      for (const listener of listeners) listener({ revision: cache.revision } as Change);
   };
   const hear = (name: string, revision: number): void => order.add(revision, 1, () => seen.push(name));
-  return { clock, listeners, seen, write, hear };
+  return { clock, listeners, seen, write, hear, observe };
 }
 
 test('a message is delivered between the earlier and the later writes of its publisher, also if they are applied together', () => {
-  const { clock, listeners, seen, write, hear } = make();
+  const { clock, listeners, seen, write, hear, observe } = make();
+  const stop = observe();
   hear('first', 2);
   hear('second', 0);
   for (let count = 0; count < 3; count++) write();
   assert.deepEqual(seen, ['write 1', 'write 2', 'first', 'second', 'write 3']);
   clock.pass(1);
+  stop();
   assert.deepEqual([listeners.size, clock.pendingTimers], [0, 0]);
 });
 
-test('a node that is far behind reports a loss, and never delivers a message before its write', () => {
-  const { clock, seen, hear, write } = make();
+test('a message follows all changes of its write, also for a listener that was added while it waited', async () => {
+  const { seen, write, hear, observe } = make();
+  hear('first', 1);
+  hear('second', 2);
+  observe();
+  write(2);
+  write(2);
+  await Promise.resolve();
+  assert.deepEqual(seen, ['write 1', 'write 1', 'first', 'write 2', 'write 2', 'second']);
+});
+
+test('a node that is far behind reports a loss, and never delivers a message before its write', async () => {
+  const { clock, seen, hear, write, observe } = make();
+  observe();
   hear('late', 1);
   clock.pass(9_999);
   assert.deepEqual(seen, []);
@@ -43,5 +59,6 @@ test('a node that is far behind reports a loss, and never delivers a message bef
   assert.deepEqual(seen, ['dropped']);
   for (const name of 'abcde') hear(name, 1);
   write();
+  await Promise.resolve();
   assert.deepEqual(seen, ['dropped', 'dropped', 'write 1', 'e']);
 });

@@ -1,4 +1,5 @@
 import type { Clock } from '@dcache/base';
+import type { ChangeListener } from '@dcache/state';
 import type { RespCache } from '../node/cache.js';
 
 /** A node that needs longer to apply the writes before a message drops its waiting messages. In milliseconds. */
@@ -32,6 +33,7 @@ export class MessageOrder {
   #bytes = 0;
   /** Set while this looks for due messages. */
   #stopListening: (() => void) | undefined;
+  #isDeliveryScheduled = false;
 
   /** `cache` is undefined with an engine. */
   constructor(
@@ -43,6 +45,19 @@ export class MessageOrder {
     this.#cache = cache;
     this.#clock = clock;
   }
+
+  /**
+   * As `RespCache.listen`, for listeners that send something to clients. Each gets a change after the messages that
+   * precede its write, and before those that follow it, in whatever order the cache calls its listeners.
+   */
+  readonly listen = (listener: ChangeListener): (() => void) => {
+    // An engine does not report its changes.
+    if (!this.#cache) return () => {};
+    return this.#cache.listen((change) => {
+      if (this.#waiting.length > 0) this.#deliverUpTo(change.revision - 1);
+      listener(change);
+    });
+  };
 
   /** Whether a message may be delivered now whose publisher has written up to this revision. */
   isDue(revision: number): boolean {
@@ -57,8 +72,8 @@ export class MessageOrder {
     this.#bytes += bytes + overheadBytes;
     this.#waiting.push({ revision, bytes, untilMs, deliver, isBarrier });
     if (this.#stopListening) return;
-    this.#stopListening = this.#cache!.listen((change) => this.#deliverWhile((one) => one.revision <= change.revision));
-    this.#clock.after(1, this.#look);
+    this.#stopListening = this.listen(() => this.#deliverAfterWrite());
+    this.#clock.after(1, this.#poll);
   }
 
   /** Resolves when the messages that wait now are delivered or dropped. */
@@ -72,17 +87,27 @@ export class MessageOrder {
     this.#limit.onDropped();
   }
 
+  /** One write can make several changes, and only its end shows which one was the last. */
+  #deliverAfterWrite(): void {
+    if (this.#isDeliveryScheduled) return;
+    this.#isDeliveryScheduled = true;
+    queueMicrotask(() => {
+      this.#isDeliveryScheduled = false;
+      this.#deliverUpTo(this.#cache!.revision);
+    });
+  }
+
   /** Checks the time limit. The revision can also grow without a change. */
-  readonly #look = (): void => {
-    this.#deliverWhile(({ revision }) => revision <= this.#cache!.revision);
+  readonly #poll = (): void => {
+    this.#deliverUpTo(this.#cache!.revision);
     if (this.#waiting[0] && this.#waiting[0].untilMs <= this.#clock.monotonicMs()) this.#drop();
-    if (this.#waiting.length > 0) return void this.#clock.after(1, this.#look);
+    if (this.#waiting.length > 0) return void this.#clock.after(1, this.#poll);
     this.#stopListening!();
     this.#stopListening = undefined;
   };
 
-  #deliverWhile(isDue: (one: Waiting) => boolean): void {
-    const end = this.#waiting.findIndex((one) => !isDue(one));
+  #deliverUpTo(revision: number): void {
+    const end = this.#waiting.findIndex((one) => one.revision > revision);
     if (end === 0) return;
     for (const { bytes, deliver } of this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)) {
       this.#bytes -= bytes + overheadBytes;
