@@ -100,7 +100,7 @@ export class Source {
   async check(): Promise<void> {
     const now = await this.#primariesOf(this.primaries[0]!);
     if (now.join() !== this.primaries.join()) throw new LostError('the source has other primaries now');
-    for (const address of now) await this.#use(address, (wire) => this.#options.clocks.measure(wire));
+    await this.#readClocks();
   }
 
   /** Undefined if a server does not count its writes. */
@@ -188,7 +188,11 @@ export class Source {
     this.primaries = await this.#agreedPrimaries(seed);
     const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
     this.#hasExactTimes = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
-    await this.check();
+    await this.#readClocks();
+  }
+
+  async #readClocks(): Promise<void> {
+    for (const address of this.primaries) await this.#use(address, (wire) => this.#options.clocks.measure(wire));
   }
 
   /** The nodes of a Redis cluster learn of a failover or a new replica by gossip, so they can disagree for a while. */
