@@ -299,10 +299,13 @@ describe('an import', { skip: noRedis }, () => {
     await has('{b}1', '2');
     await from.wire.send('MIGRATE', '127.0.0.1', `${to.port}`, '{b}2', '0', '60000');
     for (const { wire } of [to, from]) await wire.send('CLUSTER', 'SETSLOT', '3300', 'NODE', toId!);
+    await engine.settled();
 
     await eventually('a replica has become a primary', async () =>
       /should send CLUSTER FAILOVER to a/.test(await engine.nodes[5]!.wire.send('CLUSTER', 'FAILOVER', 'TAKEOVER')),
     );
+    // Redis loses the writes that the former primary accepts until it learns of the failover.
+    await engine.settled();
     await importer.says(/connected to the source again/);
     await Promise.all(Array.from({ length: 300 }, (_, at) => theirs.del(`key:${at}`)));
     await eventually('two keys are left', async () => (await ours.dbsize()) === 2);

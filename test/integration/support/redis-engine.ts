@@ -82,7 +82,20 @@ export class RedisEngine {
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
+  /**
+   * Waits until all servers of a cluster agree about roles, slots and epochs. Until then, Redis can undo a forced failover
+   * or the move of a slot, because two servers can choose the same epoch.
+   */
+  async settled(): Promise<void> {
+    await eventually('the servers of the Redis cluster agree', async () => {
+      const views = new Set(await Promise.all(this.nodes.map(viewOf)));
+      if (views.size > 1) throw new Error([...views].join('\n\n'));
+      return true;
+    });
+  }
+
   async #join(primaries: number): Promise<void> {
+    for (const [at, { wire }] of this.nodes.entries()) await wire.send('CLUSTER', 'SET-CONFIG-EPOCH', `${at + 1}`);
     const [first, ...others] = this.nodes as [RedisNode, ...RedisNode[]];
     for (const { port, busPort } of others)
       await first.wire.send('CLUSTER', 'MEET', '127.0.0.1', `${port}`, `${busPort}`);
@@ -104,7 +117,17 @@ export class RedisEngine {
         const isLinked = at < primaries ? /connected_slaves:1/ : /master_link_status:up/;
         return /cluster_state:ok/.test(info) && isLinked.test(replication);
       });
+    await this.settled();
   }
+}
+
+/** A line of `CLUSTER NODES` is `id address flags primary ping pong epoch link slot ...`. */
+async function viewOf({ wire }: RedisNode): Promise<string> {
+  const members = (await wire.send('CLUSTER', 'NODES')).match(/^\w{40} .*/gm)!.map((line) => {
+    const [id, , , primary, , , epoch, , ...owned] = line.split(' ');
+    return primary === '-' ? `${id} has ${owned} in epoch ${epoch}` : `${id} follows ${primary}`;
+  });
+  return [...members.sort(), /cluster_current_epoch:\d+/.exec(await wire.send('CLUSTER', 'INFO'))].join('\n');
 }
 
 async function launch(
