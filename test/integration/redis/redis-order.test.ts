@@ -1,7 +1,7 @@
 /** The commands of a connection run in their order, and scripts and waiting clients of all nodes are served as by one Redis. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { after, before, describe, test } from 'node:test';
+import { after, before, beforeEach, describe, test } from 'node:test';
 import { eventually } from '@dcache/testing';
 import { Cluster, type Node, ofCluster } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
@@ -30,6 +30,9 @@ describe('on three nodes', ofCluster, () => {
 
   before(async () => {
     cluster = await Cluster.start(3, ['--resp']);
+  });
+
+  beforeEach(async () => {
     leader = await cluster.leader();
     followers = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
   });
@@ -111,6 +114,26 @@ describe('on three nodes', ofCluster, () => {
         const received: string[] = [];
         while (received.length < expected.length) received.push((await subscriber.next()).split('\r\n').at(-2)!);
         assert.deepEqual(received, expected);
+      }
+    });
+
+  for (const mode of [[], ['BCAST']])
+    test(`a message arrives between the invalidations of its publisher's writes, with ${['TRACKING', ...mode].join(' ')}`, async (t) => {
+      const [subscriber, writer] = [connect(followers[1]), connect(followers[0])];
+      t.after(() => subscriber.close());
+      await subscriber.pipeline([
+        ['HELLO', '3'],
+        ['CLIENT', 'TRACKING', 'ON', ...mode],
+        ['SUBSCRIBE', 'news'],
+      ]);
+      for (let round = 0; round < 10; round++) {
+        await subscriber.send('MGET', 'earlier', 'next');
+        followers[1].signal('SIGSTOP');
+        for (const command of ['SET earlier 1', 'PUBLISH news written', 'SET next 1', 'PUBLISH news end'])
+          await writer.send(...command.split(' '));
+        followers[1].signal('SIGCONT');
+        for (const expected of ['earlier', 'written', 'next', 'end'])
+          assert.equal((await subscriber.next()).split('\r\n').at(-2), expected);
       }
     });
 
@@ -241,7 +264,7 @@ describe('on three nodes', ofCluster, () => {
     const { reply } = await wait(followers[0], 'BLPOP', 'later', '0');
     const [writer, publisher, subscriber] = [connect(followers[1]), connect(followers[0]), connect(followers[0])];
     await subscriber.send('SUBSCRIBE', 'once');
-    // The reply to the script waits for this node.
+    // This node gets the messages only after the leader has died.
     followers[1].signal('SIGSTOP');
     const published = publisher.pipeline([
       ['EVAL', "return redis.call('PUBLISH', 'once', 'first')", '0'],

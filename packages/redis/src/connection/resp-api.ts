@@ -84,6 +84,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     maxBytes: 2 * (stream?.backlogBytes ?? Number.POSITIVE_INFINITY),
     onDropped: onGap,
   });
+  const tracking = new Tracking(clients, order);
   let wasReady = false;
   const server: RespServer = {
     ...options,
@@ -101,10 +102,10 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     accounting: new Accounting(options.metrics),
     unknownCommands: new UnknownCommands(options.metrics, options.logger),
     gets: new GetFastPath(options.metrics.frequencies),
-    tracking: new Tracking(clients, order),
+    tracking,
     subscriptions,
     remoteSubscribers,
-    publisher: new Publisher({ relay, stream, subscriptions, remoteSubscribers, order, clock, onGap }),
+    publisher: new Publisher({ relay, stream, subscriptions, remoteSubscribers, order, tracking, clock, onGap }),
     notifications: new Notifications(
       subscriptions,
       order.listen,

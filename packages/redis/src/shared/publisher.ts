@@ -12,6 +12,7 @@ import {
 import type { MessageOrder } from './message-order.js';
 import type { RemoteSubscribers } from './remote-subscribers.js';
 import type { Subscriptions } from './subscriptions.js';
+import type { Tracking } from './tracking.js';
 
 export interface PublisherContext {
   readonly relay: RespRelay;
@@ -20,6 +21,7 @@ export interface PublisherContext {
   readonly subscriptions: Subscriptions;
   readonly remoteSubscribers: RemoteSubscribers | undefined;
   readonly order: MessageOrder;
+  readonly tracking: Pick<Tracking, 'sendBatches'>;
   readonly clock: Clock;
   /** This node has missed messages. */
   readonly onGap: () => void;
@@ -96,13 +98,13 @@ export class Publisher {
 
   /** Returns the number of receivers. */
   publishDirectly({ kind, revision, channel, payload }: Message): number {
-    const { relay, subscriptions, remoteSubscribers, order } = this.#context;
+    const { relay, remoteSubscribers, order } = this.#context;
     // Copied, because small arguments share the memory of the received data.
     const parts = [new Uint8Array(channel), new Uint8Array(payload)] as const;
     const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
     relay.send({ topic, parts: revision === 0 ? parts : [...parts, new ByteWriter(8).varint(revision).copy()] });
     if (order.isDue(revision))
-      return subscriptions.deliver(kind, ...parts) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
+      return this.#deliverNow(kind, ...parts) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
     this.deliver({ kind, revision, channel: parts[0], payload: parts[1] });
     return this.receivers({ kind, channel });
   }
@@ -135,9 +137,16 @@ export class Publisher {
 
   /** Gives a message to the subscribers of this node, when it has applied the earlier writes of the publisher. */
   deliver({ kind, revision, channel, payload }: Message): void {
-    const { subscriptions, order } = this.#context;
-    if (order.isDue(revision)) subscriptions.deliver(kind, channel, payload);
-    else order.add(revision, channel.length + payload.length, () => subscriptions.deliver(kind, channel, payload));
+    const { order } = this.#context;
+    if (order.isDue(revision)) this.#deliverNow(kind, channel, payload);
+    else order.add(revision, channel.length + payload.length, () => this.#deliverNow(kind, channel, payload));
+  }
+
+  /** Invalidations go first, or a client that reacts to the message would read its stale copy. Returns the number of receivers. */
+  #deliverNow(kind: Message['kind'], channel: Uint8Array, payload: Uint8Array): number {
+    const { subscriptions, tracking } = this.#context;
+    tracking.sendBatches();
+    return subscriptions.deliver(kind, channel, payload);
   }
 
   #schedule(): void {

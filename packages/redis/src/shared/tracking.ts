@@ -71,6 +71,8 @@ export class Tracking {
   readonly #cache: Pick<RespCache, 'listen'>;
   #stopListening: () => void = () => {};
   readonly #trackers = new Set<TrackedClient>();
+  /** The clients whose `batches` are not empty. */
+  readonly #withBatches = new Set<TrackedClient>();
   /** The ids of the clients that have read a key, by its name. */
   readonly #readers = new TextMap<Set<number>>();
   #bytes = 0;
@@ -228,16 +230,24 @@ export class Tracking {
     else {
       const { batches } = tracking;
       const { name, prefix = '' } = change;
-      if (batches.size === 0) process.nextTick(() => this.#sendBatches(client, batches));
+      if (this.#withBatches.size === 0) process.nextTick(() => this.sendBatches());
+      this.#withBatches.add(client);
       const batch = batches.get(prefix);
       if (batch) batch.add(name);
       else batches.set(prefix, new TextSet([name]));
     }
   }
 
-  #sendBatches(client: TrackedClient, batches: Map<string, TextSet>): void {
-    for (const prefix of [...batches.keys()].sort()) if (client.tracking) this.#send(client, [...batches.get(prefix)!]);
-    batches.clear();
+  /** Sends the invalidations of `BCAST` that wait for the end of this turn. */
+  sendBatches(): void {
+    for (const client of this.#withBatches) {
+      this.#withBatches.delete(client);
+      if (!client.tracking) continue;
+      const { batches } = client.tracking;
+      for (const prefix of [...batches.keys()].sort())
+        if (client.tracking) this.#send(client, [...batches.get(prefix)!]);
+      batches.clear();
+    }
   }
 
   /** Invalidates these keys, or all keys if `names` is undefined. */
