@@ -3,7 +3,8 @@
 import { readFileSync } from 'node:fs';
 
 const maxPrinted = 5;
-const tests = (readFileSync(process.argv[2], 'utf8').match(/^.*}$/gm) ?? []).map((line) => JSON.parse(line));
+const lines = readFileSync(process.argv[2], 'utf8').split('\n').slice(0, -1);
+const tests = lines.map((line) => JSON.parse(line));
 const failed = tests.filter(({ failure }) => failure !== undefined);
 if (failed.length > 0) console.log(`== Failed tests: ${failed.length}`);
 for (const { file, name, failure } of failed.slice(0, maxPrinted)) console.log(`${file}: ${name}\n  ${failure}`);

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { after, before, type TestContext, test } from 'node:test';
 import { eventually } from '@dcache/testing';
 import { createAdapter } from '@socket.io/redis-adapter';
@@ -88,15 +89,22 @@ test('a node that has not joined yet holds a message until it can deliver it', a
   const [other, starting] = (await cluster.followers()) as [Node, Node];
   const { client, heard } = await subscribe(t, other, 'early');
   await starting.stop();
-  other.signal('SIGSTOP');
-  starting.start('--join', other.serfAddress);
+  // A proxy delays the join. Freezing `other` instead would leave the leader without a majority.
+  const proxy = createTcpServer((socket) => {
+    socket.on('error', () => {});
+    void released.then(() => pipeline(socket, connect(other.serfPort, '127.0.0.1'), socket, () => {}));
+  }).listen(0, '127.0.0.1');
+  const released = once(proxy, 'release');
+  t.after(() => proxy.close());
+  await once(proxy, 'listening');
+  starting.start('--join', `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   const publisher = await eventually('its port is open', async () => {
     const one = clientOf(t, starting);
     await one.echo('');
     return one;
   });
   const count = publisher.publish('early', 'kept');
-  other.signal('SIGCONT');
+  proxy.emit('release');
   await count;
   await client.unsubscribe('early');
   assert.deepEqual(heard, ['kept']);

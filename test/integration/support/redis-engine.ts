@@ -53,7 +53,12 @@ export class RedisEngine {
       nodes.push({ program, port, busPort, flags, ...(await launch(program, port, flags)) });
     }
     const engine = new RedisEngine(folder, nodes);
-    if (primaries > 1) await engine.#join(primaries);
+    try {
+      if (primaries > 1) await engine.#join(primaries);
+    } catch (error) {
+      engine.stop();
+      throw error;
+    }
     return engine;
   }
 
