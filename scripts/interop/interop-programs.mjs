@@ -54,12 +54,15 @@ const env = {
   ROOT: fileURLToPath(new URL('../..', import.meta.url)),
   FREE_PORTS: (await Promise.all(Array.from({ length: 10 }, () => freePort()))).join(),
 };
+// A worker of BullMQ that is closed while it reconnects connects again without end, and would keep its process alive.
+const runTests = (file, timeoutMs) =>
+  console.log(run(process.execPath, ['--test', '--test-force-exit', `--test-timeout=${timeoutMs}`, file], folder, env));
 try {
-  console.log(run(process.execPath, ['--test', '--test-timeout=60000', 'programs.test.js'], folder, env));
-  console.log(run(process.execPath, ['--test', '--test-timeout=60000', 'dashboards.test.js'], folder, env));
+  runTests('programs.test.js', 60_000);
+  runTests('dashboards.test.js', 60_000);
   for (const { child } of nodes) child.kill('SIGKILL');
-  console.log(run(process.execPath, ['--test', '--test-timeout=180000', 'queue.test.js'], folder, env));
-  console.log(run(process.execPath, ['--test', '--test-timeout=180000', 'migration.test.js'], folder, env));
+  runTests('queue.test.js', 180_000);
+  runTests('migration.test.js', 180_000);
 } catch (error) {
   console.error(error.message);
   process.exit(1);

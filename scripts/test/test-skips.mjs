@@ -23,7 +23,7 @@ function describe(error) {
   const { message = error.message, stack } = error.cause ?? error;
   const line = /\.test\.\w+:(\d+)/.exec(stack)?.[1];
   // A test that runs other tests has their report as its message.
-  const text = String(message).replace(/^.*?(?=not ok \d)/s, '');
+  const text = String(message).replace(/^.*?(?=not ok \d|✖ failing tests)/s, '');
   return `${line ? `line ${line}: ` : ''}${text.replace(/\s+/g, ' ').slice(0, 600)}`;
 }
 

@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { after, test } from 'node:test';
+import { after, afterEach, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { GlideClusterClient } from '@valkey/valkey-glide';
 import { Queue, Worker } from 'bullmq';
 import { freePort } from './free-port.mjs';
 
 const nodes = [];
-/** The queue and its workers. */
+/** The clients of the current test. */
 const clients = [];
-after(async () => {
-  await Promise.allSettled(clients.map((client) => client.close(true)));
+afterEach(() => Promise.allSettled(clients.splice(0).map((client) => client.close(true))));
+after(() => {
   for (const { child } of nodes) child.kill('SIGKILL');
 });
 
