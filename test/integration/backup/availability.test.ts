@@ -8,11 +8,10 @@ import { type BackedNode, Site } from './backed-node.js';
 
 /** Opens connections that wait for news. Returns a function that checks every way to learn that none will come. */
 async function observe({ server, redis }: BackedNode): Promise<(reason: RegExp) => Promise<void>> {
-  const listeners = [1, 2, 3].map(() => redis.duplicate().on('error', () => {}));
+  const [blocked, ...listeners] = [1, 2, 3].map(() => redis.duplicate().on('error', () => {}));
   await listeners[0]!.subscribe('news');
   await listeners[1]!.call('CLIENT', 'TRACKING', 'ON');
-  // A follower may get the error of its leader before it disconnects this client.
-  listeners[2]!.blpop('list', 0).catch(() => listeners[2]!.disconnect());
+  const popped = blocked!.blpop('list', 0).catch(String);
   await eventually('a client is blocked', async () => (await redis.info('clients')).includes('blocked_clients:1'));
   return async (reason) => {
     await eventually('PING fails', async () => reason.test(await redis.ping().catch(String)));
@@ -24,7 +23,9 @@ async function observe({ server, redis }: BackedNode): Promise<(reason: RegExp) 
     await assert.rejects(server.read(Buffer.from('k'), { level: 'local' }), reason);
     assert.equal((await redis.role())[0], 'slave');
     assert.match(await redis.info('replication'), /master_link_status:down/);
-    await eventually('waiting clients are disconnected', () => listeners.every(({ status }) => status === 'end'));
+    await eventually('listening clients are disconnected', () => listeners.every(({ status }) => status === 'end'));
+    assert.match(String(await popped), /^ReplyError: LOADING /);
+    assert.equal(await blocked!.quit(), 'OK', 'a blocked client keeps its connection');
   };
 }
 

@@ -227,7 +227,8 @@ export function kill(args: Arguments, self: RespClient): RespReply | Promise<Res
 
 function unblockHere(args: Arguments, { clients }: RespServer): number {
   const waiting = clients.get(Number(integer(args[2])))?.waiting;
-  waiting?.unblock(word(args[3]) === 'ERROR');
+  const isError = word(args[3]) === 'ERROR';
+  waiting?.unblock(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : undefined);
   return Number(waiting !== undefined);
 }
 

@@ -1,5 +1,5 @@
 import { TextMap, TextSet } from '@dcache/base';
-import type { Check } from '@dcache/protocol';
+import type { Check, RespError } from '@dcache/protocol';
 import type { SubscriptionKind } from '../shared/subscriptions.js';
 import type { ClientTracking } from '../shared/tracking.js';
 
@@ -10,7 +10,7 @@ export interface Waiting {
   /** A read has not looked at its keys yet. It does not count as blocked, because `$` would still skip a new entry. */
   isStarting?: boolean;
   /** Ends the wait as if its time were over, or with an error. */
-  unblock(isError: boolean): void;
+  unblock(error?: RespError): void;
   /**
    * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or the node is
    * `closing` the connection. In the last case, the client still gets items that were taken for it.

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { ByteReader, type Clock } from '@dcache/base';
-import { DcacheError, type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
+import { DcacheError, type RelayMessage, RelayTopic, RespError } from '@dcache/protocol/commands';
 import { answerClients } from '../admin/client-list.js';
 import { keepSettings } from '../admin/config.js';
 import { answerPubsub } from '../admin/pubsub.js';
@@ -129,13 +129,7 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
     portOf: options.portOf ?? (() => undefined),
     role,
     masters: new MasterWatch(() => server, role, clock),
-    cutOff: new CutOff(options.canServe, clock, () => {
-      // They would hear nothing more. Unlike an error, the end of the connection makes a client connect again and repeat its command.
-      for (const client of clients.values()) {
-        if (client.isSubscribed) options.metrics.disconnectedSubscribers.gap++;
-        if (client.waiting || client.isSubscribed || client.tracking) client.end();
-      }
-    }),
+    cutOff: new CutOff(options.canServe, clock, () => dismissWaitingClients(server)),
     encodingLimits: { ...defaultLimits },
     accepted: 0,
     commands: 0,
@@ -150,6 +144,23 @@ export function respServerOf(options: RespApiOptions, clients: ReadonlyMap<numbe
   relay.onQuestion = (parts, from) =>
     server.remoteSubscribers?.answer(parts, from!) ?? answerClients(server, parts) ?? answerPubsub(server, parts);
   return server;
+}
+
+/**
+ * On a node that is cut off, these clients would hear nothing more. The end of its connection makes a client connect again,
+ * possibly to another node, and repeat its command.
+ *
+ * If the whole cluster is unavailable, a blocked command gets the error that its repetition would get. A standby is usually
+ * stopped next, and `close()` of a BullMQ worker never ends if it is called while the worker reconnects.
+ */
+function dismissWaitingClients({ clients, cutOff: { availability }, metrics }: RespServer): void {
+  for (const client of clients.values()) {
+    if (client.isSubscribed) metrics.disconnectedSubscribers.gap++;
+    if (client.isSubscribed || client.tracking) client.end();
+    else if (availability.kind === 'unavailable')
+      client.waiting?.unblock(new RespError(`LOADING ${availability.reason}`));
+    else if (client.waiting) client.end();
+  }
 }
 
 /** Handles a message of another node. Topics of later versions are ignored. */
@@ -290,7 +301,7 @@ export class RespApi {
   reset(): void {
     const server = this.#server;
     server.pause.end();
-    for (const client of this.#clients.values()) client.waiting?.unblock(false);
+    for (const client of this.#clients.values()) client.waiting?.unblock();
     server.scripts.cache.clear();
     server.accounting.reset();
     server.commands = 0;

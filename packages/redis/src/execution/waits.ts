@@ -30,7 +30,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   client.waiting = {
     keys: plan.keys,
     isStarting: step.command.kind === 'read',
-    unblock: (isError) => finish(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : nullArray),
+    unblock: (error) => finish(error ?? nullArray),
     leave: (reason) => {
       // Redis answers at once if there are items, before it notices the end of the input.
       const isAnswered =

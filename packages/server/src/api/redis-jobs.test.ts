@@ -1,11 +1,12 @@
 /** Jobs and waiting commands on a cache whose replies the test can hold back. */
+
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { fromLatin1, silentLogger, utf8 } from '@dcache/base';
 import { DcacheError, defaultLimits, type Reply, RespReplyWriter } from '@dcache/protocol';
-import { encodeRespReply, noReply } from '@dcache/protocol/commands';
+import { encodeRespReply, noReply, RespError } from '@dcache/protocol/commands';
 import { commands, RespClient, RespConnection, respServerOf, runCommand, type Transact } from '@dcache/redis';
 import { HandClock, turn, until } from '@dcache/testing';
 import { RequestMetrics } from '../observe/metrics-requests.js';
@@ -101,7 +102,7 @@ test('an item that is on its way is sent, and not returned, if the wait ends whi
     await run('rpush k a b');
     const { client, reply } = await taking('blpop k 1');
     if (end === 'timeout') clock.pass(1_000);
-    else if (end === 'unblock') client.waiting!.unblock(true);
+    else if (end === 'unblock') client.waiting!.unblock(new RespError('UNBLOCKED'));
     else client.waiting!.leave(end);
     cache.release();
     assert.deepEqual([await reply, await run('lrange k 0 -1')], ['k a', 'b'], end);

@@ -6,7 +6,7 @@ import { type EngineArguments, EngineError, type EngineReply } from './reply.js'
 /** Controls a command that waits for data at the engine. */
 export interface EngineWait {
   /** Ends the wait as CLIENT UNBLOCK does. */
-  unblock(isError: boolean): void;
+  unblock(error?: Error): void;
   /** Ends the wait without a reply, because the client has gone. */
   leave(): void;
 }
@@ -27,10 +27,10 @@ export async function runWaiting(
     return await pool.use(async (lane) => {
       let id: EngineReply | undefined;
       onWait({
-        unblock: (isError) => {
+        unblock: (error) => {
           if (id === undefined) return;
           // If it fails, the command continues to wait.
-          control.send([['CLIENT', 'UNBLOCK', String(id), isError ? 'ERROR' : 'TIMEOUT']]).catch(() => {});
+          control.send([['CLIENT', 'UNBLOCK', String(id), error ? 'ERROR' : 'TIMEOUT']]).catch(() => {});
         },
         leave: () => {
           hasLeft = true;
