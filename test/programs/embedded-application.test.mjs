@@ -60,6 +60,7 @@ class Deployment {
     const { child, exit } = this.running.get(at);
     this.running.get(at).isUp = false;
     child.kill(signal);
+    await this.until(`instance ${at} ends at ${signal}`, () => child.exitCode !== null || child.signalCode !== null);
     const [code] = await exit;
     this.running.delete(at);
     if (signal === 'SIGTERM') assert.equal(code, 0, this.log);
