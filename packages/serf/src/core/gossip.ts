@@ -9,6 +9,9 @@ import {
 import { isUp, type NodeRecord } from './members.js';
 import { type Endpoint, NodeState, type SwimMessage } from './message.js';
 
+/** Limits the burst of packets that `sendToPeers` causes in a large pool. */
+const maxDirectReceivers = 128;
+
 /**
  * Sends queued messages to a few random members at each gossip interval, and adds them to every ping and ack (SWIM
  * §4.1). At longer intervals, exchanges the complete table with one member (push/pull), which repairs lost gossip.
@@ -52,6 +55,13 @@ export class Gossip {
       this.#take(messages, budget);
     }
     effects.send(to, messages, false);
+  }
+
+  /** Sends only this message to all members that receive gossip, or to a random part of a large pool. */
+  sendToPeers(message: SwimMessage): void {
+    const { table, effects } = this.#context;
+    for (const record of table.draw(maxDirectReceivers, this.#gossipTo))
+      effects.send(record, [message], takesChecksum(record));
   }
 
   /** Space for messages in a packet. Serf agents do not count the checksum, so they sometimes send 1405 bytes. */

@@ -54,8 +54,8 @@ export class Intents {
   }
 
   /** Announces that this member leaves. `done` is called when the message was sent often enough. */
-  announceLeave(done: () => void): void {
-    this.#announceLeave(this.#setup.name, false, done);
+  announceLeave(done: () => void): LeaveIntent {
+    return this.#announceLeave(this.#setup.name, false, done);
   }
 
   /**
@@ -74,11 +74,12 @@ export class Intents {
     queues.add(queues.intents, intent);
   }
 
-  #announceLeave(node: string, prune: boolean, done: (() => void) | undefined): void {
+  #announceLeave(node: string, prune: boolean, done: (() => void) | undefined): LeaveIntent {
     const { queues } = this.#setup;
     const intent: LeaveIntent = { type: 'leave', lTime: this.clock.next(), node, prune };
     this.apply(intent);
     queues.add(queues.intents, intent, undefined, done);
+    return intent;
   }
 
   /**

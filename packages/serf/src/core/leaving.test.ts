@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedPool } from '#test/simulation/pool.js';
+import { type PoolOptions, SimulatedPool } from '#test/simulation/pool.js';
+import { lan, local } from './config.js';
 
 /**
  * Starts to leave with all members of a pool within `withinMs`. Returns how long each of them needed, in milliseconds.
@@ -36,3 +37,40 @@ test('members that leave at the same time do not wait for each other', () => {
         assert.ok(Math.max(...leftMs) < withinMs + 3_000, `${which}: ${leftMs.map(Math.round)} ms`);
       }
 });
+
+/** Lets one member leave. Returns the events of each other member about it, and how long before the first it knew the intent. */
+function observeLeave(options: PoolOptions): { events: string[]; noticeMs: number }[] {
+  const observers = Array.from({ length: options.size - 1 }, () => ({ events: [] as string[], noticeMs: 0 }));
+  const pool = new SimulatedPool({
+    ...options,
+    onEvent: (member, event) => {
+      if (event.type === 'left') pool.crash(member);
+      if (event.type === 'member-leave' || event.type === 'member-failed')
+        observers[member.index]?.events.push(event.type);
+    },
+  });
+  pool.joinAll();
+  // After two push/pulls, all members know each other.
+  pool.time.run(60_000 + options.seed);
+  const leaver = pool.members.at(-1)!;
+  pool.act(leaver, (core, nowMs) => core.leave(nowMs));
+  const stepMs = 10;
+  for (let passedMs = 0; passedMs < 1_000; passedMs += stepMs) {
+    pool.time.run(stepMs);
+    for (const [index, observer] of observers.entries())
+      if (pool.members[index]!.core.roster.get(leaver.name)?.status === 'leaving') observer.noticeMs += stepMs;
+  }
+  pool.time.run(30_000);
+  return observers;
+}
+
+for (const [profile, timing] of Object.entries({ lan: lan(), local: local() }))
+  test(`without packet loss, no member reports a leave as a failure (profile ${profile})`, () => {
+    for (const size of [3, 4, 5, 12])
+      for (let seed = 1; seed <= 40; seed++)
+        for (const { events, noticeMs } of observeLeave({ seed, size, timing })) {
+          const which = `seed ${seed}, ${size} members`;
+          assert.deepEqual(events, ['member-leave'], which);
+          assert.ok(noticeMs >= timing.gossipIntervalMs / 2, `${which}: the intent came only ${noticeMs} ms earlier`);
+        }
+  });

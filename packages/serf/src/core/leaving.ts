@@ -1,5 +1,6 @@
 import type { Timing } from './config.js';
 import type { EffectSink } from './effects.js';
+import type { LeaveIntent } from './message.js';
 import type { Swim } from './swim.js';
 import type { Timers } from './timers.js';
 
@@ -8,14 +9,17 @@ export interface LeavingSetup {
   readonly timers: Timers;
   readonly swim: Swim;
   readonly effects: EffectSink;
-  /** Queues the leave intent of the upper layer. `done` is called when it was sent often enough. */
-  readonly announceIntent: (done: () => void) => void;
+  /** Queues the leave intent of the upper layer, and returns it. `done` is called when it was sent often enough. */
+  readonly announceIntent: (done: () => void) => LeaveIntent;
 }
 
 /**
  * Leaves the pool in order, so that others report "left" and not "failed". First sends the leave intent of the upper
  * layer, then the death message of the lower layer. Then answers pings for some time, while the messages spread. Each
  * step has a time limit.
+ *
+ * A member that processes the death message before the intent reports a failure. Gossip alone has no order, so the
+ * intent is also sent directly, at least one gossip interval before the death message.
  */
 export class Leaving {
   readonly #setup: LeavingSetup;
@@ -49,7 +53,12 @@ export class Leaving {
       return;
     }
     timers.at(timers.nowMs + timing.broadcastTimeoutMs, spread);
-    announceIntent(spread);
+    const earliestMs = timers.nowMs + timing.gossipIntervalMs;
+    const intent = announceIntent(() => {
+      if (timers.nowMs < earliestMs) timers.at(earliestMs, spread);
+      else spread();
+    });
+    swim.sendToPeers({ type: 'user', body: intent });
   }
 }
 

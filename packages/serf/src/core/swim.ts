@@ -162,6 +162,11 @@ export class Swim {
     this.#context.isDeparting = true;
   }
 
+  /** Sends a message to the other members at once, without the gossip queue. */
+  sendToPeers(message: SwimMessage): void {
+    this.#gossip.sendToPeers(message);
+  }
+
   /** Announces that this member leaves. `done` is called when the message was sent often enough. */
   leave(done: () => void): void {
     this.#prober.stop();
