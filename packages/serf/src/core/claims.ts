@@ -33,12 +33,14 @@ export class Claims {
   }
 
   /** Announces that this member leaves. `done` is called when the message was sent often enough. */
-  announceLeave(done: () => void): void {
+  announceLeave(done: () => void): Dead {
     const { self } = this.#context;
     this.#context.leaving = true;
     this.#setState(self, NodeState.left);
-    this.#broadcast({ type: 'dead', incarnation: self.incarnation, node: self.name, from: self.name }, self.name, done);
+    const claim: Dead = { type: 'dead', incarnation: self.incarnation, node: self.name, from: self.name };
+    this.#broadcast(claim, self.name, done);
     this.#context.delegate.onDead(self);
+    return claim;
   }
 
   alive(claim: Alive): void {

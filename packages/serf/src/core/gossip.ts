@@ -57,10 +57,10 @@ export class Gossip {
     effects.send(to, messages, false);
   }
 
-  /** Sends only this message to all members that receive gossip, or to a random part of a large pool. */
+  /** Sends only this message to all other members that are up, or to a random part of a large pool. */
   sendToPeers(message: SwimMessage): void {
-    const { table, effects } = this.#context;
-    for (const record of table.draw(maxDirectReceivers, this.#gossipTo))
+    const { self, table, effects } = this.#context;
+    for (const record of table.draw(maxDirectReceivers, (other) => other !== self && isUp(other)))
       effects.send(record, [message], takesChecksum(record));
   }
 

@@ -74,3 +74,23 @@ for (const [profile, timing] of Object.entries({ lan: lan(), local: local() }))
           assert.ok(noticeMs >= timing.gossipIntervalMs / 2, `${which}: the intent came only ${noticeMs} ms earlier`);
         }
   });
+
+test('if members leave one after the other, the remaining ones know of each leave when it is finished', () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const pool = new SimulatedPool({
+      seed,
+      size: 6,
+      onEvent: (member, event) => {
+        if (event.type === 'left') pool.crash(member);
+      },
+    });
+    pool.joinAll();
+    pool.time.run(60_000);
+    for (const leaver of pool.members) {
+      pool.act(leaver, (core, nowMs) => core.leave(nowMs));
+      pool.time.run(20_000, () => leaver.crashed);
+      for (const { name, core } of pool.members.slice(leaver.index + 1))
+        assert.equal(core.roster.get(leaver.name)?.status, 'left', `seed ${seed}: ${leaver.name} at ${name}`);
+    }
+  }
+});

@@ -54,10 +54,8 @@ export class Leaving {
     }
     timers.at(timers.nowMs + timing.broadcastTimeoutMs, spread);
     const earliestMs = timers.nowMs + timing.gossipIntervalMs;
-    const intent = announceIntent(() => {
-      if (timers.nowMs < earliestMs) timers.at(earliestMs, spread);
-      else spread();
-    });
+    // The callback runs while the last packet with the intent is built. The timer lets that packet go first.
+    const intent = announceIntent(() => timers.at(Math.max(timers.nowMs, earliestMs), spread));
     swim.sendToPeers({ type: 'user', body: intent });
   }
 }

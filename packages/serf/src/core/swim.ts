@@ -170,7 +170,8 @@ export class Swim {
   /** Announces that this member leaves. `done` is called when the message was sent often enough. */
   leave(done: () => void): void {
     this.#prober.stop();
-    this.#claims.announceLeave(done);
+    // Gossip alone could spend all transmissions on members that have just left.
+    this.sendToPeers(this.#claims.announceLeave(done));
   }
 
   /** Whether any other member is up. */
