@@ -122,9 +122,9 @@ export class Pipelines {
     await Promise.all(asides);
     callers.stop();
     await this.#aside(callers);
-    while (!callers.hasLastLook && !this.#isStopped) await sleep(500).then(() => this.#aside(callers));
+    while (!callers.hasLastRead && !this.#isStopped) await sleep(500).then(() => this.#aside(callers));
     this.#note(callers.judge(), sinceMs);
-    if (callers.hasLastLook) this.count++;
+    if (callers.hasLastRead) this.count++;
   }
 
   #aside(callers: Callers): Promise<unknown> {

@@ -28,11 +28,11 @@ function documented(pattern) {
   return local.replace(/^dcache-client /, '').split(' ');
 }
 
-async function eventually(what, look) {
+async function eventually(what, poll) {
   for (const untilMs = Date.now() + 90_000; Date.now() < untilMs; await setTimeout(50))
     if (
       await Promise.resolve()
-        .then(look)
+        .then(poll)
         .catch(() => false)
     )
       return;

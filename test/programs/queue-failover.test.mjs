@@ -16,9 +16,9 @@ after(() => {
   for (const { child } of nodes) child.kill('SIGKILL');
 });
 
-async function eventually(what, look) {
+async function eventually(what, poll) {
   for (const untilMs = Date.now() + 60_000; Date.now() < untilMs; await setTimeout(50)) {
-    const found = await look().catch(() => undefined);
+    const found = await poll().catch(() => undefined);
     if (found) return found;
   }
   throw new Error(`not within a minute: ${what}`);

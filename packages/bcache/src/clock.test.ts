@@ -28,7 +28,7 @@ test('reads use fake time while a test has installed it, and the real time after
         assert.equal(now(), i * 1_000);
       }
     });
-    const lookMs = performance.now();
-    assert.ok(now() >= lookMs);
+    const pollIntervalMs = performance.now();
+    assert.ok(now() >= pollIntervalMs);
   }
 });

@@ -1,8 +1,8 @@
 import { redactKey, show } from '@dcache/base';
 import { minProtocol, waitProtocol } from './bus.js';
 import { CacheError } from './errors.js';
+import { FillLeases } from './fill/fill-leases.js';
 import { decodeLease } from './fill/lease.js';
-import { LeaseDesk } from './fill/lease-desk.js';
 import { Loader } from './fill/loader.js';
 import type { Expired } from './fill/retries.js';
 import type { Host } from './host.js';
@@ -31,7 +31,7 @@ export class Parts {
   readonly updates: Updates;
   readonly watch: PeerWatch;
   readonly #host: Host;
-  readonly #desk: LeaseDesk;
+  readonly #desk: FillLeases;
   readonly #activities = new Activities();
   readonly #waits: Waits;
 
@@ -82,7 +82,7 @@ export class Parts {
         ? { stamp: 0, graceMs: 0 }
         : { stamp: store.entries.stampAt(slot), graceMs: store.entries.extraAt(slot).graceMs };
     };
-    this.#desk = new LeaseDesk({
+    this.#desk = new FillLeases({
       node,
       clock,
       watch: this.watch,

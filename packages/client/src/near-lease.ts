@@ -10,7 +10,7 @@ import {
 } from '@dcache/protocol';
 import type { CallLimit } from './caller.js';
 import { ClientError } from './errors.js';
-import type { Moment, Near, Read } from './near.js';
+import type { ClockReading, Near, Read } from './near.js';
 import { nameOf } from './near-store.js';
 import type { Servers } from './servers.js';
 import { again } from './session.js';
@@ -87,7 +87,7 @@ export class LeaseRequests {
   readonly #near: Near;
   readonly #say: (ask: number, forgotten: number) => void;
   /** The unanswered lease requests, with the time at which each was sent. */
-  readonly #asked = new Map<number, Moment>();
+  readonly #asked = new Map<number, ClockReading>();
   #asks = 0;
 
   constructor(near: Near, say: (ask: number, forgotten: number) => void) {

@@ -11,12 +11,12 @@ const retryMs = 500;
  * A moment on both clocks. On some systems, the monotonic clock stops while the machine is suspended, and the wall
  * clock can jump.
  */
-export interface Moment {
+export interface ClockReading {
   readonly monotonicMs: number;
   readonly wallMs: number;
 }
 
-export function now(clock: Clock = systemClock): Moment {
+export function now(clock: Clock = systemClock): ClockReading {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
@@ -49,7 +49,7 @@ export class Near {
   #freshUntilMs = Number.NEGATIVE_INFINITY;
   #freshUntilWallMs = Number.NEGATIVE_INFINITY;
   /** The value of the wall clock at the last full check. Reads in the same millisecond need no further check. */
-  #lookedWallMs = Number.NaN;
+  #polledWallMs = Number.NaN;
   /** Whether all changes are being reported. */
   #isTold = false;
   #hasBegun = false;
@@ -146,7 +146,7 @@ export class Near {
   // ------------------------------------------------------------------------------------------ for the connection
 
   /** The current time for `extend`. */
-  now(): Moment {
+  now(): ClockReading {
     return now(this.#clock);
   }
 
@@ -160,7 +160,7 @@ export class Near {
   }
 
   /** All changes until `moment` were reported. Cached values may be used for `forMs` after it. */
-  extend({ monotonicMs, wallMs }: Moment, forMs: number): void {
+  extend({ monotonicMs, wallMs }: ClockReading, forMs: number): void {
     if (this.#ending.signal.aborted) return;
     this.#isTold = true;
     if (monotonicMs + forMs <= this.#freshUntilMs) return;
@@ -195,7 +195,7 @@ export class Near {
     }
     // Use the wall clock, because the monotonic clock may have stopped while the machine was suspended.
     const wallMs = this.#clock.wallMs();
-    if (wallMs !== this.#lookedWallMs || Date.now !== systemNow) return this.#look(wallMs);
+    if (wallMs !== this.#polledWallMs || Date.now !== systemNow) return this.#poll(wallMs);
     if (this.#isLocal) this.#askLess();
     return true;
   }
@@ -210,12 +210,12 @@ export class Near {
     });
   }
 
-  #look(wallMs: number): boolean {
+  #poll(wallMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#freshUntilMs || wallMs >= this.#freshUntilWallMs) return false;
     this.#usedMs = nowMs;
     this.#store.expire(nowMs + 1);
-    this.#lookedWallMs = nowMs + 1 < this.#freshUntilMs ? wallMs : Number.NaN;
+    this.#polledWallMs = nowMs + 1 < this.#freshUntilMs ? wallMs : Number.NaN;
     return true;
   }
 
@@ -249,7 +249,7 @@ export class Near {
   #lose(): void {
     this.#isTold = false;
     this.#freshUntilMs = Number.NEGATIVE_INFINITY;
-    this.#lookedWallMs = Number.NaN;
+    this.#polledWallMs = Number.NaN;
     this.#unasked = 0;
     this.forgetAll();
   }

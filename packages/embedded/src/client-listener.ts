@@ -9,7 +9,7 @@ import type { TlsOptions } from './tls-options.js';
 const maxWaiting = 1_024;
 /** With this many connections, those of other machines are refused: a worker that leaks them must not use up the files of this process. */
 const maxConnections = 10_000;
-const lookMs = 10;
+const pollIntervalMs = 10;
 /** How long a fixed port may be in use, in milliseconds. A process that restarts can overlap with the one before. */
 const takenMs = 2_000;
 /** After this silence, the system checks whether the machine of a client still exists. In milliseconds. */
@@ -95,7 +95,7 @@ export class ClientListener {
         if (code !== 'EADDRINUSE') throw new Error(`port ${port} cannot be used: ${message}`);
         const taken = `${address} (${settingName('port')}) is in use; stop the program that has it, or choose another port`;
         if (systemClock.monotonicMs() >= untilMs) throw Object.assign(new Error(taken), { code: 'address-in-use' });
-        await pause(systemClock, 5 * lookMs);
+        await pause(systemClock, 5 * pollIntervalMs);
       }
     }
   }
@@ -137,7 +137,8 @@ export class ClientListener {
   async drain(withinMs: number): Promise<void> {
     const untilMs = systemClock.monotonicMs() + withinMs;
     const isOwn = (one: Socket): boolean => one.localPort === this.#ownPort && isFromThisMachine(one);
-    while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < untilMs) await pause(systemClock, lookMs);
+    while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < untilMs)
+      await pause(systemClock, pollIntervalMs);
   }
 
   close(): void {

@@ -316,7 +316,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
           return false;
         }
         const isKept = this.#answer(error, response, this.#isPostponed);
-        answers.look();
+        answers.poll();
         return isKept;
       });
     } catch (error) {
@@ -410,7 +410,7 @@ export class ActiveCall implements Dated, StreamOwner, Postponed, RequestStreamH
 
   /** The handler has read all messages so far. */
   wanted(): void {
-    this.#requests?.look();
+    this.#requests?.poll();
   }
 
   /** Ends the call with an error, and cancels the handler. */

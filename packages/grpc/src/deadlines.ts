@@ -49,10 +49,10 @@ export class Deadlines {
   #arm(dueMs: number, nowMs: number): void {
     this.#cancelTimer();
     this.#dueMs = dueMs;
-    this.#cancelTimer = this.#clock.after(Math.min(dueMs - nowMs, maxDelayMs), () => this.#look());
+    this.#cancelTimer = this.#clock.after(Math.min(dueMs - nowMs, maxDelayMs), () => this.#poll());
   }
 
-  #look(): void {
+  #poll(): void {
     const nowMs = this.#clock.monotonicMs();
     let nextMs = Number.POSITIVE_INFINITY;
     this.#dueMs = nextMs;

@@ -43,7 +43,7 @@ export class ResponseBudget {
   #answerBytes = firstBytes;
   #isKnown = false;
   #isTrying = false;
-  #isLooking = false;
+  #isPolling = false;
   readonly #share: Share;
   #waitsForShare = false;
 
@@ -110,10 +110,10 @@ export class ResponseBudget {
   }
 
   /** Must be called when the client has accepted data or cancelled calls. */
-  look(): void {
+  poll(): void {
     // A handler can respond synchronously, which calls this method again.
-    if (this.#isLooking || this.#postponed.length === 0) return;
-    this.#isLooking = true;
+    if (this.#isPolling || this.#postponed.length === 0) return;
+    this.#isPolling = true;
     for (let next = this.#postponed[0]; next; next = this.#postponed[0]) {
       const { call, bytes = this.#answerBytes } = next;
       if (!call.isGone && !this.has(bytes)) {
@@ -124,7 +124,7 @@ export class ResponseBudget {
       this.#reserve(bytes);
       call.again(() => this.#reserve(-bytes));
     }
-    this.#isLooking = false;
+    this.#isPolling = false;
   }
 
   /** Looks again when other clients have read enough. */
@@ -135,7 +135,7 @@ export class ResponseBudget {
       this.#waitsForShare = false;
       if (!isTaken) return;
       this.#share.give(bytes);
-      this.look();
+      this.poll();
     });
   }
 

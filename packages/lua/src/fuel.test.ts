@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { endAfter, newMachine, run as runScript } from '#test/machine.js';
 
-const run = (source: string, argument: string, look = endAfter(9)): unknown =>
-  runScript(`local s = ARGV[1] ${source}`, { args: [argument], look });
+const run = (source: string, argument: string, poll = endAfter(9)): unknown =>
+  runScript(`local s = ARGV[1] ${source}`, { args: [argument], poll });
 
 const letters = 'a'.repeat(2_000_000);
 

@@ -32,7 +32,7 @@ const argument = 'a'.repeat(200_000);
 
 function run(machine: LuaMachine<unknown>, source: string): string {
   try {
-    return String(runScript(source, { machine, args: [argument], look: endAfter(300) }));
+    return String(runScript(source, { machine, args: [argument], poll: endAfter(300) }));
   } catch (error) {
     return String(error);
   }
@@ -63,12 +63,12 @@ test('guests cannot make other scripts compile again, by their number or by the 
   const machine = newMachine(() => isGuest);
   // Only the compiler takes long enough for a check of the time.
   const own = `--${'x'.repeat(100_000)}\nreturn 1`;
-  assert.throws(() => runScript(own, { machine, look: endAfter(1) }), { code: 'timeout' });
+  assert.throws(() => runScript(own, { machine, poll: endAfter(1) }), { code: 'timeout' });
   for (const _ of [1, 2]) run(machine, own);
   isGuest = true;
   for (let n = 0; n < 24; n++) for (const _ of [1, 2]) run(machine, `return #'${n}${'x'.repeat(900_000)}'`);
   assert.equal(run(machine, "local s = 'a' for i = 1, 23 do s = s .. s end return #s"), String(2 ** 23));
-  assert.equal(runScript(own, { machine, look: endAfter(1) }), 1);
+  assert.equal(runScript(own, { machine, poll: endAfter(1) }), 1);
 });
 
 test('JSON that is nested too deep is refused', () => {

@@ -17,7 +17,7 @@ describe('a script that', () => {
   };
   for (const [what, source] of Object.entries(endless))
     test(`${what} is ended`, () => {
-      assert.throws(() => run(source, { look: endAfter(100) }), { code: 'timeout' });
+      assert.throws(() => run(source, { poll: endAfter(100) }), { code: 'timeout' });
       assert.equal(run('return 1'), 1);
     });
 
@@ -25,7 +25,7 @@ describe('a script that', () => {
   const nested = 'local t = {} for i = 1, 15 do t = {t, t, t, t, t, t, t, t, t, t} end';
   for (const result of ['t', 'cjson.encode(t)', 'cmsgpack.pack(t)'])
     test(`returns ${result} of a table with endless content is ended in time`, () => {
-      assert.throws(() => run(`${nested} return ${result}`, { look: endAfter(200) }), { code: 'timeout' });
+      assert.throws(() => run(`${nested} return ${result}`, { poll: endAfter(200) }), { code: 'timeout' });
     });
 
   const greedy = {

@@ -78,8 +78,8 @@ export class LuaMachine<Typed> {
   }
 
   /** Compiles a script without running it. Throws as `run` does. */
-  check(source: Uint8Array, look: () => void): void {
-    this.#vm.look = look;
+  check(source: Uint8Array, poll: () => void): void {
+    this.#vm.poll = poll;
     try {
       this.#restore();
       this.#compiler.compile(this.#state, source, scriptName);
@@ -91,13 +91,13 @@ export class LuaMachine<Typed> {
   }
 
   /**
-   * Runs a script. Its errors are returned as the type `err`. `look` is called regularly, and may throw to end the script.
-   * Throws a `LuaError`, or what `look` and `host` throw.
+   * Runs a script. Its errors are returned as the type `err`. `poll` is called regularly, and may throw to end the script.
+   * Throws a `LuaError`, or what `poll` and `host` throw.
    */
-  run(script: LuaSource, input: LuaInput, host: LuaHost, look: () => void): LuaResult<Typed> {
+  run(script: LuaSource, input: LuaInput, host: LuaHost, poll: () => void): LuaResult<Typed> {
     const vm = this.#vm;
     const L = this.#state;
-    vm.look = look;
+    vm.poll = poll;
     try {
       this.#prepare(script, input, host);
       this.#calls.host = host;

@@ -36,7 +36,7 @@ export class Vm extends Memory {
   c: CApi;
   readonly output: Output = new Output(this, names - outputBytes, outputBytes);
   /** Called when the fuel is used up. May throw to end the script. */
-  look: () => void = () => {};
+  poll: () => void = () => {};
   /** See `LuaHost.dataBytes`. */
   dataBytes: () => number = () => 0;
   /** WebAssembly cannot reduce its memory, so only `renew` returns it. */
@@ -71,7 +71,7 @@ export class Vm extends Memory {
   /** Replaces the instance by one with little memory. Functions and names keep their addresses. */
   renew(): void {
     // A new instance has no fuel, and its start must not be ended.
-    this.look = () => {};
+    this.poll = () => {};
     const texts = this.bytes.slice(names, this.#namesEnd);
     this.c = this.#instantiate();
     this.bytes.set(texts, names);
@@ -102,7 +102,7 @@ export class Vm extends Memory {
   spend(units: number): void {
     const left = this.word(layout.fuel) - units;
     this.words[layout.fuel >> 2] = left < 0 ? fullFuel : left;
-    if (left < 0) this.look();
+    if (left < 0) this.poll();
   }
 
   spendBytes(copied: number): void {
@@ -181,7 +181,7 @@ export class Vm extends Memory {
     const protectedFunctions: ((L: State, data: number) => void)[] = [];
     const provided: Readonly<Record<string, (...args: [number, number, number]) => unknown>> = {
       refuel: () => {
-        this.look();
+        this.poll();
         return fullFuel;
       },
       parseInteger: (text, result) => parseInteger(this, text, result),

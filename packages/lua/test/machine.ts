@@ -36,13 +36,13 @@ export function endAfter(looks: number): () => void {
 export interface RunOptions {
   readonly machine?: LuaMachine<unknown>;
   readonly args?: readonly string[];
-  readonly look?: () => void;
+  readonly poll?: () => void;
 }
 
 /** Returns the result with texts in place of bytes. */
-export function run(source: string, { machine = shared, args = [], look = () => {} }: RunOptions = {}): unknown {
+export function run(source: string, { machine = shared, args = [], poll = () => {} }: RunOptions = {}): unknown {
   const script = { source: utf8(source), sha: createHash('sha1').update(source).digest('hex'), name: 'test' };
-  return plain(machine.run(script, { keys: [utf8('key')], args: args.map(utf8) }, host, look));
+  return plain(machine.run(script, { keys: [utf8('key')], args: args.map(utf8) }, host, poll));
 }
 
 function plain(value: unknown): unknown {

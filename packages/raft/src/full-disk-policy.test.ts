@@ -51,7 +51,7 @@ class Bench {
     for (let i = 0; i < count; i++) {
       this.clock.pass(tickMs);
       this.network.tick(1, [1]);
-      this.policy.look();
+      this.policy.poll();
       this.network.settle();
     }
   }
@@ -261,7 +261,7 @@ test('the pause ends when a voter with free space has received the complete log'
 test('the pause does not end if a voter only lacks entries briefly, or catches up during its attempt', () => {
   const bench = paused([1, 2, 3, 4, 5]);
   bench.network.node(1).propose(utf8('a'));
-  bench.policy.look();
+  bench.policy.poll();
   assert.ok(staysPaused(bench));
   const behind = paused([1, 2, 3, 4, 5], (network) => {
     network.filter = ({ type, to }) => type !== MessageType.append || to !== 3;

@@ -80,21 +80,21 @@ export class FullDiskPolicy {
    * for each write.
    */
   refusal(): RaftError | undefined {
-    if (this.#isFull || this.#options.storage.isFull) this.look();
+    if (this.#isFull || this.#options.storage.isFull) this.poll();
     if (this.#writes === 'open') return undefined;
     return this.#writes === 'moving' ? handingOver() : diskFull(this.#options.core().status());
   }
 
-  /** Calls `look` if the state of the disk has changed. Call it in each turn. */
-  lookAgain(): void {
-    if (this.#isFull !== this.#options.storage.isFull) this.look();
+  /** Calls `poll` if the state of the disk has changed. Call it in each turn. */
+  pollAgain(): void {
+    if (this.#isFull !== this.#options.storage.isFull) this.poll();
   }
 
   /**
    * Reports the state of the disk to the core. On the leader, also decides about writes and transfers. Call it at each
    * tick.
    */
-  look(): void {
+  poll(): void {
     const core = this.#options.core();
     this.#isFull = this.#options.storage.isFull;
     core.setFull(this.#isFull);

@@ -25,7 +25,7 @@ export { RespApi, type RespApiOptions, respServerOf } from './connection/resp-ap
 export { commands, definitions } from './connection/table.js';
 export { runCommand } from './execution/run-step.js';
 export type { Availability, RespBackup } from './node/backup.js';
-export type { LibrariesListener, LookOptions, RespCache, RespData, Transact } from './node/cache.js';
+export type { LibrariesListener, RespCache, RespData, StoreReadOptions, Transact } from './node/cache.js';
 export type { RespDisk } from './node/disk.js';
 export type { JobLink, RelayLinks, RespRelay, RespStream, SendResults, StreamListener } from './node/peers.js';
 export { dumpCollection, dumpLibraries, dumpString } from './rdb/payload.js';

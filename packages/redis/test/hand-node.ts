@@ -21,7 +21,7 @@ import { type Job, JobStop } from '#src/command/job.js';
 import { RespConnection } from '#src/connection/connection.js';
 import { type RespApiOptions, respServerOf } from '#src/connection/resp-api.js';
 import { commands } from '#src/connection/table.js';
-import { classify, Moment, Step } from '#src/execution/step.js';
+import { ClockReading, classify, Step } from '#src/execution/step.js';
 import type { RespCache, Transact } from '#src/node/cache.js';
 import type { ReplyRoom, Resources } from '#src/node/resources.js';
 
@@ -137,7 +137,7 @@ export class HandNode {
     const { server } = this;
     const parts = { id: 1, address: '', server, writer: new RespReplyWriter(), sinceMs: 0, end: ignore };
     const client = new RespClient({ ...parts, access: 'write', push: () => true });
-    const owner = { client, openReplyMemory: () => endless, moment: () => new Moment(server), ended: ignore };
+    const owner = { client, openReplyMemory: () => endless, moment: () => new ClockReading(server), ended: ignore };
     return lines.map(argsOf).map((args) => classify(new Step(owner, commands.named(args[0]!)!, args, 0)));
   }
 
@@ -199,7 +199,7 @@ export class HandNode {
       ...{ write, transact, store: machine.store, usage: machine.store, eviction: machine.eviction },
       revision: Number.MAX_SAFE_INTEGER,
       nowMs: () => 1,
-      look: async (_, look) => look(find),
+      readStore: async (_, read) => read(find),
       findNow: () => undefined,
       views: () => undefined,
       announceBusy: () => void this.announcements++,

@@ -35,12 +35,12 @@ export class Clients {
     this.#status = section.querySelector('.quiet');
     onVisible(section, (isVisible) => {
       this.#isVisible = isVisible;
-      void this.#look();
+      void this.#poll();
     });
-    setInterval(() => void this.#look(), intervalMs);
+    setInterval(() => void this.#poll(), intervalMs);
   }
 
-  async #look() {
+  async #poll() {
     if (!this.#isVisible || document.hidden || this.#isAsking) return;
     this.#isAsking = true;
     try {

@@ -244,7 +244,7 @@ function ask(path, options = {}) {
   });
 }
 
-async function look() {
+async function poll() {
   const response = await ask('/-/overview');
   const needsToken = response.status === 401 || response.status === 403;
   isLocked = needsToken;
@@ -264,7 +264,7 @@ async function look() {
 let present;
 
 function lookOnce() {
-  present ??= look().finally(() => {
+  present ??= poll().finally(() => {
     present = undefined;
   });
   return present;

@@ -34,8 +34,8 @@ export class FakeCache implements CommandHandler {
     },
   };
 
-  async look<Result>(_options: ReadOptions, look: () => Result): Promise<Result> {
-    return look();
+  async readStore<Result>(_options: ReadOptions, read: () => Result): Promise<Result> {
+    return read();
   }
 
   nowMs(): number {

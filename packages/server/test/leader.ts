@@ -38,7 +38,7 @@ export class Leader {
       lend: () => (this.isLeader ? this.leaseMs : 0),
       isLeader: () => this.isLeader,
       settle: () => this.commit.append({ type: CommandType.touch, keys: [] }),
-      look: async (_, look) => look((key) => inner.read(key)),
+      readStore: async (_, read) => read((key) => inner.read(key)),
       clock: this.clock,
     });
     inner.onChange = ({ key }) => this.near.changed(key);

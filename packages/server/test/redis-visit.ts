@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream';
 import { type Clock, silentLogger, systemClock } from '@dcache/base';
 import { DcacheError, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
 import type { TransactionCommand, WriteReceiver } from '@dcache/protocol/commands';
-import type { LookOptions, RespCache } from '@dcache/redis';
+import type { RespCache, StoreReadOptions } from '@dcache/redis';
 import { RespConnection, respServerOf } from '@dcache/redis';
 import type { Find } from '@dcache/state';
 import { turn } from '@dcache/testing';
@@ -17,7 +17,7 @@ export interface Visit extends Pick<ClientResources, 'requests' | 'answers'> {
   readonly socket: Duplex;
   /** The values of each run. */
   readonly written: readonly string[];
-  readonly looks: readonly LookOptions[];
+  readonly looks: readonly StoreReadOptions[];
   readonly state: { missesReads: boolean; leader: string; isLocal: boolean; givesStamps: boolean; barriers: number };
   /** The results of the next runs. */
   readonly results: (Reply | Error)[];
@@ -43,7 +43,7 @@ export function visit(options: VisitOptions = {}): Visit {
   const written: string[] = [];
   const results: (Reply | Error)[] = [];
   const state = { missesReads: false, leader: 'self', isLocal: false, givesStamps: false, barriers: 0 };
-  const looks: LookOptions[] = [];
+  const looks: StoreReadOptions[] = [];
   const confirm = (): Promise<void> => new Promise((resolve) => waiting.push(resolve));
   const cache = {
     submit: (command: SetCommand | TransactionCommand, receiver: WriteReceiver): void => {
@@ -64,11 +64,11 @@ export function visit(options: VisitOptions = {}): Visit {
       });
     },
     store: { get: () => found, borrow: () => found },
-    look: async <Result>(asked: LookOptions, look: (find: Find) => Result): Promise<Result> => {
+    readStore: async <Result>(asked: StoreReadOptions, read: (find: Find) => Result): Promise<Result> => {
       looks.push(asked);
       await (asked.barrier ?? confirm());
       if (state.leader === 'none') throw new DcacheError('no-leader', 'nothing was done');
-      return look(() => found);
+      return read(() => found);
     },
     beginBarrier: () => (state.givesStamps && ++state.barriers ? confirm() : undefined),
     findNow: () => (state.isLocal ? () => found : undefined),

@@ -21,7 +21,7 @@ export interface MessageView {
 }
 
 /** Interval between recorded states, in virtual milliseconds. Sufficient for an animation. */
-const lookEveryMs = 5;
+const pollIntervalMs = 5;
 /** Limits the memory of an endless run. A page could not show more. */
 const maxMessages = 400_000;
 
@@ -32,16 +32,16 @@ export class Recording {
   readonly nodes: Map<NodeId, (readonly [atMs: number, view: NodeView])[]> = new Map();
   /** The cut links as `from>to`, with their start times. */
   readonly cuts: (readonly [atMs: number, links: readonly string[]])[] = [];
-  #lookedMs = Number.NEGATIVE_INFINITY;
+  #polledMs = Number.NEGATIVE_INFINITY;
 
   message(message: MessageView): void {
     if (this.messages.length < maxMessages) this.messages.push(message);
   }
 
   /** Called after each step of a run. Records a state only at intervals. */
-  look(nowMs: number, nodes: () => Iterable<readonly [NodeId, NodeView]>, cuts: Iterable<string>): void {
-    if (nowMs - this.#lookedMs < lookEveryMs) return;
-    this.#lookedMs = nowMs;
+  poll(nowMs: number, nodes: () => Iterable<readonly [NodeId, NodeView]>, cuts: Iterable<string>): void {
+    if (nowMs - this.#polledMs < pollIntervalMs) return;
+    this.#polledMs = nowMs;
     const present = new Set<NodeId>();
     for (const [id, view] of nodes()) {
       present.add(id);

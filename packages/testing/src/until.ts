@@ -2,7 +2,7 @@
 const defaultLimitMs = 30_000;
 
 /** Interval of checks in this process, in milliseconds. */
-const lookMs = 1;
+const pollIntervalMs = 1;
 /** Minimum and maximum interval of asynchronous checks, in milliseconds. */
 const askMs = { min: 5, max: 100 };
 
@@ -35,7 +35,7 @@ export async function until<Result extends Met>(
     const passedMs = performance.now() - startMs;
     if (passedMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
     const pauseMs = Math.min(Math.max(askMs.min, passedMs / 10), askMs.max);
-    await new Promise((resolve) => setTimeout(resolve, asked instanceof Promise ? pauseMs : lookMs));
+    await new Promise((resolve) => setTimeout(resolve, asked instanceof Promise ? pauseMs : pollIntervalMs));
   }
 }
 

@@ -20,8 +20,8 @@ async function use(redis, work) {
   await redis.stop();
 }
 
-async function until(look) {
-  while (!(await look())) await pause(50);
+async function until(poll) {
+  while (!(await poll())) await pause(50);
 }
 
 if (process.argv[2] === 'crash')

@@ -42,10 +42,10 @@ export class Program {
   }
 
   /** Resolves with the first truthy result. Rejects with the output if the program ends before, or after a long time. */
-  async until(what, look) {
+  async until(what, poll) {
     for (const untilMs = Date.now() + limitMs; ; await pause(100)) {
       const hasEnded = this.end !== undefined;
-      const result = await look();
+      const result = await poll();
       if (result) return result;
       if (hasEnded || Date.now() > untilMs) throw new Error(`expected that ${what}; the output:\n${this.output}`);
     }

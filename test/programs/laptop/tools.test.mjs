@@ -88,13 +88,13 @@ for (const [name, { args, files, store = 'store.mjs', moduleOf = atTop, keepsNod
       return answer;
     };
     /** Saves the file again from time to time, because a tool misses an edit soon after its start or another edit. */
-    const edit = async (text, what, look) => {
+    const edit = async (text, what, poll) => {
       let saves = 0;
       const save = () => write(store, `${text}\n// ${++saves}`);
       await pause(300);
       const timer = setInterval(save, 10_000);
       save();
-      return tool.until(what, look).finally(() => clearInterval(timer));
+      return tool.until(what, poll).finally(() => clearInterval(timer));
     };
 
     await start();

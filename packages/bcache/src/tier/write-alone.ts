@@ -1,6 +1,6 @@
 import type { Change } from '../core/change.js';
+import type { FillLeases } from '../fill/fill-leases.js';
 import { LeaseOutcome, LeaseWait } from '../fill/lease.js';
-import type { LeaseDesk } from '../fill/lease-desk.js';
 
 /** Begins the names of leases for writes to the store. They are no namespaces. */
 export const storedMark = '\0stored:';
@@ -10,7 +10,7 @@ export const storedMark = '\0stored:';
  * of its own, so that it does not disturb fills.
  */
 export async function writeAlone(
-  desk: LeaseDesk,
+  desk: FillLeases,
   { space, key }: Change,
   leaseMs: number,
   write: () => Promise<void>,

@@ -37,7 +37,7 @@ export class ApplicationCache {
   /** A message of the store that the port has delivered as an event. */
   #arrived: SharingMessage | undefined;
   /** The keys that the present command has read. It is complete unless the node has to read one of them. */
-  #look = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
+  #access = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
   /** Undefined if nothing was read since the last report. */
   #counts: { calls: Map<string, number>; sent: number; hits: number; misses: number } | undefined;
 
@@ -79,14 +79,14 @@ export class ApplicationCache {
   /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */
   read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof unknown {
     if (this.#numbers.load(Shared.needsAll) === 1) return unknown;
-    const look = { keys: [], hits: 0, bytes: 0, isComplete: true };
-    this.#look = look;
+    const access = { keys: [], hits: 0, bytes: 0, isComplete: true };
+    this.#access = access;
     try {
       const args = read.argumentsOf(given, from, database);
       if (!args) return unknown;
       const run = (): RespReply => read.run(args, database, this.#find);
       const looked = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
-      return looked && look.isComplete ? looked.result : unknown;
+      return looked && access.isComplete ? looked.result : unknown;
     } catch {
       // The node finds the same fault and reports it.
       return unknown;
@@ -96,7 +96,7 @@ export class ApplicationCache {
   /** The application has got the reply of the last call of `read`. */
   countAnswered({ name }: ApplicationRead): void {
     const counts = this.#counts ?? this.#beginCounts();
-    const { keys, hits } = this.#look;
+    const { keys, hits } = this.#access;
     counts.calls.set(name, (counts.calls.get(name) ?? 0) + 1);
     counts.hits += hits;
     counts.misses += keys.length - hits;
@@ -123,16 +123,16 @@ export class ApplicationCache {
   }
 
   readonly #find: Find = (key) => {
-    const look = this.#look;
-    const entry = look.isComplete ? this.#findLeased(key) : 'ask';
-    if (entry === 'ask' || (entry && look.bytes + entry.valueBytes > maxBytes)) {
-      look.isComplete = false;
+    const access = this.#access;
+    const entry = access.isComplete ? this.#findLeased(key) : 'ask';
+    if (entry === 'ask' || (entry && access.bytes + entry.valueBytes > maxBytes)) {
+      access.isComplete = false;
       return undefined;
     }
-    look.keys.push(key);
+    access.keys.push(key);
     if (!entry) return undefined;
-    look.hits++;
-    look.bytes += entry.valueBytes;
+    access.hits++;
+    access.bytes += entry.valueBytes;
     return foundOf(entry);
   };
 

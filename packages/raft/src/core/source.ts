@@ -18,7 +18,7 @@ import type { RaftState } from './state.js';
 export const fromSource = 1;
 
 /** Number of heartbeats without progress after which the leader sends the entries itself. */
-const patience = 3;
+const maxFailedChecks = 3;
 
 /** A member without a vote that reads the log of this node with its end in its own log. */
 export interface LogPosition {
@@ -70,7 +70,7 @@ export function checkSources(state: RaftState): void {
     const hasProgress = member.matchIndex > member.sourceMatch || member.matchIndex >= state.log.committed;
     member.sourceMatch = member.matchIndex;
     member.idleHeartbeats = hasProgress ? 0 : member.idleHeartbeats + 1;
-    if (member.idleHeartbeats < patience) continue;
+    if (member.idleHeartbeats < maxFailedChecks) continue;
     member.hasSource = false;
     sendAppend(state, member, true);
   }

@@ -77,14 +77,14 @@ function isOfAnotherContainer({ started }: Owner): boolean {
 
 /** Whether a file in the directory or in one below it changes within `watchMs`. */
 async function isWritten(directory: string): Promise<boolean> {
-  const look = async (): Promise<string> => {
+  const poll = async (): Promise<string> => {
     const names = (await readdir(directory, { recursive: true })).filter((name) => !/(^|\/)lock\./.test(name));
     const all = await Promise.all(names.map((name) => stat(`${directory}/${name}`).catch(() => undefined)));
     return all.map((found) => found?.isFile() && found.mtimeMs).join();
   };
-  const before = await look();
+  const before = await poll();
   await pause(watchMs);
-  return (await look()) !== before;
+  return (await poll()) !== before;
 }
 
 /**

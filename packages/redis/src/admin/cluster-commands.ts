@@ -1,7 +1,7 @@
 import { ok, RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { cutOffError } from '../shared/cut-off.js';
+import { cutOffError } from '../shared/isolation-monitor.js';
 import { checkRole } from '../shared/roles.js';
 import { type Place, places, runIdOf } from '../shared/topology.js';
 import { word } from '../syntax/arguments.js';
@@ -19,7 +19,7 @@ function cluster(args: Arguments, asker: Asker): RespReply {
   const [master, ...replicas] = places(server, roleOf(asker));
   const what = word(args[1]);
   // The client then asks another node.
-  if (server.cutOff.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what)) throw cutOffError();
+  if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(what)) throw cutOffError();
   switch (what) {
     case 'SLOTS':
       return [[0, lastSlot, ...[master, ...replicas].map(({ host, port, id }) => [host, port, id, []])]];
@@ -38,7 +38,7 @@ function cluster(args: Arguments, asker: Asker): RespReply {
     case 'SLAVES':
       return replicas.map((place) => nodeLine(place, master).trimEnd());
     case 'INFO':
-      return new RespVerbatim(infoText(1 + replicas.length, server.cutOff.isOn));
+      return new RespVerbatim(infoText(1 + replicas.length, server.isolation.isOn));
     case 'MYID':
       return [master, ...replicas].find(({ isSelf }) => isSelf)!.id;
     case 'MYSHARDID':

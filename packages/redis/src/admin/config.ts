@@ -82,7 +82,7 @@ const catchUpMs = 250;
 
 /** Resolves when this node has applied all acknowledged changes of these settings. */
 function caughtUp(server: RespServer): Promise<void> | undefined {
-  return server.hasCache ? server.cache.look({ level: 'linearizable' }, () => {}) : undefined;
+  return server.hasCache ? server.cache.readStore({ level: 'linearizable' }, () => {}) : undefined;
 }
 
 async function configure(server: RespServer, change: Partial<Omit<ConfigureCommand, 'type'>>): Promise<void> {

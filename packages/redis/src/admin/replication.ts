@@ -20,7 +20,7 @@ function replicationOf(asker: Asker, isAlwaysMaster: boolean): Replication {
   const { server } = asker;
   const role = roleOf(asker);
   const all = places(server, role);
-  if (server.cutOff.isOn) return { isMaster: false, master: all[0], isConnected: false };
+  if (server.isolation.isOn) return { isMaster: false, master: all[0], isConnected: false };
   if (role === 'standalone') return { isMaster: true, replicas: [] };
   if (isAlwaysMaster || all[0].isSelf) return { isMaster: true, replicas: all.filter(({ isSelf }) => !isSelf) };
   return { isMaster: false, master: all[0], isConnected: true };
@@ -68,6 +68,7 @@ export function replicationFields(asker: Asker): Readonly<Record<string, string 
 
 /** The field `role` of HELLO. Pools send it for each connection, so only the port of a cluster looks at the other nodes. */
 export function helloRole(asker: Asker): string {
-  const isReplica = asker.server.cutOff.isOn || (roleOf(asker) === 'cluster' && !replicationOf(asker, false).isMaster);
+  const isReplica =
+    asker.server.isolation.isOn || (roleOf(asker) === 'cluster' && !replicationOf(asker, false).isMaster);
   return isReplica ? 'replica' : 'master';
 }

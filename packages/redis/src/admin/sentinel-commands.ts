@@ -7,8 +7,8 @@ import { textOf, word } from '../syntax/arguments.js';
 import { type Asker, roleOf, roleReply } from './replication.js';
 
 /** Such a node can only name itself as the master, so clients must ask another Sentinel. */
-function isDown({ cutOff, isLoading }: RespServer): boolean {
-  return cutOff.isOn || isLoading;
+function isDown({ isolation, isLoading }: RespServer): boolean {
+  return isolation.isOn || isLoading;
 }
 
 function sentinel(args: Arguments, asker: Asker & Partial<Pick<RespClient, 'end'>>): RespReply {

@@ -77,7 +77,7 @@ async function write(settings: Settings, { cache, notifications }: RespServer): 
   const isOverridden = settings.some(
     ([name, text]) => name === 'notify-keyspace-events' && !notifications.hasFlags(text),
   );
-  const read = () => cache.look({ level: 'linearizable' }, () => cache.store.get(librariesKey));
+  const read = () => cache.readStore({ level: 'linearizable' }, () => cache.store.get(librariesKey));
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await read();
     const present = FunctionLibraries.decode(found?.value);

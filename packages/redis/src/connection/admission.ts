@@ -2,7 +2,7 @@ import { settingName } from '@dcache/base';
 import { DcacheError, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { refusedName, rightOf } from '../command/rights.js';
-import { cutOffError } from '../shared/cut-off.js';
+import { cutOffError } from '../shared/isolation-monitor.js';
 import { checkRole, hasCommand } from '../shared/roles.js';
 import { UnknownCommandError } from '../shared/unknown-commands.js';
 import { textOf } from '../syntax/arguments.js';
@@ -39,7 +39,7 @@ const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name
 
 /** For a node that is cut off. If it merely has no leader, other commands wait for one, or read at the level local. */
 function checkAvailable(command: RespCommand, { server }: RespClient): void {
-  const { reason } = server.cutOff.availability;
+  const { reason } = server.isolation.availability;
   if (command.name === 'ping') throw reason === undefined ? cutOffError() : new RespError(`CLUSTERDOWN ${reason}`);
   // A message that needs no leader would silently miss the subscribers of the other nodes.
   if (reason === undefined && isPublish(command) && !server.publisher.usesStream) throw cutOffError();
@@ -81,7 +81,7 @@ export function checked(command: RespCommand | undefined, args: Arguments, clien
     throw new RespError("ERR Replica can't interact with the keyspace");
   if (client.server.isLoading && needsData(command))
     throw new RespError('LOADING dcache is starting: the node has not joined its cluster yet, or waits for a leader');
-  if (client.server.cutOff.isOn) checkAvailable(command, client);
+  if (client.server.isolation.isOn) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   // An engine can have more subcommands. In a transaction, their errors would come too late.
   if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);

@@ -7,7 +7,7 @@ import {
   type RespRequestReader,
 } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import { Moment, Step, type StepOwner } from '../execution/step.js';
+import { ClockReading, Step, type StepOwner } from '../execution/step.js';
 import type { StepQueue } from '../execution/step-queue.js';
 import type { ReplyRoom } from '../node/resources.js';
 import { isUnavailable, toError } from '../syntax/errors.js';
@@ -55,7 +55,7 @@ export class CommandStarter {
   readonly #host: StarterHost;
   readonly #owner: StepOwner;
   /** Set while commands are admitted. */
-  #moment: Moment | undefined;
+  #moment: ClockReading | undefined;
   /** The time at which the steps of the current group have ended, or 0. Those of an engine end one by one. */
   #endMs = 0;
   /** The same for the group before. */
@@ -70,7 +70,7 @@ export class CommandStarter {
     this.#owner = {
       client: host.client,
       openReplyMemory: () => host.memory.openReplyMemory(),
-      moment: () => this.#moment ?? new Moment(host.client.server),
+      moment: () => this.#moment ?? new ClockReading(host.client.server),
       ended: (step) => this.#ended(step),
     };
   }
@@ -111,8 +111,8 @@ export class CommandStarter {
     const command = asked && hasArity(asked.arity, args) ? asked : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
     if (command && this.#host.isDropped(command)) return true;
-    if (server.cutOff.availability.kind === 'electing' && command && needsCluster(command)) {
-      server.cutOff.hold(this.#host.schedule);
+    if (server.isolation.availability.kind === 'electing' && command && needsCluster(command)) {
+      server.isolation.hold(this.#host.schedule);
       return false;
     }
     client.isPaused = command !== undefined && isPaused(command, args, client);
@@ -128,7 +128,7 @@ export class CommandStarter {
     if (command?.kind === 'session') this.#host.replies.write();
     server.commands++;
     client.lastCommand = asked ? fullName(asked, args) : '';
-    if (!this.#moment || !this.#host.steps.first) this.#moment = new Moment(server);
+    if (!this.#moment || !this.#host.steps.first) this.#moment = new ClockReading(server);
     client.lastMs = this.#moment.monotonicMs;
     const opened = this.#host.replies.open();
     const slot = this.#run(asked, command, args, opened);

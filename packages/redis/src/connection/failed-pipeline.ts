@@ -73,7 +73,7 @@ export class FailedPipeline {
   }
 
   /** Call it before replies are sent. */
-  look(): void {
+  poll(): void {
     if (!this.isOpen || this.isWaiting) return;
     const before = this.#input();
     if (before.isPaused) return;

@@ -118,7 +118,7 @@ export function isPlain(client: RespClient): boolean {
     access !== undefined &&
     database === 0 &&
     !server.isLoading &&
-    server.cutOff.availability.kind === 'normal' &&
+    server.isolation.availability.kind === 'normal' &&
     !server.pause.holdsAll &&
     !server.faults &&
     !server.monitors.isOn &&

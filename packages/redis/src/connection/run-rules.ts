@@ -42,8 +42,8 @@ export function isWriting(command: RespCommand, args: Arguments, { server, trans
 
 /** Whether a command is a write that gets `LOADING`. The node may be ready for the next one, and needs no data for a message. */
 export function isRefusedAtStart(command: RespCommand, args: Arguments, client: RespClient): boolean {
-  const { isLoading, cutOff } = client.server;
-  const isRefused = isLoading || cutOff.availability.reason !== undefined;
+  const { isLoading, isolation } = client.server;
+  const isRefused = isLoading || isolation.availability.reason !== undefined;
   return isRefused && command.kind !== 'session' && isWriting(command, args, client);
 }
 

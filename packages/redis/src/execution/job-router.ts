@@ -33,7 +33,7 @@ export class JobRouter {
     const queue = new JobQueue(server);
     this.#queue = queue;
     if (!link) return;
-    const barrier = (): Promise<unknown> => server().cache.look({ level: 'linearizable' }, () => undefined);
+    const barrier = (): Promise<unknown> => server().cache.readStore({ level: 'linearizable' }, () => undefined);
     const fence = (): Promise<unknown> => server().cache.write({ type: CommandType.touch, keys: [] });
     const sent = new SentJobs({ link, barrier, fence, clock });
     const guests = new GuestJobs(link, (job) => queue.run(job));

@@ -7,9 +7,9 @@ import { maxAtOnce } from './step.js';
 test('a read in steps keeps its reply if the node repeats the last look', async () => {
   const node = new HandNode();
   const { cache } = node.server;
-  const { look } = cache;
+  const { readStore } = cache;
   // A node does this if the first look has found an entry that is about to expire.
-  cache.look = (options, read) => look(options, read).then(() => look(options, read));
+  cache.readStore = (options, read) => readStore(options, read).then(() => readStore(options, read));
   const client = node.connect();
   await client.send('SET a 1');
   await node.commitAll();

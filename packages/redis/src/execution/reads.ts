@@ -121,7 +121,7 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   }
   if (find) return end(readFirst(steps, find));
   const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp, keys: () => keysOf(steps) };
-  return cache.look(options, (seen) => readFirst(steps, seen)).then(end, fail);
+  return cache.readStore(options, (seen) => readFirst(steps, seen)).then(end, fail);
 }
 
 /** The keys of some reads. Undefined if one of them reads more than its keys. */
@@ -175,7 +175,7 @@ export async function readAlone(step: Step): Promise<RespReply> {
   // A script must not be interrupted.
   const isWhole = members !== undefined || command.runsScript;
   return room.read((admit) =>
-    server.cache.look(isWhole ? {} : { admit }, (find) => {
+    server.cache.readStore(isWhole ? {} : { admit }, (find) => {
       if (isLong(command)) room.begin();
       const entries = entriesOf(server, find);
       // The members are reads, so none of them needs `apply`.
@@ -232,7 +232,7 @@ function readCollections(step: Step): Promise<RespReply> {
   return room.read(async (admit) => {
     let work: LaterWork | undefined;
     try {
-      const found = await server.cache.look({ admit, keys: () => keysOf([step]) }, (find) => {
+      const found = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
         // The first result was not valid.
         work?.release();
         const begun = begin(find, admit);
@@ -277,7 +277,7 @@ function readInSteps(step: Step): Promise<RespReply> {
       }
     };
     for (;;) {
-      const { done, value } = await server.cache.look({}, (seen) => {
+      const { done, value } = await server.cache.readStore({}, (seen) => {
         current = seen;
         return allowance.run(runSome);
       });

@@ -1,6 +1,6 @@
 import type { RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import { classify, Moment, Step, type StepOwner } from './step.js';
+import { ClockReading, classify, Step, type StepOwner } from './step.js';
 import { StepQueue } from './step-queue.js';
 
 /** Runs a step outside of the queue of a connection. `make` returns it, or a reply. Rejects with a `RespError` or a `DcacheError`. */
@@ -13,7 +13,7 @@ export function runStep(
     const step = make({
       client,
       openReplyMemory: client.openReplyMemory,
-      moment: () => new Moment(client.server),
+      moment: () => new ClockReading(client.server),
       ended,
     });
     if (!(step instanceof Step)) return resolve(step);

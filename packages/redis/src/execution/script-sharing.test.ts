@@ -17,7 +17,7 @@ function cluster() {
     scripts: nodes[0],
     relay: { send, ask: async () => [] },
     monitors: new Monitors(),
-    cutOff: { isOn: false },
+    isolation: { isOn: false },
   };
   const connect = (access: 'read' | 'write', authorization: string) => {
     const client = { access, authorization, writer: { version: 2 }, server } as unknown as RespClient;

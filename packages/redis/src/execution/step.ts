@@ -23,7 +23,7 @@ export const largeChangeBytes = 65_536;
 const announcedBytes = 2_097_152;
 
 /** The readings of the clocks. They take as long as a simple command, so the commands that arrive together share them. */
-export class Moment {
+export class ClockReading {
   /** Of `performance.now()`. */
   readonly startMs: number = performance.now();
   /** Of the node's clock. */
@@ -53,7 +53,7 @@ export interface StepOwner {
   /** Returns new memory for a reply. */
   readonly openReplyMemory: () => ReplyRoom;
   /** The time at which the commands that have arrived are admitted. */
-  readonly moment: () => Moment;
+  readonly moment: () => ClockReading;
   /** Called when a step has its reply. */
   readonly ended: (step: Step) => void;
 }

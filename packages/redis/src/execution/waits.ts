@@ -69,7 +69,7 @@ async function take(step: Step, plan: WaitPlan, stop: JobStop, isGone: () => boo
     // A read needs the leader only if this node has nothing for it.
     if (command.kind === 'read') {
       const [reply, fixed] = await step.openReplyMemory().read((admit) =>
-        server.cache.look({ admit }, (find) => {
+        server.cache.readStore({ admit }, (find) => {
           const entries = entriesOf(server, find);
           return [
             runRead({ command, args, database, remember }, entries, whole),

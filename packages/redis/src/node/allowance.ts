@@ -159,10 +159,11 @@ export function metered(find: Find): Find {
   };
 }
 
-/** The same cache, in which each `look` has an allowance. `admit` of its options reserves the memory. */
+/** The same cache, in which each `read` has an allowance. `admit` of its options reserves the memory. */
 export function withAllowances(cache: RespCache): RespCache {
   return {
-    look: (options, read) => cache.look(options, (find) => new Allowance(options.admit).run(() => read(metered(find)))),
+    readStore: (options, read) =>
+      cache.readStore(options, (find) => new Allowance(options.admit).run(() => read(metered(find)))),
     beginBarrier: () => cache.beginBarrier?.(),
     findNow: () => {
       const find = cache.findNow();

@@ -12,7 +12,7 @@ export interface IoThread {
     /** Finds values at the default level, now or after a barrier. Undefined if the main thread has to read. */
     views(): FindView | Promise<FindView> | undefined;
     /** Reads keys in one state of the store. Returns undefined if the main thread has to do it. */
-    look<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined;
+    readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined;
     write(command: Command): Promise<Reply>;
   };
   /** Log time, and whether the main thread must run all commands. */

@@ -10,7 +10,7 @@ export const usualName = 'mymaster';
 /** The channel on which a Sentinel names the new master. */
 export const switchChannel = '+switch-master';
 /** Interval at which a new master is noticed while clients may want to know, in milliseconds. An idle node is awake then anyway. */
-const lookMs = 400;
+const pollIntervalMs = 400;
 /** Maximum number of remembered names, and their maximum length. */
 const maxNames = 1_000;
 const maxNameLength = 1_024;
@@ -64,7 +64,7 @@ export class MasterWatch {
   /** Reports each change of the master from now on. */
   start(): void {
     this.#master ??= watchedBy(this.#server(), this.role)[0];
-    this.#stop ??= this.#clock.every(lookMs, () => this.#look());
+    this.#stop ??= this.#clock.every(pollIntervalMs, () => this.#poll());
   }
 
   close(): void {
@@ -72,7 +72,7 @@ export class MasterWatch {
     this.#stop = () => {};
   }
 
-  #look(): void {
+  #poll(): void {
     const server = this.#server();
     // During an election, this node would name itself, and soon afterwards another node.
     if (server.status().leader === undefined) return;

@@ -10,14 +10,14 @@ function endOf(
 ): { endMs: number; announcements: number } {
   let [nowMs, announcements] = [0, 0];
   const options = { monotonicMs: () => nowMs, timeoutMs, announceBusy: () => void announcements++ };
-  const look = timeLimit(
+  const poll = timeLimit(
     options,
     () => keysAt(nowMs),
     () => largestSize,
   );
   assert.throws(
     () => {
-      for (; nowMs < 1e6; nowMs += 10) look();
+      for (; nowMs < 1e6; nowMs += 10) poll();
     },
     { code: 'timeout', message: /--script-timeout/ },
   );

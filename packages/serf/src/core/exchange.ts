@@ -1,6 +1,6 @@
 import type { Intents } from './intents.js';
 import type { SerfState } from './message.js';
-import type { QueryDesk } from './query-desk.js';
+import type { QueryHandler } from './query-handler.js';
 import type { Roster } from './roster.js';
 import type { UserEvents } from './user-events.js';
 
@@ -9,7 +9,7 @@ export interface UpperLayer {
   readonly roster: Roster;
   readonly intents: Intents;
   readonly events: UserEvents;
-  readonly queries: QueryDesk;
+  readonly queries: QueryHandler;
 }
 
 /** Returns this member's state. */

@@ -5,7 +5,7 @@ import { endpointOf } from './gossip.js';
 import type { Intents } from './intents.js';
 import type { NodeRecord } from './members.js';
 import type { Alive, Coordinate, Relay, SerfMessage, SwimMessage, Tags } from './message.js';
-import type { QueryDesk } from './query-desk.js';
+import type { QueryHandler } from './query-handler.js';
 import type { Roster } from './roster.js';
 import type { SerfQueues } from './serf-queues.js';
 import type { Timers } from './timers.js';
@@ -21,7 +21,7 @@ export interface ReportsSetup {
   readonly intents: Intents;
   readonly events: UserEvents;
   /** A function, because the lower layer is created before the query desk, and reports here. */
-  readonly queries: () => QueryDesk;
+  readonly queries: () => QueryHandler;
   readonly startOf: (tags: Tags) => number | undefined;
   /** Undefined if acks have no coordinates. */
   readonly coordinates: CoordinateClient | undefined;

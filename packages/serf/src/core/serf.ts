@@ -8,7 +8,7 @@ import { Intents } from './intents.js';
 import { Leaving } from './leaving.js';
 import type { NodeRecord } from './members.js';
 import type { Coordinate, Endpoint, PushPullState, SwimMessage, Tags } from './message.js';
-import { QueryDesk, type QueryRequest } from './query-desk.js';
+import { QueryHandler, type QueryRequest } from './query-handler.js';
 import { Reports } from './reports.js';
 import { type Member, Roster } from './roster.js';
 import { SerfQueues } from './serf-queues.js';
@@ -57,7 +57,7 @@ export class SerfCore {
   readonly #roster: Roster;
   readonly #intents: Intents;
   readonly #events: UserEvents;
-  readonly #queries: QueryDesk;
+  readonly #queries: QueryHandler;
   readonly #coordinates: CoordinateClient;
   readonly #leaving: Leaving;
   readonly #reports: Reports;
@@ -108,7 +108,7 @@ export class SerfCore {
       timers: this.#timers,
       packetOverheadBytes: setup.packetOverheadBytes ?? (() => 0),
     });
-    this.#queries = new QueryDesk({
+    this.#queries = new QueryHandler({
       timing,
       random,
       codec,

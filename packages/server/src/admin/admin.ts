@@ -8,7 +8,7 @@ import type { Group } from '../group/group.js';
 import type { Router } from '../group/router.js';
 import { LeaderWait } from '../log/leader-wait.js';
 import type { ReplicatedLog } from '../log/replicated-log.js';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import { SnapshotFileReader } from './snapshot-file.js';
 import { SnapshotRestore } from './snapshot-restore.js';
 
@@ -30,13 +30,13 @@ const leaderWaitMs = 5_000;
 export class Admin implements AdminHandler {
   readonly diagnostics: Diagnostics;
   readonly #group: Group;
-  readonly #basis: NodeBasis;
+  readonly #basis: NodeContext;
   readonly #stop: () => void;
   #isSaving = false;
   #isRestoring = false;
 
   /** `stop` stops the node after it has left. */
-  constructor(group: Group, diagnostics: Diagnostics, basis: NodeBasis, stop: () => void) {
+  constructor(group: Group, diagnostics: Diagnostics, basis: NodeContext, stop: () => void) {
     this.#group = group;
     this.diagnostics = diagnostics;
     this.#basis = basis;

@@ -4,7 +4,7 @@ import type { StoreSharing } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
 import { SharedNumbers } from '../lease/shared-numbers.js';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 
 /** Time from a read of the application to the request for its report, in milliseconds. */
 const reportMs = 50;
@@ -14,7 +14,7 @@ const opened = new WeakSet<MessagePort>();
 /** The newest link of each port. The port keeps its one listener, because in Deno it has no `removeAllListeners`. */
 const links = new WeakMap<MessagePort, ApplicationLink>();
 
-export interface ApplicationLinkContext extends Pick<NodeBasis, 'metrics' | 'clock'> {
+export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'clock'> {
   readonly port: MessagePort;
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'leaseTable' | 'log' | 'time' | 'stateMachine'>;

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { type Clock, type Share, SharedBudget, systemClock } from '@dcache/base';
 import type { ResolvedOptions } from '../settings/options.js';
-import { AnswerRoom } from './answer-room.js';
+import { ResponseReservation } from './response-reservation.js';
 import { TimeSlices } from './time-slices.js';
 
 export interface ClientResourcesOptions {
@@ -41,8 +41,8 @@ export class ClientResources {
   }
 
   /** The memory for one answer of a client. */
-  roomIn(share: Share): AnswerRoom {
-    return new AnswerRoom(share, this.slices);
+  roomIn(share: Share): ResponseReservation {
+    return new ResponseReservation(share, this.slices);
   }
 
   /**

@@ -7,7 +7,7 @@ import { KeyPages, type ScannedCache } from './key-pages.js';
 const nothing = new Uint8Array();
 
 function cacheOf(store: Store): ScannedCache & { store: Store } {
-  return { store, look: async (_, look) => look(), nowMs: () => 1_000 };
+  return { store, readStore: async (_, read) => read(), nowMs: () => 1_000 };
 }
 
 function filled(count: number, seed = 1): Store {

@@ -4,8 +4,8 @@ import { hasExpired, type Store } from '@dcache/store';
 
 /** The parts of the cache that a scan needs. */
 export interface ScannedCache {
-  /** As `Reader.look`. */
-  look<Result>(options: ReadOptions, look: () => Result): Promise<Result>;
+  /** As `Reader.readStore`. */
+  readStore<Result>(options: ReadOptions, read: () => Result): Promise<Result>;
   readonly store: Pick<Store, 'scanFrom' | 'scanOrder'>;
   /** Log time. */
   nowMs(): number;
@@ -39,7 +39,7 @@ export class KeyPages {
 
   /** Returns about `limit` keys. Rejects with `bad-argument` if the cursor is not from this cluster. */
   async page(prefix: Uint8Array, cursor: string, limit: number, options: ReadOptions): Promise<KeyPage> {
-    return this.#cache.look(options, () => {
+    return this.#cache.readStore(options, () => {
       options.admit?.(0);
       return this.#read(prefix, cursor, limit);
     });

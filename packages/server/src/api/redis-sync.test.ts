@@ -21,11 +21,11 @@ for (const ioThreads of [0, 1])
       assert.equal(await wire.send(command('SETRANGE', `${at}`, '999999', 'x')), ':1000000\r\n');
     stalled.write('SYNC\r\n');
     await until('the copy begins', async () => /sync_full:1\r/.test(await wire.send(command('INFO', 'stats'))));
-    let fullLooks = 0;
+    let fullReads = 0;
     await until('the copy waits for its client', async () => {
       const isFull = /mem_clients_normal:\d{6}/.test(await wire.send(command('INFO', 'memory')));
-      fullLooks = isFull ? fullLooks + 1 : 0;
-      return fullLooks === 20;
+      fullReads = isFull ? fullReads + 1 : 0;
+      return fullReads === 20;
     });
     wire.close();
 

@@ -1,10 +1,10 @@
 import type { Availability } from '@dcache/redis';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 
 /** Interval of the check while clients wait, in milliseconds. No event tells that a node has become ready. */
 const waitingMs = 50;
 
-type Basis = Pick<BackupBasis, 'group' | 'lease' | 'tasks' | 'changes' | 'clock'>;
+type Basis = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock'>;
 
 /** Keeps the result of `availabilityOf` current, and applies it to the gate that the requests of all protocols pass. */
 export class AvailabilityMonitor {

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { BackupError, formatTime, type Head } from '@dcache/backup';
 import { inTime } from '@dcache/base';
 import { nodeFileSystem, replaceFile } from '@dcache/raft';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 
 /** How long a node that can start without the object store waits for it, in milliseconds. */
 export const checkMs = 3_000;
 const markerName = 'backup-unchecked';
 
-type Basis = Omit<BackupBasis, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
+type Basis = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
 
 /**
  * Compares the data directory with the backup at the start, because it may be an old copy or have been truncated. If

@@ -1,7 +1,7 @@
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 import type { ProbeResult } from './failover-policy.js';
 
-type Basis = Pick<BackupBasis, 'chain' | 'localNode' | 'timing' | 'clock'>;
+type Basis = Pick<BackupContext, 'chain' | 'localNode' | 'timing' | 'clock'>;
 
 interface Observation extends ProbeResult {
   readonly writer: string | undefined;

@@ -1,7 +1,7 @@
 import { audit, isFull, prune } from '@dcache/backup';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 
-type Basis = Pick<BackupBasis, 'node' | 'chain' | 'uploader' | 'tasks' | 'settings' | 'timing' | 'clock' | 'logger'>;
+type Basis = Pick<BackupContext, 'node' | 'chain' | 'uploader' | 'tasks' | 'settings' | 'timing' | 'clock' | 'logger'>;
 
 /** The most time between two searches for old objects, in milliseconds. */
 const pruneMs = 3_600_000;

@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { originOf } from '@dcache/backup';
 import { utf8 } from '@dcache/base';
 import { nodeFileSystem, replaceFile } from '@dcache/raft';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 
 /** Has one line: `CLUSTER ORIGIN SEQUENCE`. */
 const fileName = 'backup-origin';
 
-type Basis = Pick<BackupBasis, 'chain' | 'localNode' | 'node'>;
+type Basis = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
 
 /**
  * Remembers in the data directory which backup its cluster has written. A record names only the last 16 writers, so an

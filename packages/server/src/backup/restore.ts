@@ -13,11 +13,11 @@ import {
   skippedRevisions,
 } from '@dcache/backup';
 import { settingAdvice, settingName } from '@dcache/base';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 import type { Verdict } from './failover-state.js';
 
 type Basis = Pick<
-  BackupBasis,
+  BackupContext,
   'machine' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
 >;
 

@@ -1,11 +1,14 @@
 import { EntryType } from '@dcache/raft';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 import { reasons } from './failover-policy.js';
 import type { RetirementCause } from './failover-state.js';
 import type { Handover } from './handover.js';
 import { ForeignBackupError } from './uploader.js';
 
-type Basis = Pick<BackupBasis, 'group' | 'localNode' | 'machine' | 'chain' | 'uploader' | 'node' | 'hooks' | 'logger'>;
+type Basis = Pick<
+  BackupContext,
+  'group' | 'localNode' | 'machine' | 'chain' | 'uploader' | 'node' | 'hooks' | 'logger'
+>;
 
 /**
  * Stops Raft for good, and returns whether the backup has all writes of this node. The process and its ports stay: if

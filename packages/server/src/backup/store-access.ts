@@ -1,9 +1,9 @@
 import { isFull } from '@dcache/backup';
 import type { PoolMember } from '../members/founder-vote.js';
 import { memberTags } from '../members/member-tags.js';
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 
-type Basis = Omit<BackupBasis, 'settings' | 'hooks' | 'machine'>;
+type Basis = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 
 /**
  * Moves the leadership away from a node that alone has lost the object store. The members tell each other by gossip:

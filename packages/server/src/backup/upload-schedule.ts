@@ -1,11 +1,11 @@
-import type { BackupBasis } from './basis.js';
+import type { BackupContext } from './backup-context.js';
 import { maxBufferBytes } from './buffering-machine.js';
 import type { Handover } from './handover.js';
 import type { BackupStatus } from './hooks.js';
 import { ForeignBackupError } from './uploader.js';
 
 type Basis = Pick<
-  BackupBasis,
+  BackupContext,
   'group' | 'machine' | 'node' | 'chain' | 'uploader' | 'tasks' | 'hooks' | 'timing' | 'clock'
 >;
 

@@ -4,14 +4,14 @@ import { keyCountOf, writeSnapshotFile } from '@dcache/state';
 import { SnapshotFileReader } from '../admin/snapshot-file.js';
 import type { AdminHandler, RestoreIntake, SavedSnapshot } from '../api/grpc/admin.js';
 import type { Diagnostics } from '../api/http/internal.js';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import { EngineBackup } from './engine-backup.js';
 import type { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';
 import { EngineRestore } from './engine-restore.js';
 
 /** The parts of the node that the calls use. */
-export interface EngineNode extends NodeBasis {
+export interface EngineNode extends NodeContext {
   readonly cache: EngineCache;
   readonly link: EngineLink;
   readonly diagnostics: Diagnostics;

@@ -25,7 +25,7 @@ export class EnginePages implements KeyScan {
     const found: Uint8Array[] = [];
     let count = Math.min(1_000, limit);
     for (let round = 0; round < maxRounds && found.length < limit; round++) {
-      const [next, all] = await look(node, place, prefix, count);
+      const [next, all] = await read(node, place, prefix, count);
       const keys = all.filter((key) => !told.has(markOf(key)));
       const room = limit - found.length;
       // The engine can return more keys than requested.
@@ -60,7 +60,7 @@ export class EnginePages implements KeyScan {
   }
 }
 
-async function look(
+async function read(
   node: EnginePrimary,
   place: string,
   prefix: Uint8Array,

@@ -93,10 +93,10 @@ test('a key that an unapplied entry lets expire is not returned', async () => {
 test('a read that names no keys, or reads more than it names, sees unapplied writes', async () => {
   const unnamed = holder();
   unnamed.receive([set('b', 'new')]);
-  assert.equal(await unnamed.router.reader.look(leased, () => unnamed.log.machine.keyCount), 3);
+  assert.equal(await unnamed.router.reader.readStore(leased, () => unnamed.log.machine.keyCount), 3);
   const more = holder();
   more.receive([set('a', 'new')]);
-  const read = more.router.reader.look({ ...leased, keys: () => [utf8('brief')] }, (find) => {
+  const read = more.router.reader.readStore({ ...leased, keys: () => [utf8('brief')] }, (find) => {
     assert.equal(fromUtf8(find(utf8('a'))!.value), 'new');
   });
   await assert.doesNotReject(read);

@@ -3,9 +3,9 @@ import { collectGarbage, emptyBufferPool, memoryShare } from '@dcache/base';
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
 const minBytes = memoryShare(1 / 32, 32 * 1_048_576);
 /** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
-const collectingLooks: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
+const collectingPolls: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 /** The request that has deleted the data may have left a large and nearly empty heap. */
-const compactingLook = 10;
+const compactingPoll = 10;
 
 /**
  * Returns the memory of an idle node to the system. V8 collects garbage only while a program allocates. So this class
@@ -31,7 +31,7 @@ export class MemoryReturn {
    * Call it periodically with the current sizes of the store and of a log in memory. Returns whether the size of the store has
    * changed since the last call.
    */
-  look(allocatedBytes: number, logBytes = 0): boolean {
+  poll(allocatedBytes: number, logBytes = 0): boolean {
     const isSteady = allocatedBytes === this.#lastBytes;
     // A log also shrinks when its entries become smaller. That is no reason to stop a node that has writes.
     const logDecrease = logBytes === this.#lastLogBytes ? this.#maxLogBytes - logBytes : 0;
@@ -44,7 +44,7 @@ export class MemoryReturn {
     }
     this.#maxBytes = Math.max(this.#maxBytes, allocatedBytes);
     this.#maxLogBytes = Math.max(this.#maxLogBytes, logBytes);
-    if (collectingLooks.includes(this.#looks)) this.#collect(this.#looks === compactingLook && isSteady);
+    if (collectingPolls.includes(this.#looks)) this.#collect(this.#looks === compactingPoll && isSteady);
     this.#looks++;
     return !isSteady;
   }

@@ -19,7 +19,7 @@ import { withDefaultTtl } from './default-ttl.js';
 /** Time limit for pending requests when the node stops, in milliseconds. */
 const drainMs = 1_000;
 /** Interval at which `drain` checks for pending requests, in milliseconds. */
-const lookMs = 10;
+const pollIntervalMs = 10;
 
 /** Runs the requests that a node has accepted: the router of a cluster, or an engine. */
 export interface RequestTarget extends Omit<CommandHandler, 'write'> {
@@ -92,7 +92,7 @@ export class RequestGate implements CommandHandler {
   async drain(clock: Clock): Promise<void> {
     const deadlineMs = clock.monotonicMs() + drainMs;
     const isBusy = (): boolean => this.#pendingReads > 0 || this.#target.isWriting;
-    while (isBusy() && clock.monotonicMs() < deadlineMs) await pause(clock, lookMs);
+    while (isBusy() && clock.monotonicMs() < deadlineMs) await pause(clock, pollIntervalMs);
   }
 
   /** Throws a `DcacheError` while requests are refused. */

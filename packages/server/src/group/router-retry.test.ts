@@ -197,10 +197,10 @@ test('a read with an early barrier gets another one only if this node lacks the 
   const barrier = router.reader.beginBarrier();
   const { order } = ordered(router, set('a', '1'));
   await turns();
-  await router.reader.look({ barrier, after: order.stamp }, () => {});
+  await router.reader.readStore({ barrier, after: order.stamp }, () => {});
   assert.equal(log.barriers, 2);
   await log.machine.restore(Readable.from(leader.machine.snapshot().chunks()));
-  await router.reader.look({ barrier, after: order.stamp }, () => {});
+  await router.reader.readStore({ barrier, after: order.stamp }, () => {});
   assert.equal(log.barriers, 2);
 });
 

@@ -1,32 +1,32 @@
 import { collectionTypeOf } from '@dcache/base';
 import type { Found, ReadOptions } from '@dcache/protocol/commands';
-import type { LookOptions } from '@dcache/redis';
+import type { StoreReadOptions } from '@dcache/redis';
 import { asValue, type Find, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Store } from '@dcache/store';
 
-/** Calls `look` on one state of a store, when it may be read at the level of `options`. */
-type Look = <Result>(options: LookOptions, look: (find: Find) => Result) => Promise<Result>;
+/** Calls `read` on one state of a store, when it may be read at the level of `options`. */
+type Read = <Result>(options: StoreReadOptions, read: (find: Find) => Result) => Promise<Result>;
 
 /** The reads of HTTP and gRPC on every node that has a store. They reserve the memory for a response first. Collections become JSON. */
 export class ValueReader {
-  readonly #look: Look;
+  readonly #readStore: Read;
   readonly #state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> };
 
   /** `state.store` can be another object at each read. */
-  constructor(look: Look, state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> }) {
-    this.#look = look;
+  constructor(read: Read, state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> }) {
+    this.#readStore = read;
     this.#state = state;
   }
 
   read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
-    return this.#look({ ...options, keys: () => [key] }, (find) => {
+    return this.#readStore({ ...options, keys: () => [key] }, (find) => {
       options.admit?.(this.#valueBytes(key));
       return asValue(find(key));
     });
   }
 
   readMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
-    return this.#look({ ...options, keys: () => keys }, (find) => {
+    return this.#readStore({ ...options, keys: () => keys }, (find) => {
       const bytes = keys.reduce((sum, key) => sum + this.#valueBytes(key), 0);
       // Otherwise the request would wait for memory that it may not use.
       if (bytes > maxReadBytes) throw tooManyBytes();

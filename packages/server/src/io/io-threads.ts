@@ -5,7 +5,7 @@ import type { StoreSharing } from '@dcache/store';
 import type { ClientApis } from '../api/client-apis.js';
 import { type ClientPort, makePort, noClients, type PortOptions } from '../api/port.js';
 import type { Group } from '../group/group.js';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import { type PortStats, sumOfPorts } from '../observe/port-stats.js';
 import type { Order, RelayedClient, ThreadReport } from './messages.js';
 import { ReadGate } from './read-gate.js';
@@ -22,7 +22,7 @@ const keepAliveMs = 15_000;
 
 export interface IoThreadsOptions
   extends Pick<ClientApis, 'resp' | 'grpc'>,
-    Pick<NodeBasis, 'settings' | 'metrics' | 'clock' | 'logger'> {
+    Pick<NodeContext, 'settings' | 'metrics' | 'clock' | 'logger'> {
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'requests' | 'time' | 'stateMachine' | 'leaseTable' | 'log'>;
   readonly port: PortOptions;
@@ -215,7 +215,7 @@ export class IoThreads implements ClientPort {
     const hasData = (): void => {
       this.#state.hasData = true;
     };
-    group.requests.look({ level: 'local' }, hasData).catch(() => {});
+    group.requests.readStore({ level: 'local' }, hasData).catch(() => {});
   }
 
   /** The clients of the thread connect again, to other threads. */

@@ -76,14 +76,14 @@ export class ThreadCache implements CommandHandler {
   async readMany(keys: readonly Uint8Array[], options: ReadOptions = {}): Promise<readonly (Found | undefined)[]> {
     const { level, admit } = options;
     const view = await this.#findBehind(level);
-    const looked = view && this.look(view, (find) => keys.map(find));
+    const looked = view && this.readStore(view, (find) => keys.map(find));
     if (!looked) return this.#readThere(keys, options);
     admit?.(looked.result.reduce((sum, one) => sum + (one?.value.length ?? 0), 0));
     return looked.result;
   }
 
   /** Reads keys in one state of the store. Returns undefined if the main thread has to do it. */
-  look<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined {
+  readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined {
     const { reader, observeRead } = this.#options;
     const hits: boolean[] = [];
     let bytes = 0;

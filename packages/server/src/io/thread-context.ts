@@ -1,12 +1,12 @@
 import type { Authorize } from '../api/access.js';
 import type { ClientResources } from '../api/client-resources.js';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import type { MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 import type { ThreadCache } from './thread-cache.js';
 
 /** What the protocols share in an I/O thread. */
-export interface ThreadContext extends Pick<NodeBasis, 'limits' | 'metrics' | 'clock' | 'logger'> {
+export interface ThreadContext extends Pick<NodeContext, 'limits' | 'metrics' | 'clock' | 'logger'> {
   readonly link: MainLink;
   readonly cache: ThreadCache;
   readonly state: SharedState;

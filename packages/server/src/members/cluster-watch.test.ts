@@ -41,7 +41,7 @@ function make(
   const see = (name: string, cluster: string, founder?: string): void => {
     const tags = new Map([['cluster', cluster], ...(founder === undefined ? [] : [['founder', founder] as const])]);
     members.push({ name, status: 'alive', tags } as unknown as Member);
-    void watch.look();
+    void watch.poll();
   };
   const seeStandalone = (name: string, cluster: string): Promise<boolean> => {
     const tags = new Map(Object.entries({ cluster, founder: 'founded', standalone: 'yes' }));

@@ -50,7 +50,7 @@ export class ClusterWatch {
   /** The keys of the problems that were logged in this interval. */
   readonly #said = new Set<string>();
   #cancelAgain: (() => void) | undefined;
-  #cancelLook: (() => void) | undefined;
+  #cancelPoll: (() => void) | undefined;
   #isStopped = false;
   /** Stays set: a node adopts one cluster in its life. */
   #isAdopting = false;
@@ -112,7 +112,7 @@ export class ClusterWatch {
   stop(): void {
     this.#isStopped = true;
     this.#cancelAgain?.();
-    this.#cancelLook?.();
+    this.#cancelPoll?.();
   }
 
   action(): ClusterAction {
@@ -121,7 +121,7 @@ export class ClusterWatch {
   }
 
   /** Checks the pool now, and adopts its cluster if this node has none. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     if (this.#isStopped) return;
     const { log, adopt, onFatal } = this.#options;
     const others = this.#others();
@@ -141,7 +141,7 @@ export class ClusterWatch {
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
   async seesCluster(): Promise<boolean> {
-    await this.look();
+    await this.poll();
     // With a backup, a node whose adopted cluster has vanished fails over. As a founder, it would give that id a second history.
     return this.#rivals().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
   }
@@ -192,8 +192,8 @@ export class ClusterWatch {
     } else if (log.isDurable && joins) {
       this.#aloneSinceMs ??= clock.monotonicMs();
       if (clock.monotonicMs() - this.#aloneSinceMs < strangersMs) {
-        this.#cancelLook?.();
-        this.#cancelLook = clock.after(strangersMs, () => void this.look());
+        this.#cancelPoll?.();
+        this.#cancelPoll = clock.after(strangersMs, () => void this.poll());
       } else
         this.#end(
           new Error(
@@ -211,8 +211,8 @@ export class ClusterWatch {
     if (!leads || this.action().kind === 'enter-standby') return;
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
     const leftMs = this.#rival.sinceMs + successorMs - clock.monotonicMs();
-    this.#cancelLook?.();
-    if (leftMs > 0) this.#cancelLook = clock.after(Math.ceil(leftMs), () => void this.look());
+    this.#cancelPoll?.();
+    if (leftMs > 0) this.#cancelPoll = clock.after(Math.ceil(leftMs), () => void this.poll());
     else if (this.#isDue(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },
@@ -285,7 +285,7 @@ export class ClusterWatch {
     if (this.#said.size === 0)
       this.#cancelAgain = this.#options.clock.after(sayAgainMs, () => {
         this.#said.clear();
-        void this.look();
+        void this.poll();
       });
     this.#said.add(key);
     return true;

@@ -7,7 +7,7 @@ import type { Membership } from './membership.js';
 const leaveTimeoutMs = 3_000;
 /**
  * Maximum time for the whole departure. The leader removes one node after the other, which can take seconds if many leave on a
- * busy machine. If voters stop before, the others can only continue with their farewells (`farewells.ts`).
+ * busy machine. If voters stop before, the others can only continue with their farewells (`leave-notices.ts`).
  */
 const maxLeaveMs = 9_000;
 /** Interval between requests, because the leader may change. */
@@ -19,7 +19,7 @@ const askEveryMs = 250;
  */
 const othersFirstMs = 300;
 /** Interval of its check whether they are removed, in milliseconds. */
-const lookMs = 20;
+const pollIntervalMs = 20;
 /** How long the last voter waits for a learner to respond, in milliseconds. After a quorum check, none has yet. */
 const heirMs = 1_000;
 
@@ -77,13 +77,13 @@ export class Departure {
       const heir = this.#isLastVoter() ? this.#heir() : undefined;
       if (this.#isLastVoter() && heir === undefined) {
         if (confState.learners.length === 0 || heirWaitedMs >= heirMs) return 'last';
-        heirWaitedMs += lookMs;
-        await pause(this.#clock, lookMs);
+        heirWaitedMs += pollIntervalMs;
+        await pause(this.#clock, pollIntervalMs);
         continue;
       }
       if (this.#log.leader() === this.#log.id) {
         if (!hasWaited) await pause(this.#clock, othersFirstMs);
-        else if (this.#membership.hasLeavingVoters) await pause(this.#clock, lookMs);
+        else if (this.#membership.hasLeavingVoters) await pause(this.#clock, pollIntervalMs);
         else if (heir !== undefined) await this.#promote(heir);
         else await this.#transfer(deadlineMs - this.#clock.monotonicMs());
         hasWaited = true;

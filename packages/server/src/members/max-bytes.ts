@@ -1,13 +1,13 @@
 import { pause, settingName } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import type { PoolMember } from './founder-vote.js';
 import type { LocalNode } from './local-node.js';
 import { memberTags } from './member-tags.js';
 
 /** Interval of the check, in milliseconds. */
-const lookMs = 500;
+const pollIntervalMs = 500;
 
 /**
  * Whether a node may set the limit of the cluster to its own. During a rolling update, a lower limit must apply when the first node
@@ -19,13 +19,13 @@ export function mayApply(own: number, present: number, members: readonly PoolMem
 
 /** For `--apply-max-bytes`: sets the limit of the cluster once, when this node is ready and `mayApply`. Never rejects. (ADR 143) */
 export async function applyMaxBytes(
-  { settings, clock, logger }: Pick<NodeBasis, 'settings' | 'clock' | 'logger'>,
+  { settings, clock, logger }: Pick<NodeContext, 'settings' | 'clock' | 'logger'>,
   group: { readonly stateMachine: CacheStateMachine; readonly router: { write(command: Command): Promise<unknown> } },
   { serf, openLog }: Pick<LocalNode, 'serf' | 'openLog'>,
   node: { isReady(): boolean; isOver(): boolean },
 ): Promise<void> {
   const { id, maxBytes, eviction } = settings;
-  for (; !node.isOver(); await pause(clock, lookMs)) {
+  for (; !node.isOver(); await pause(clock, pollIntervalMs)) {
     if (!node.isReady()) continue;
     const before = group.stateMachine.store.stats().maxBytes;
     if (before === maxBytes) return;

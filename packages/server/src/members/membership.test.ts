@@ -127,8 +127,8 @@ const said = (log: FakeLog): string[] => log.changes.map(({ type, id }) => `${ty
 test('a new node is added as a learner, and promoted when it lacks at most 256 entries, one change at a time', async () => {
   const { log, clock, membership } = make([member('n1', 1), member('n2', 2), member('n3', 3)]);
   log.lagging.add(2);
-  membership.look();
-  membership.look();
+  membership.poll();
+  membership.poll();
   clock.pass(1_000);
   assert.deepEqual(said(log), ['add-learner 2'], 'nothing else while that change is under way');
   await log.apply();
@@ -145,7 +145,7 @@ test('a new node is added as a learner, and promoted when it lacks at most 256 e
 test('a learner that has acknowledged nothing is not promoted, however short the log is', async () => {
   const { log, clock, membership } = make([member('n1', 1), member('n2', 2)]);
   log.lastIndex = 3;
-  membership.look();
+  membership.poll();
   await log.apply();
   clock.pass(10_000);
   assert.deepEqual(said(log), ['add-learner 2'], 'as a voter it could cost a cluster of one its quorum');
@@ -157,7 +157,7 @@ test('a learner that has acknowledged nothing is not promoted, however short the
 test('a node that cannot read the commands of the log is not added, and such a learner is not promoted', async () => {
   const { log, clock, membership, tooOld } = make([member('n1', 1), member('n2', 2), member('n3', 3)]);
   tooOld.add(2);
-  membership.look();
+  membership.poll();
   await log.apply();
   assert.deepEqual(said(log), ['add-learner 3', 'promote 3']);
   tooOld.add(3);
@@ -174,20 +174,20 @@ test('a node that cannot read the commands of the log is not added, and such a l
 test('a node is added only after it has proved its identity', async () => {
   const { log, clock, membership, unproved, connectedTo } = make([member('n1', 1), member('n2', 2), member('n3', 3)]);
   unproved.add(2);
-  membership.look();
+  membership.poll();
   await log.apply();
   await log.apply();
   clock.pass(10_000);
   assert.deepEqual(said(log), ['add-learner 3', 'promote 3'], 'a refused node keeps no other one out');
   assert.deepEqual([...connectedTo].sort(), [2, 3], 'the leader asks for the proof itself');
   unproved.delete(2);
-  membership.look();
+  membership.poll();
   assert.deepEqual(said(log).slice(2), ['add-learner 2']);
 });
 
 test('if two nodes claim one Raft id, the one that has proved it is added', () => {
   const { log, membership } = make([member('n1', 1), member('evil', 2), member('n2', 2)]);
-  membership.look();
+  membership.poll();
   assert.deepEqual(said(log), ['add-learner 2']);
   const change = log.changes[0]!;
   const { name, rpcAddr } = readIdentity(new ByteReader('context' in change ? change.context! : new Uint8Array()));
@@ -205,7 +205,7 @@ test('a new address is written at the next interval, so that contradictory claim
     writeIdentity(writer, { name: `n${id}`, rpcAddr });
     state.directory.learn(id, writer.copy());
   }
-  membership.look();
+  membership.poll();
   await log.apply();
   await turn();
   assert.deepEqual(said(log), ['update 2']);
@@ -261,7 +261,7 @@ test('a node that is not a member yet connects to the members of its cluster, an
 test('a node that does not lead changes nothing, and catches up on pending changes when it leads', () => {
   const { log, clock, membership } = make([member('n1', 1), member('n2', 2)]);
   log.leaderId = 0;
-  membership.look();
+  membership.poll();
   clock.pass(10_000);
   assert.deepEqual(said(log), []);
   log.leaderId = 1;
@@ -271,7 +271,7 @@ test('a node that does not lead changes nothing, and catches up on pending chang
 
 test('a failed change is repeated at the next interval, not in a loop', async () => {
   const { log, clock, membership } = make([member('n1', 1), member('n2', 2)]);
-  membership.look();
+  membership.poll();
   log.under.shift()!.reject(new Error('leadership was lost'));
   await turn();
   assert.equal(log.changes.length, 1);
@@ -296,7 +296,7 @@ async function failing(
       log.under.shift()!.reject(new DcacheError(code, 'no'));
       await turn();
       // Gossip events trigger a check all the time.
-      membership.look();
+      membership.poll();
     }
   }
   return triedAtMs.slice(1).map((ms, i) => ms - triedAtMs[i]!);
@@ -310,7 +310,7 @@ test('while the log does not change, a change that it refuses is repeated after 
     made.log.appliedIndex++;
     assert.deepEqual(await failing(made, code, 2_000), [200, 400, 800], 'an entry was applied');
     made.log.term++;
-    made.membership.look();
+    made.membership.poll();
     assert.equal(made.log.under.length, 1, 'another term began');
     await made.log.apply();
     assert.deepEqual(said(made.log).slice(-1), ['promote 2'], 'what follows a change that was made is made at once');
@@ -363,7 +363,7 @@ test('a member that left is removed after two seconds without responses, and a f
   for (let i = 0; i < 100; i++) {
     // Right after each quorum check, no member counts as active, and gossip reports a change.
     for (const id of [2, 3]) log.silent.add(id);
-    for (let news = 0; news < 20; news++) membership.look();
+    for (let news = 0; news < 20; news++) membership.poll();
     clock.pass(1_800);
     log.silent.clear();
     clock.pass(200);
@@ -372,7 +372,7 @@ test('a member that left is removed after two seconds without responses, and a f
   log.silent.add(2);
   clock.pass(60_000);
   log.leaderId = 1;
-  membership.look();
+  membership.poll();
   clock.pass(1_800);
   assert.deepEqual(said(log), [], 'a new leader has to listen first');
   clock.pass(200);
@@ -426,7 +426,7 @@ test('nothing is changed before the cluster is known, for another cluster, or af
   membership.stop();
   state.cluster = 'c';
   clock.pass(1_000);
-  membership.look();
+  membership.poll();
   assert.deepEqual(said(log), []);
   assert.equal(clock.pendingTimers, 0);
 });
@@ -505,7 +505,7 @@ test('a node that no longer leads refuses the removals that wait', async () => {
   log.voters = [1, 2, 3];
   const [first, second] = [membership.remove(2), membership.remove(3)];
   log.leaderId = 2;
-  membership.look();
+  membership.poll();
   for (const removal of [first, second]) await assert.rejects(removal, /does not lead/);
 });
 
@@ -554,7 +554,7 @@ function makeDurable(appendProbe = async (): Promise<void> => {}) {
   made.log.lagging.add(3);
   const store = (): void => {
     made.log.lastIndex += 257;
-    made.membership.look();
+    made.membership.poll();
   };
   return { ...made, store };
 }

@@ -15,7 +15,7 @@ export interface NearbyLogOptions {
 }
 
 /** Interval of the check whether this node needs a source, in milliseconds. */
-const lookMs = 250;
+const pollIntervalMs = 250;
 /** The same for a node that votes, which only has to notice when this ends. */
 const votingMs = 1_000;
 /** Pause between an answer and the next request, in milliseconds, if no client reads on this node. */
@@ -58,11 +58,11 @@ export class NearbyLog {
     this.#options = options;
     this.#pulse = new Pulse({
       clock: options.clock,
-      intervalMs: lookMs,
+      intervalMs: pollIntervalMs,
       quietMs: () => votingMs,
       quietAfter: 1,
       run: () => {
-        this.#look();
+        this.#poll();
         return this.#isLearner;
       },
     });
@@ -111,7 +111,7 @@ export class NearbyLog {
   }
 
   /** Chooses a source if this node needs one, and asks it if no request is in progress. */
-  #look(): void {
+  #poll(): void {
     const { clock } = this.#options;
     if (this.#askedMs !== undefined && clock.monotonicMs() - this.#askedMs < answerMs) return;
     if (this.#askedMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);

@@ -52,7 +52,7 @@ test('the loss is logged after some time and again every five minutes, and ends 
   const told: boolean[] = [];
   const state = { lost: [] as string[], hasLeader: false };
   const watch = new QuorumWatch({
-    look: () => ({ lost: state.lost, voters: 3 }),
+    poll: () => ({ lost: state.lost, voters: 3 }),
     hasLeader: () => state.hasLeader,
     recover: () => 'n1 keeps its log on disk',
     cluster: () => 'c',

@@ -43,7 +43,7 @@ export function lostVoters({ confState, identityOf, gossip, hasStopped }: Quorum
 
 export interface QuorumWatchOptions {
   /** Returns the current result of `lostVoters`. */
-  readonly look: () => LostVoters;
+  readonly poll: () => LostVoters;
   readonly hasLeader: () => boolean;
   readonly cluster: () => string | undefined;
   /**
@@ -85,16 +85,16 @@ export class QuorumWatch {
   }
 
   start(): void {
-    this.#stopTimer = this.#options.clock.every(intervalMs, () => this.#look());
+    this.#stopTimer = this.#options.clock.every(intervalMs, () => this.#poll());
   }
 
   stop(): void {
     this.#stopTimer?.();
   }
 
-  #look(): void {
-    const { look, hasLeader, recover, cluster, tell, clock, logger } = this.#options;
-    const { lost, voters } = hasLeader() ? noneLost : look();
+  #poll(): void {
+    const { poll, hasLeader, recover, cluster, tell, clock, logger } = this.#options;
+    const { lost, voters } = hasLeader() ? noneLost : poll();
     if (lost.length === 0) {
       if (this.#fault !== undefined) tell(false);
       this.#sinceMs = this.#saidMs = this.#fault = undefined;

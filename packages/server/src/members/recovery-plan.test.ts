@@ -33,7 +33,7 @@ function plan(
       learners: [5, 6, 7].filter((id) => !voters.includes(id) && (id === selfId || reports.has(id))),
     },
     pending: [],
-    farewells: new Map(),
+    leaveNotices: new Map(),
     identityOf: (id) => ({ name: `n${id}`, rpcAddr: 'a:1' }),
     gossip: [{ name: `n${selfId}`, raftId: selfId, status: 'alive' }, ...gossip],
     reports,
@@ -121,9 +121,9 @@ test('if exactly half of the voters restarted, learners neither lead nor prevent
   });
 });
 
-/** Farewells of the nodes with these ids, whose logs end at these indexes in the term of the own log. */
-const farewellsAt = (indexes: Readonly<Record<number, number>>, hasRecovered = false): Partial<RecoveryView> => ({
-  farewells: new Map(
+/** LeaveNotices of the nodes with these ids, whose logs end at these indexes in the term of the own log. */
+const leaveNoticesAt = (indexes: Readonly<Record<number, number>>, hasRecovered = false): Partial<RecoveryView> => ({
+  leaveNotices: new Map(
     Object.entries(indexes).map(([id, lastIndex]) => [Number(id), { lastTerm: 4, lastIndex, hasRecovered }]),
   ),
 });
@@ -131,9 +131,9 @@ const farewellsAt = (indexes: Readonly<Record<number, number>>, hasRecovered = f
 test('voters that have said farewell are lost, and all data stays if the own log is as new as half of the voters', () => {
   const members = { 'n2=2': undefined, 'n3=3 failed': undefined };
   const after = (more: Partial<RecoveryView>): RecoveryPlan => plan([1, 2, 3], members, [], 1, more);
-  assert.deepEqual(after(farewellsAt({ 2: 100, 3: 101 })), { lost: [2, 3], keepsData: true });
-  assert.deepEqual(after(farewellsAt({ 2: 101, 3: 101 })), { lost: [2, 3], keepsData: false });
-  assert.deepEqual(after(farewellsAt({ 2: 100 })), { obstacle: 'n3 does not answer, and may have newer data' });
+  assert.deepEqual(after(leaveNoticesAt({ 2: 100, 3: 101 })), { lost: [2, 3], keepsData: true });
+  assert.deepEqual(after(leaveNoticesAt({ 2: 101, 3: 101 })), { lost: [2, 3], keepsData: false });
+  assert.deepEqual(after(leaveNoticesAt({ 2: 100 })), { obstacle: 'n3 does not answer, and may have newer data' });
 });
 
 test('a voter that has only left in gossip may still run', () => {
@@ -142,9 +142,9 @@ test('a voter that has only left in gossip may still run', () => {
 });
 
 test('farewells do not keep the data if a lost member may have led without a majority', () => {
-  const restarted = plan([1, 2, 3], { 'n3=33': {} }, [], 1, farewellsAt({ 2: 100 }));
+  const restarted = plan([1, 2, 3], { 'n3=33': {} }, [], 1, leaveNoticesAt({ 2: 100 }));
   assert.deepEqual(restarted, { lost: [2, 3], keepsData: false });
-  assert.deepEqual(plan([1, 2, 3], {}, [], 1, farewellsAt({ 2: 100, 3: 101 }, true)), restarted);
+  assert.deepEqual(plan([1, 2, 3], {}, [], 1, leaveNoticesAt({ 2: 100, 3: 101 }, true)), restarted);
 });
 
 test('half of the voters do not keep the data if a change in the log has made the lost ones a majority', () => {

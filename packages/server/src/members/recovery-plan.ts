@@ -31,7 +31,7 @@ export interface DataReport extends LogEnd {
 }
 
 /** What a node has said when it stopped for good. */
-export interface Farewell extends LogEnd {
+export interface LeaveNotice extends LogEnd {
   /** Whether it has ever excluded voters. It may then have acknowledged writes that no majority has. */
   readonly hasRecovered: boolean;
 }
@@ -50,7 +50,7 @@ export interface RecoveryView {
   readonly gossip: readonly Pick<GossipMember, 'name' | 'status' | 'raftId'>[];
   /** The current reports of the nodes that have proved their names. */
   readonly reports: ReadonlyMap<NodeId, DataReport>;
-  readonly farewells: ReadonlyMap<NodeId, Farewell>;
+  readonly leaveNotices: ReadonlyMap<NodeId, LeaveNotice>;
   /** Whether an operator has declared that all nodes outside `gossip` are gone for good. The data stays then, even if it is stale. */
   readonly isForced?: boolean;
 }
@@ -67,15 +67,15 @@ export type RecoveryPlan =
 
 /** Decides whether to elect a leader without the voters that have lost their log. */
 export function planRecovery(view: RecoveryView): RecoveryPlan {
-  const { selfId, confState, pending, identityOf, gossip, farewells } = view;
+  const { selfId, confState, pending, identityOf, gossip, leaveNotices } = view;
   const { voters, learners } = confState;
   const configurations = [confState, ...pending];
   if (configurations.some(({ votersOutgoing }) => votersOutgoing.length > 0))
     return { obstacle: 'a membership change is incomplete' };
   const runs = (id: NodeId): boolean =>
-    id === selfId || (!farewells.has(id) && gossip.some((seen) => seen.raftId === id && seen.status === 'alive'));
+    id === selfId || (!leaveNotices.has(id) && gossip.some((seen) => seen.raftId === id && seen.status === 'alive'));
   const lost = voters.filter((id) => !runs(id));
-  const unknown = lost.find((id) => !farewells.has(id) && !isRestarted(view, id));
+  const unknown = lost.find((id) => !leaveNotices.has(id) && !isRestarted(view, id));
   if (unknown !== undefined && !view.isForced) return { obstacle: silent(identityOf(unknown)?.name ?? unknown) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
@@ -90,8 +90,8 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (view.isForced) return { lost, keepsData: true };
 
   // A farewell counts like a vote for each log that is as new. This needs that no lost member has led without a majority.
-  const isCovered = (id: NodeId): boolean => runs(id) || compare(farewells.get(id) ?? endless, view.own) <= 0;
-  const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (farewells.get(id)?.hasRecovered ?? true);
+  const isCovered = (id: NodeId): boolean => runs(id) || compare(leaveNotices.get(id) ?? endless, view.own) <= 0;
+  const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (leaveNotices.get(id)?.hasRecovered ?? true);
   return { lost, keepsData: isHalfRunning || (isHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
 }
 
@@ -104,10 +104,10 @@ function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean 
 
 /** Why another node may know better, or has precedence. */
 function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): string | undefined {
-  const { selfId, own, confState, gossip, reports, farewells } = view;
+  const { selfId, own, confState, gossip, reports, leaveNotices } = view;
   const { voters, learners } = confState;
   for (const { name, status, raftId } of gossip) {
-    if (raftId === selfId || status === 'left' || farewells.has(raftId)) continue;
+    if (raftId === selfId || status === 'left' || leaveNotices.has(raftId)) continue;
     const report = reports.get(raftId);
     if (!report) return silent(name);
     if (report.hasLeader) return `${name} knows a leader`;

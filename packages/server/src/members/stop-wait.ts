@@ -1,11 +1,11 @@
 import { pause } from '@dcache/base';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import type { LocalNode } from './local-node.js';
 import type { Membership } from './membership.js';
 import { isVoteNeeded } from './standing.js';
 
 /** Interval of the check, in milliseconds. */
-const lookMs = 250;
+const pollIntervalMs = 250;
 
 /**
  * Keeps a node with a disk running for `--stop-wait` at most, while the cluster would lose its majority without it. A rolling update
@@ -13,7 +13,7 @@ const lookMs = 250;
  * cluster. (ADR 143)
  */
 export async function waitUntilSpared(
-  { settings, clock, logger }: Pick<NodeBasis, 'settings' | 'clock' | 'logger'>,
+  { settings, clock, logger }: Pick<NodeContext, 'settings' | 'clock' | 'logger'>,
   group: { readonly isMember: boolean; readonly membership: Pick<Membership, 'standing'> },
   localNode: Pick<LocalNode, 'announceStop'>,
   signal: AbortSignal,
@@ -23,7 +23,7 @@ export async function waitUntilSpared(
   localNode.announceStop();
   // A follower may have no connection to another one yet. The first check dials it.
   isVoteNeeded(group.membership.standing);
-  await pause(clock, lookMs, signal);
+  await pause(clock, pollIntervalMs, signal);
   const endMs = clock.monotonicMs() + stopWaitMs;
   const waits = (): boolean => !signal.aborted && isVoteNeeded(group.membership.standing);
   if (waits())
@@ -31,5 +31,5 @@ export async function waitUntilSpared(
       { id, ms: stopWaitMs },
       'does not stop yet: a voter is down, and the cluster has no majority without this node; start or remove that voter, or send a second signal',
     );
-  while (waits() && clock.monotonicMs() < endMs) await pause(clock, lookMs, signal);
+  while (waits() && clock.monotonicMs() < endMs) await pause(clock, pollIntervalMs, signal);
 }

@@ -66,7 +66,7 @@ async function tell(seed: number): Promise<number> {
     lend: () => below(300),
     isLeader: () => true,
     settle: () => commit.append({ type: CommandType.touch, keys: [] }),
-    look: async (_, look) => look((key) => machine.inner.read(key)),
+    readStore: async (_, read) => read((key) => machine.inner.read(key)),
     clock,
   });
   machine.inner.onChange = ({ key }) => near.changed(key);

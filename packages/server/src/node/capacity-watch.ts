@@ -7,7 +7,7 @@ import { memberTags } from '../members/member-tags.js';
 import { FillWarning } from '../observe/fill-warning.js';
 import { largestPrefixes } from '../observe/key-prefixes.js';
 import type { ClusterNode } from './cluster-node.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 
 const mib = 1_048_576;
 const unlimited = Number.POSITIVE_INFINITY;
@@ -18,7 +18,7 @@ const ampleMs = 2_000;
 export class CapacityWatch {
   readonly #group: Group;
   readonly #localNode: LocalNode;
-  readonly #clock: NodeBasis['clock'];
+  readonly #clock: NodeContext['clock'];
   readonly #memory: FillWarning;
   readonly #disk: FillWarning;
   #last: Volume | undefined;
@@ -26,7 +26,7 @@ export class CapacityWatch {
   #announcedBytes = unlimited;
 
   /** Create it when the node has applied its log, so that it reports no refusals of the past. */
-  constructor({ clock, logger, settings }: NodeBasis, { group, localNode, storedOptions }: ClusterNode) {
+  constructor({ clock, logger, settings }: NodeContext, { group, localNode, storedOptions }: ClusterNode) {
     this.#group = group;
     this.#localNode = localNode;
     this.#clock = clock;

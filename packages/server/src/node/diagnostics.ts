@@ -5,7 +5,7 @@ import { type NodeStats, nodeMetrics } from '../observe/metrics-node.js';
 import { type Overview, overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { version } from '../version.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 import type { ServerContext } from './server-context.js';
 
 /** What a node knows about itself and its data. */
@@ -31,12 +31,12 @@ export interface ReportingNode {
 
 /** The status, metrics and overview of any node. They are available even before it has started. */
 export class NodeDiagnostics implements Diagnostics {
-  readonly #basis: NodeBasis;
+  readonly #basis: NodeContext;
   readonly #context: ServerContext;
   readonly #node: ReportingNode;
   readonly #startedMs: number;
 
-  constructor(basis: NodeBasis, context: ServerContext, node: ReportingNode) {
+  constructor(basis: NodeContext, context: ServerContext, node: ReportingNode) {
     this.#basis = basis;
     this.#context = context;
     this.#node = node;

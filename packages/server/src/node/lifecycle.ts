@@ -11,12 +11,12 @@ import { Security } from '../security/security.js';
 import { checkOptionNames } from '../settings/effective.js';
 import { resolveOptions, type ServerOptions } from '../settings/options.js';
 import { threadCount } from '../settings/thread-count.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 import type { ServerContext } from './server-context.js';
 import { describeTakenPorts } from './taken-ports.js';
 
 /** Throws a `TypeError` for an invalid option. */
-export function basisOf(options: ServerOptions, context: ServerContext): NodeBasis {
+export function basisOf(options: ServerOptions, context: ServerContext): NodeContext {
   const { logger = silentLogger, clock: rawClock = alignedClock, logsRequests } = context;
   const guard = new InputGuard(logger, rawClock);
   const clock = guard.clock(rawClock);
@@ -62,7 +62,7 @@ export interface NodeKind {
 
 /** Starts a node once and stops it once, also while it is still starting. */
 export class Lifecycle {
-  readonly #basis: NodeBasis;
+  readonly #basis: NodeContext;
   readonly #kind: NodeKind;
   readonly #endDrain = new AbortController();
   #starting: Promise<void> | undefined;
@@ -71,7 +71,7 @@ export class Lifecycle {
   #isStarted = false;
   #isLeaving = false;
 
-  constructor(basis: NodeBasis, kind: NodeKind) {
+  constructor(basis: NodeContext, kind: NodeKind) {
     this.#basis = basis;
     this.#kind = kind;
   }

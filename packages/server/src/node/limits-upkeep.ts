@@ -1,6 +1,6 @@
 import { CapacityWatch } from './capacity-watch.js';
 import type { ClusterNode } from './cluster-node.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 
 /** Pause after the log has refused the options, in milliseconds. */
 const retryMs = 2_000;
@@ -9,14 +9,14 @@ const retryMs = 2_000;
 export class LimitsUpkeep {
   /** Whether the options are in effect, or the first attempt has failed. */
   hasTried = false;
-  readonly #basis: NodeBasis;
+  readonly #basis: NodeContext;
   readonly #member: ClusterNode;
   readonly #isCaughtUp: () => boolean;
   #isStarted = false;
   #capacity: CapacityWatch | undefined;
   #nextMs = Number.NEGATIVE_INFINITY;
 
-  constructor(basis: NodeBasis, member: ClusterNode, isCaughtUp: () => boolean) {
+  constructor(basis: NodeContext, member: ClusterNode, isCaughtUp: () => boolean) {
     this.#basis = basis;
     this.#member = member;
     this.#isCaughtUp = isCaughtUp;
@@ -26,7 +26,7 @@ export class LimitsUpkeep {
   start(isFounder: boolean): void {
     this.hasTried = isFounder;
     this.#isStarted = true;
-    this.#member.group.addChore(() => this.run());
+    this.#member.group.addPeriodicTask(() => this.run());
     this.run();
   }
 

@@ -25,7 +25,7 @@ import { ClusterNode } from './cluster-node.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Lifecycle } from './lifecycle.js';
 import { LimitsUpkeep } from './limits-upkeep.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import { takeDown } from './shutdown.js';
 
@@ -49,7 +49,7 @@ export class ServerNode {
   readonly lifecycle: Lifecycle;
   /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
   leavesForGood = false;
-  readonly #basis: NodeBasis;
+  readonly #basis: NodeContext;
   readonly #readiness: ReadinessReporter;
   readonly #limits: LimitsUpkeep;
   readonly #onFatal: (error: Error) => void;
@@ -59,7 +59,7 @@ export class ServerNode {
   /** An empty node follows this one under the same name. */
   #isReplaced = false;
 
-  constructor(basis: NodeBasis, context: ServerContext, owner: NodeOwner) {
+  constructor(basis: NodeContext, context: ServerContext, owner: NodeOwner) {
     const { clock: rawClock = alignedClock, onFatal = throwFatal, onLeft = () => {}, application } = context;
     this.#basis = basis;
     this.#onFatal = onFatal;
@@ -122,7 +122,7 @@ export class ServerNode {
       watches: group.changes.watches,
       clock,
       cluster: () => localNode.log?.cluster,
-      caughtUp: (level) => group.requests.look({ level }, () => {}),
+      caughtUp: (level) => group.requests.readStore({ level }, () => {}),
       appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
       hasLeader: canServe,
       onCutOff: group.changes.interrupt,

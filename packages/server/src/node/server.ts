@@ -18,7 +18,7 @@ import type { ServerStatus } from '../observe/status.js';
 import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from '../settings/program-options.js';
 import type { RedisPorts } from '../settings/redis-ports.js';
 import { basisOf } from './lifecycle.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import { ServerNode } from './server-node.js';
 
@@ -34,7 +34,7 @@ const restoreMs = 40_000;
  * all by empty ones on the same ports. (ADR 160)
  */
 export class Server implements CommandHandler {
-  readonly #basis: NodeBasis;
+  readonly #basis: NodeContext;
   readonly #context: ServerContext;
   readonly #waitingClients: WaitingClients;
   #node: ServerNode;
@@ -171,7 +171,7 @@ export class Server implements CommandHandler {
     return this.#shown.diagnostics.overview();
   }
 
-  #newNode(basis: NodeBasis, restart: Restart | undefined): ServerNode {
+  #newNode(basis: NodeContext, restart: Restart | undefined): ServerNode {
     const { onFatal = throwFatal } = this.#context;
     const onRestart = (next: Restart): void => {
       // No port is open between two nodes, and nothing else may keep the process alive.
@@ -233,7 +233,7 @@ export class Server implements CommandHandler {
   }
 }
 
-function checkedBasis(written: WrittenOptions, context: ServerContext): NodeBasis {
+function checkedBasis(written: WrittenOptions, context: ServerContext): NodeContext {
   const options = fromProgram(written);
   const basis = basisOf(options, context);
   const warning = unusedDataDir(options);

@@ -47,7 +47,7 @@ export async function depart(
     await Promise.all([
       backup?.finish(),
       attempt('leave', () => serf.leave(), logger),
-      isNeeded && group.farewells.deliver(),
+      isNeeded && group.leaveNotices.deliver(),
     ]);
   }
 }

@@ -13,13 +13,13 @@ import {
   settingNames,
   type Values,
 } from '../settings/latest-change.js';
-import type { NodeBasis } from './node-basis.js';
+import type { NodeContext } from './node-context.js';
 
 const mib = 1_048_576;
 /** The default memory limit on a large host. */
 const fullDefaultBytes = 1_024 * mib;
 
-type Basis = Pick<NodeBasis, 'settings' | 'logger'>;
+type Basis = Pick<NodeContext, 'settings' | 'logger'>;
 
 /** Compares the options of this node with the stored settings, and writes what `decide` asks for (ADR 175). */
 export class StoredOptions {
@@ -100,7 +100,7 @@ export class StoredOptions {
     const { settings, logger } = this.#basis;
     const { stateMachine, router } = this.#group;
     // Past the gate for clients, which is suspended if the lease of the backup expires during the start.
-    await router.reader.look({ level: 'linearizable' }, () => {});
+    await router.reader.readStore({ level: 'linearizable' }, () => {});
     const { store, eviction } = stateMachine;
     const revision = store.peekMeta(librariesKey)?.revision;
     const present = FunctionLibraries.decode(librariesIn(store));

@@ -27,7 +27,7 @@ export interface ReadinessReporterOptions {
 export const firstMs = 30_000;
 export const againMs = 300_000;
 /** Interval of the check whether the node is ready, in milliseconds. */
-const lookMs = 1_000;
+const pollIntervalMs = 1_000;
 /** The number of members that a line names. Others are only counted. */
 const maxNamed = 10;
 
@@ -52,7 +52,7 @@ export class ReadinessReporter {
     const { id, bootstrap, inMemory, dataDir } = settings;
     const { serf, joiner, log } = localNode;
     this.#readyMs = clock.monotonicMs();
-    this.#cancel = clock.every(lookMs, () => this.#look());
+    this.#cancel = clock.every(pollIntervalMs, () => this.#poll());
     if (bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined) return;
     const none = inMemory ? 'neither' : `no cluster is known in ${settingName('data-dir')} ${dataDir}, and neither`;
     logger.warn(
@@ -69,7 +69,7 @@ export class ReadinessReporter {
     this.#cancel = undefined;
   }
 
-  #look(): void {
+  #poll(): void {
     const { settings, clock, logger, isReady } = this.#options;
     const nowMs = clock.monotonicMs();
     if (isReady()) {

@@ -34,7 +34,7 @@ export const ForwardFrame = {
   /** A learner asks a voter for entries: see `NearbyLog`. */
   logRequest: 76,
   logResponse: 77,
-  /** Nodes have stopped for good: see `Farewells`. */
+  /** Nodes have stopped for good: see `LeaveNotices`. */
   farewell: 78,
   /** A piece of large results of jobs: see `JobLink`. */
   jobPiece: 79,

@@ -313,13 +313,13 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
     let held = Buffer.alloc(0);
     const done = (settle: () => void): void => {
       clearTimeout(timer);
-      socket.off('readable', look).off('error', fail).off('end', closed).off('close', closed);
+      socket.off('readable', poll).off('error', fail).off('end', closed).off('close', closed);
       settle();
     };
     const fail = (error: Error): void => done(() => reject(error));
     const closed = (): void => fail(new Error(closedEarly));
     const timer = setTimeout(() => fail(new Error(`no handshake within ${handshakeTimeoutMs} ms`)), handshakeTimeoutMs);
-    const look = (): void => {
+    const poll = (): void => {
       const chunk = socket.read() as Buffer | null;
       if (chunk === null) return;
       held = Buffer.concat([held, chunk]);
@@ -335,7 +335,7 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
         fail(error as Error);
       }
     };
-    socket.on('readable', look).on('error', fail).on('end', closed).on('close', closed);
+    socket.on('readable', poll).on('error', fail).on('end', closed).on('close', closed);
   });
 }
 

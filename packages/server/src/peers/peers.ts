@@ -297,7 +297,7 @@ export class Peers implements Transport, FrameSender {
     const opened = (): void => {
       handler.onConnect(id);
       this.#options.onLinkUp?.(id, told.time);
-      if (told.isProven) this.#unproven?.look();
+      if (told.isProven) this.#unproven?.poll();
     };
     this.#guard.run('peer frame', opened, (error) => link.destroy(error));
   }

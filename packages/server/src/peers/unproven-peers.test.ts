@@ -28,7 +28,7 @@ function make() {
 test('while tokens are given to a running cluster, a member without one is accepted, and a warning names the missing step', () => {
   const { state, peers, warnings } = make();
   state.proved.add(2);
-  peers.look();
+  peers.poll();
   assert.equal(peers.refusal('node3'), undefined);
   assert.equal(peers.refusal('node3'), undefined);
   assert.equal(warnings.length, 1);
@@ -42,8 +42,8 @@ test('while tokens are given to a running cluster, a member without one is accep
 test('once every member has proved itself, proofs are required and announced', () => {
   const { state, peers } = make();
   state.proved.add(2).add(3);
-  peers.look();
-  peers.look();
+  peers.poll();
+  peers.poll();
   assert.equal(state.announced, 1);
   assert.match(peers.refusal('node3')!, /no write token in common .*: give node3 the same --auth/);
   // What is required once stays required.
@@ -54,7 +54,7 @@ test('once every member has proved itself, proofs are required and announced', (
 test('a member that has left without a token does not keep the cluster open', () => {
   const { state, peers, clock } = make();
   state.proved.add(2);
-  peers.look();
+  peers.poll();
   state.members = [2];
   assert.ok(!peers.isRequired);
   clock.pass(30_000);
@@ -64,7 +64,7 @@ test('a member that has left without a token does not keep the cluster open', ()
 test('a node that joins accepts its leader without a proof, unless another member requires proofs', () => {
   const { state, peers } = make();
   state.members = undefined;
-  peers.look();
+  peers.poll();
   assert.equal(peers.refusal('node3'), undefined);
   state.isElsewhere = true;
   assert.notEqual(peers.refusal('node3'), undefined);

@@ -15,7 +15,7 @@ export interface UnprovenPeersOptions {
 }
 
 /** How often the members are checked, in milliseconds. */
-const lookMs = 30_000;
+const pollIntervalMs = 30_000;
 
 /**
  * Decides whether a node without a proof may be a peer, if the nodes have tokens but no Serf key. Such nodes are
@@ -25,13 +25,13 @@ const lookMs = 30_000;
 export class UnprovenPeers {
   readonly #options: UnprovenPeersOptions;
   readonly #repeats: RepeatFilter;
-  readonly #stopLooking: () => void;
+  readonly #stopPolling: () => void;
   #isRequired = false;
 
   constructor(options: UnprovenPeersOptions) {
     this.#options = options;
     this.#repeats = new RepeatFilter(options.clock);
-    this.#stopLooking = options.clock.every(lookMs, () => this.look());
+    this.#stopPolling = options.clock.every(pollIntervalMs, () => this.poll());
   }
 
   get isRequired(): boolean {
@@ -40,7 +40,7 @@ export class UnprovenPeers {
   }
 
   /** Call it when a node has proved itself: it may have been the last one. */
-  look(): void {
+  poll(): void {
     const { otherMembers, hasProved } = this.#options;
     if (!this.isRequired && otherMembers()?.every(hasProved)) this.#require();
   }
@@ -62,12 +62,12 @@ export class UnprovenPeers {
   }
 
   stop(): void {
-    this.#stopLooking();
+    this.#stopPolling();
   }
 
   #require(): void {
     this.#isRequired = true;
-    this.#stopLooking();
+    this.#stopPolling();
     this.#options.logger.info({}, 'every node must prove from now on that it has a token of this cluster');
     this.#options.onRequired();
   }

@@ -56,9 +56,9 @@ export class Security {
 
   /** Checks the files for changes from now on. */
   start(): void {
-    this.#seen = this.#look();
+    this.#seen = this.#poll();
     this.#stopWatching = this.#clock.every(watchMs, () => {
-      const seen = this.#look();
+      const seen = this.#poll();
       if (seen === this.#seen) return;
       this.#seen = seen;
       this.reload();
@@ -81,7 +81,7 @@ export class Security {
   }
 
   /** The current contents of the files. If a file is missing because it is being replaced, nothing has changed. */
-  #look(): string {
+  #poll(): string {
     const files = [...(this.tls?.files ?? []), ...(this.tokens?.files ?? [])];
     try {
       return files.map((file) => readFileSync(file, 'utf8')).join('\0');

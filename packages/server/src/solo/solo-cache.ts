@@ -34,7 +34,7 @@ export class SoloCache implements RespCache, RequestTarget {
   readonly servers: () => readonly ServerInfo[];
   readonly #clock: Clock;
   readonly #bounds: Bounds;
-  readonly #values = new ValueReader((options, look) => this.look(options, look), this);
+  readonly #values = new ValueReader((options, read) => this.readStore(options, read), this);
   #machine: CacheStateMachine;
   #index = 0;
   /** Work that reads before it writes. It runs at the end of this turn, or before the next write. */
@@ -135,8 +135,8 @@ export class SoloCache implements RespCache, RequestTarget {
     report(this.#write(command, receiver.observe), receiver);
   }
 
-  async look<Result>(_options: ReadOptions, look: (find: Find) => Result): Promise<Result> {
-    return look(this.#find);
+  async readStore<Result>(_options: ReadOptions, read: (find: Find) => Result): Promise<Result> {
+    return read(this.#find);
   }
 
   findNow(): Find {

@@ -116,7 +116,7 @@ export class Callers {
   }
 
   /** Whether a read has succeeded that has begun after `stop`. */
-  get hasLastLook(): boolean {
+  get hasLastRead(): boolean {
     return this.#calls.slice(this.#stoppedAt).some(({ outcome }) => outcome === 'done');
   }
 
@@ -137,7 +137,7 @@ export class Callers {
   /** Returns the commands of another client on `line`, which reads all keys at one moment. While `hasMore`, it may write instead. */
   aside(line: Line): Buffer {
     const isWrite = this.hasMore && this.#options.random.below(2) === 0;
-    return line.send([this.#add(false, isWrite ? this.#write() : this.#look())]);
+    return line.send([this.#add(false, isWrite ? this.#write() : this.#readAll())]);
   }
 
   /** From now on, other clients only read. */
@@ -220,7 +220,7 @@ export class Callers {
     const kind = random.below(7);
     if (kind < 2) return this.#readList();
     if (kind < 4) return this.#readCounters();
-    if (kind < 5) return this.#look();
+    if (kind < 5) return this.#readAll();
     // One of the last writes, or of the next.
     const number = Math.max(1, Math.min(this.#count, this.#calls.length + 2 - random.below(5)));
     const key = this.#counters()[number - 1]!;
@@ -238,7 +238,7 @@ export class Callers {
     return { commands: [['MGET', ...keys]], find };
   }
 
-  #look(): Plan {
+  #readAll(): Plan {
     const numberIn = (entry: RespReply): number => numberOf(itemsOf(itemsOf(entry)[1])[1]);
     const stream: Plan = {
       commands: [['XRANGE', this.#stream, '-', '+']],

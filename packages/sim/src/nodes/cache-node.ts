@@ -146,7 +146,7 @@ export class CacheNode {
       watches: changes.watches,
       clock,
       cluster: () => clusterId,
-      caughtUp: (level) => requests.look({ level }, () => {}),
+      caughtUp: (level) => requests.readStore({ level }, () => {}),
       appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
       hasLeader: () => group.hasLeader,
       onCutOff: changes.interrupt,

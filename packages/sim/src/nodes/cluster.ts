@@ -84,7 +84,7 @@ export class DriverCluster {
     this.connections = new Connections(scheduler, (text) => this.note(text));
     this.gossip = new Gossip(scheduler, this.members);
     this.#membersCheck = new MembersCheck(this.members, this.connections);
-    const hasStopped = ({ id, node }: Member): boolean => node?.group.farewells.known.has(id) ?? true;
+    const hasStopped = ({ id, node }: Member): boolean => node?.group.leaveNotices.known.has(id) ?? true;
     this.renewals = new Renewals(this.members, hasStopped);
   }
 

@@ -50,7 +50,7 @@ export class Expiry {
     const ttlMs = Math.round(scheduler.between(minMs, maxMs));
     this.#ask('set', key, 'x', 'px', String(ttlMs))?.then((reply) => {
       // If the outcome is unknown, the value may be written at any later time.
-      if (!(reply instanceof Error)) scheduler.after(patienceMs(ttlMs), () => this.#look(key, patienceMs(ttlMs)));
+      if (!(reply instanceof Error)) scheduler.after(patienceMs(ttlMs), () => this.#readStore(key, patienceMs(ttlMs)));
     });
   }
 
@@ -72,10 +72,10 @@ export class Expiry {
   }
 
   /** Repeats the read until it succeeds. */
-  #look(key: string, sinceMs: number, left = attempts): void {
+  #readStore(key: string, sinceMs: number, left = attempts): void {
     const { scheduler, fail } = this.#world;
     const again = (): void => {
-      if (left > 0) scheduler.after(500, () => this.#look(key, sinceMs, left - 1));
+      if (left > 0) scheduler.after(500, () => this.#readStore(key, sinceMs, left - 1));
     };
     this.#ask('get', key)?.then((reply) => {
       if (reply instanceof Error) return again();

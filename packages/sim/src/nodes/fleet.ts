@@ -70,7 +70,7 @@ export class Fleet {
     this.cluster.note(`node ${member.id} has left: ${result}`);
     this.cluster.count(`departure ${result}`);
     // Gossip takes half a second to leave.
-    await Promise.all([this.sleep(500), result === 'unheard' && !isDurable && group.farewells.deliver()]);
+    await Promise.all([this.sleep(500), result === 'unheard' && !isDurable && group.leaveNotices.deliver()]);
     const stays = isDurable && result !== 'left';
     if (stays) member.kill();
     else member.leave();

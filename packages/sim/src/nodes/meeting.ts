@@ -40,7 +40,7 @@ export async function meet(older: Fleet, younger: Fleet): Promise<void> {
         logger: silentLogger,
       });
       if (member.id === 1) watch.founded();
-      clock.every(scheduler.between(200, gossipMs), () => void watch.look());
+      clock.every(scheduler.between(200, gossipMs), () => void watch.poll());
     }
   await older.sleep(3 * gossipMs);
   if (younger.running.length > 0)

@@ -24,11 +24,11 @@ export class DriverOperator {
     const { scheduler } = this.#cluster;
     scheduler.after(scheduler.between(200, 600), () => {
       this.start();
-      if (!this.#isReplacing) this.#cluster.watch(this.#look());
+      if (!this.#isReplacing) this.#cluster.watch(this.#poll());
     });
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { scheduler, settings } = this.#cluster;
     const staying = this.#cluster.staying();
     if (staying.length < settings.size || this.#cluster.freeName() !== undefined) {
@@ -97,7 +97,7 @@ export class DriverOperator {
   #isFarewellCutOff({ id, isUp }: Member): boolean {
     const { settings, connections } = this.#cluster;
     if (settings.isDurable || !this.#isLarge || !isUp || [...connections.cuts].length === 0) return false;
-    return !this.#cluster.staying().some(({ isLeaving, node }) => !isLeaving && node?.group.farewells.known.has(id));
+    return !this.#cluster.staying().some(({ isLeaving, node }) => !isLeaving && node?.group.leaveNotices.known.has(id));
   }
 
   #sleep(ms: number): Promise<void> {

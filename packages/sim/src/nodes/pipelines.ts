@@ -113,7 +113,7 @@ export class Pipelines {
     const { scheduler, watch, counted } = this.#world;
     callers.stop();
     this.#aside(callers, ({ node }) => {
-      if (!callers.hasLastLook) return void scheduler.after(500, () => this.#end(callers, judge));
+      if (!callers.hasLastRead) return void scheduler.after(500, () => this.#end(callers, judge));
       judge();
       counted('pipeline checked');
       this.open--;

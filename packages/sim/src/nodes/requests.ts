@@ -74,7 +74,7 @@ export function randomRequest(world: RequestWorld, seen: Seen): Request {
   }
   if (draw < 72) return count(world);
   if (draw < 80) return scheduler.chance(0.6) ? useQueue(world) : score(world);
-  return scheduler.pick([deposit, move, lookAtAll, depositAndLook])(world);
+  return scheduler.pick([deposit, move, readAll, depositAndRead])(world);
 }
 
 export function read(world: RequestWorld, key: string, seen?: Seen): Request {
@@ -288,7 +288,7 @@ function move({ scheduler, accounts, usesScripts }: RequestWorld): Request {
 }
 
 /** MGET: all accounts at one moment. */
-function lookAtAll({ accounts }: RequestWorld): Request {
+function readAll({ accounts }: RequestWorld): Request {
   const { keys, name } = accounts();
   return {
     keys: name,
@@ -302,7 +302,7 @@ function lookAtAll({ accounts }: RequestWorld): Request {
 }
 
 /** MULTI: adds to an account, reads another one, and adds to that. */
-function depositAndLook({ scheduler, accounts }: RequestWorld): Request {
+function depositAndRead({ scheduler, accounts }: RequestWorld): Request {
   const { keys, name } = accounts();
   const [key, other] = [scheduler.pick(keys), scheduler.pick(keys)];
   const amount = 1 + scheduler.below(9);

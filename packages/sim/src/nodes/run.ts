@@ -245,7 +245,7 @@ class DriverRun {
   async #work(endMs: number): Promise<void> {
     while (this.scheduler.step(endMs)) {
       await settle();
-      this.#recording?.look(this.scheduler.nowMs, () => this.#cluster.views(), this.#cluster.connections.cuts);
+      this.#recording?.poll(this.scheduler.nowMs, () => this.#cluster.views(), this.#cluster.connections.cuts);
       if (this.#cluster.violation !== undefined) throw this.#cluster.violation;
     }
   }

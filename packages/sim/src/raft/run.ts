@@ -182,11 +182,11 @@ class Run {
     if (elected === undefined || leaders().length < 2) return;
     // The deposed leaders lack this write. Delayed acknowledgements must not make them answer reads without it.
     const key = this.scheduler.pick(keys);
-    const look = (): void => {
+    const poll = (): void => {
       for (const node of leaders()) this.#newClient().read(key, () => {}, node);
       this.#cluster.late.release();
     };
-    this.#newClient().write(key, (ok) => ok && look(), elected);
+    this.#newClient().write(key, (ok) => ok && poll(), elected);
   }
 
   /** Requires that the repaired cluster becomes complete, serves every key, and that every node catches up. */
@@ -247,7 +247,7 @@ class Run {
     const { scheduler } = this;
     const { recording } = this.#options;
     scheduler.run(endMs, () => {
-      recording?.look(scheduler.nowMs, () => this.#cluster.views(), this.#cluster.network.cuts);
+      recording?.poll(scheduler.nowMs, () => this.#cluster.views(), this.#cluster.network.cuts);
       return this.#trace.count > maxTraceLines;
     });
     if (this.#trace.count > maxTraceLines) throw new Violation('liveness', 'the run does not end');

@@ -43,7 +43,7 @@ export class Copy {
   async send(): Promise<void> {
     const { cache, scripts, encodingLimits } = this.#server;
     const { isFileOnly, omitsEntries, omitsFunctions } = this.#options;
-    await cache.look({}, () => undefined);
+    await cache.readStore({}, () => undefined);
     const libraries = scripts.libraries(omitsFunctions ? undefined : cache.store.get(librariesKey)?.value);
     const frozen: FrozenEntries | undefined = omitsEntries ? undefined : cache.store.freeze();
     const stop = isFileOnly ? undefined : cache.listen((change) => this.#changed.add(change));
@@ -101,7 +101,7 @@ export class Copy {
     const [database, key] = [databaseOf(stored), keyWithoutDatabase(stored)];
     if (database !== this.#database) await this.#command('SELECT', String(database));
     this.#database = database;
-    const words = await this.#server.cache.look({ level: 'local' }, (find) => {
+    const words = await this.#server.cache.readStore({ level: 'local' }, (find) => {
       const found = find(stored);
       if (!found) return ['DEL', key];
       const { collection, expiresAtMs } = found;

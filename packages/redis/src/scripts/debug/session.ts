@@ -134,7 +134,7 @@ export class DebugSession {
       }
     };
     const { server } = this.#client;
-    const [current, result] = await server.cache.look(
+    const [current, result] = await server.cache.readStore(
       {},
       (find) =>
         [
@@ -175,7 +175,7 @@ export class DebugSession {
       return { type: CommandType.transaction, checks: [...checks, ...overlay.checks], writes: overlay.writes, atomic };
     };
     const prepare = (find: Find): Command => onOverlay(server, find, cache.nowMs(), { later: () => {} }, write);
-    const reply = isOutdated ? undefined : await cache.write(await cache.look({}, prepare));
+    const reply = isOutdated ? undefined : await cache.write(await cache.readStore({}, prepare));
     for (const one of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) checkRefused(one);
     if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${changed}; nothing was done`);
     for (const message of messages) message();

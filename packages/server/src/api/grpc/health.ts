@@ -6,7 +6,7 @@ import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation, service as healthService } from 'grpc-health-check';
 
 /** Interval at which readiness is checked, in milliseconds. */
-const lookMs = 200;
+const pollIntervalMs = 200;
 /** Requests for health and reflection contain only a name. */
 const maxRequestBytes = 65_536;
 
@@ -41,12 +41,12 @@ export class GrpcHealth {
         server.addService(withShortRequests(service), {
           ...calls,
           check: (...args: unknown[]) => {
-            this.look();
+            this.poll();
             check!(...args);
           },
           watch: (call: StreamCall) => {
-            this.look();
-            this.#stop ??= this.#clock.every(lookMs, () => this.look());
+            this.poll();
+            this.#stop ??= this.#clock.every(pollIntervalMs, () => this.poll());
             this.#watches.add(call);
             call.once('cancelled', () => this.#watches.delete(call));
             watch!(call);
@@ -58,7 +58,7 @@ export class GrpcHealth {
   }
 
   /** Updates the status of the services if readiness has changed. */
-  look(): void {
+  poll(): void {
     const isReady = this.#isReady();
     if (isReady === this.#said) return;
     this.#said = isReady;
@@ -67,7 +67,7 @@ export class GrpcHealth {
 
   /** Sets the status to NOT_SERVING, and ends the calls of `Watch`, which have no end of their own. */
   leave(): void {
-    this.look();
+    this.poll();
     for (const call of this.#watches) call.end();
     this.#watches.clear();
   }

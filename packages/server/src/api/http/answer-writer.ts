@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import { writeAndReturn } from '@dcache/base';
 import { nameOf } from '@dcache/state';
-import { AnswerRoom } from '../answer-room.js';
 import type { ClientResources } from '../client-resources.js';
+import { ResponseReservation } from '../response-reservation.js';
 import { type AnswerBody, joinedBytes, partsOf } from './exchange.js';
 
 /** A client that reads none of its answer for this time is disconnected. In milliseconds. */
@@ -22,7 +22,7 @@ export class AnswerWriter {
   #text = '';
   /** The unsent parts of a large answer. */
   #parts: Iterator<Uint8Array, void> | undefined;
-  #room: AnswerRoom | undefined;
+  #room: ResponseReservation | undefined;
   /** The client must read before it gets more answers. */
   isFull: boolean = false;
 
@@ -36,8 +36,8 @@ export class AnswerWriter {
     return this.#parts !== undefined;
   }
 
-  get room(): AnswerRoom {
-    this.#room ??= new AnswerRoom(this.#resources.answersOf(this.#socket), this.#resources.slices);
+  get room(): ResponseReservation {
+    this.#room ??= new ResponseReservation(this.#resources.answersOf(this.#socket), this.#resources.slices);
     return this.#room;
   }
 

@@ -4,8 +4,8 @@ import type { Writable } from 'node:stream';
 import { copiesWrites, inParts, returnBuffer } from '@dcache/base';
 import type { HttpHeaders } from '@dcache/protocol';
 import { nameOf } from '@dcache/state';
-import { AnswerRoom } from '../answer-room.js';
 import type { ClientResources } from '../client-resources.js';
+import { ResponseReservation } from '../response-reservation.js';
 import { readBody } from './body.js';
 import { absoluteTarget } from './head.js';
 import { answerEarly } from './linger.js';
@@ -50,7 +50,7 @@ export interface HttpExchange {
   /** The whole request has arrived. */
   readonly isComplete: boolean;
   /** The memory that a large answer needs until the client has accepted it. */
-  readonly room: AnswerRoom;
+  readonly room: ResponseReservation;
   /** The body. Throws or rejects with a `DcacheError` if it is longer than `maxBytes`. */
   readBody(maxBytes: number): Uint8Array | Promise<Uint8Array>;
   /** Ignores the body. */
@@ -86,7 +86,7 @@ export class NodeExchange implements HttpExchange {
   readonly #resources: ClientResources;
   readonly #isLast: (saysSo: boolean) => boolean;
   readonly #absolute: ReturnType<typeof absoluteTarget>;
-  #room: AnswerRoom | undefined;
+  #room: ResponseReservation | undefined;
 
   /**
    * `isLast` receives whether the answer contains `Connection: close`, and returns whether the connection closes after
@@ -136,9 +136,9 @@ export class NodeExchange implements HttpExchange {
     return this.#response.headersSent;
   }
 
-  get room(): AnswerRoom {
+  get room(): ResponseReservation {
     if (!this.#room) {
-      const room = new AnswerRoom(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
+      const room = new ResponseReservation(this.#resources.answersOf(this.#request.socket), this.#resources.slices);
       this.#room = room;
       this.#response.once('close', () => room.release());
     }

@@ -152,7 +152,7 @@ test('a connection is closed after a minute without requests, but not while one 
   const { exchanges, socket, sockets, said, fastPath } = await start();
   // One check every five seconds.
   const pass = (looks: number): void => {
-    for (let look = 0; look < looks; look++) fastPath.checkIdle();
+    for (let poll = 0; poll < looks; poll++) fastPath.checkIdle();
   };
   socket.write(get);
   await until('the request comes', () => exchanges.length === 1);

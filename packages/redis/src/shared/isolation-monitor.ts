@@ -3,9 +3,9 @@ import { RespError } from '@dcache/protocol/commands';
 import type { Availability } from '../node/backup.js';
 
 /** Interval of the check, in milliseconds. */
-const lookMs = 1_000;
+const pollIntervalMs = 1_000;
 /** An election takes less time than this many checks. They are counted, because a long script delays them. */
-const patience = 3 * timeoutScale;
+const maxFailedChecks = 3 * timeoutScale;
 
 /** The reply to health checks, and to questions for other nodes. */
 export function cutOffError(): RespError {
@@ -15,7 +15,7 @@ export function cutOffError(): RespError {
 }
 
 /** Notices that this node has lost the rest of its cluster, so that its clients should go to another node. */
-export class CutOff {
+export class IsolationMonitor {
   readonly #canServe: () => boolean;
   readonly stop: () => void;
   #failedChecks = 0;
@@ -27,16 +27,16 @@ export class CutOff {
   constructor(canServe: (() => boolean) | undefined, clock: Clock, dismiss: () => void) {
     this.#dismiss = dismiss;
     this.#canServe = canServe ?? (() => true);
-    const look = (): void => {
+    const poll = (): void => {
       this.#failedChecks = this.#canServe() ? 0 : this.#failedChecks + 1;
       if (this.isOn) dismiss();
     };
-    this.stop = canServe ? clock.every(lookMs, look) : () => {};
+    this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
   }
 
   /** False as soon as the node can serve again. */
   get isOn(): boolean {
-    return this.#availability.reason !== undefined || (this.#failedChecks >= patience && !this.#canServe());
+    return this.#availability.reason !== undefined || (this.#failedChecks >= maxFailedChecks && !this.#canServe());
   }
 
   get availability(): Availability {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RaftStatus } from '@dcache/raft';
 import { HandClock, turn } from '@dcache/testing';
-import { Farewells } from './farewells.js';
+import { LeaveNotices } from './leave-notices.js';
 import type { GossipMember } from './membership-view.js';
 
 /** The nodes 1 to 4. The log of each ends at ten times its id, and the first three vote. */
@@ -10,10 +10,10 @@ function make() {
   const clock = new HandClock();
   const state = { cut: new Set<string>(), retired: [] as number[] };
   const ids = [1, 2, 3, 4];
-  const nodes: Farewells[] = [];
+  const nodes: LeaveNotices[] = [];
   for (const id of ids) {
     const status = { lastTerm: 2, lastIndex: 10 * id, confState: { voters: [1, 2, 3], learners: [] } };
-    nodes[id] = new Farewells({
+    nodes[id] = new LeaveNotices({
       log: { id, status: () => status as unknown as RaftStatus, retire: () => void state.retired.push(id) },
       links: {
         ensureConnected: (to) => !state.cut.has(`${id}>${to}`),

@@ -7,7 +7,7 @@ const maxMs = 1_000;
 const quietAfter = 10;
 
 /** Runs small periodic tasks together, and rarely on a quiet node. */
-export class Chores implements Pick<Clock, 'every'> {
+export class PeriodicTasks implements Pick<Clock, 'every'> {
   readonly #tasks: (() => void)[] = [];
   readonly #pulse: Pulse;
 

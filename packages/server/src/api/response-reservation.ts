@@ -13,7 +13,7 @@ class Postponed extends Error {
 }
 
 /** The share of one answer in the memory for the answers of all clients. */
-export class AnswerRoom {
+export class ResponseReservation {
   readonly #share: Share;
   readonly #slices: TimeSlices;
   #bytes = 0;

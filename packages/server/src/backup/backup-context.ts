@@ -1,6 +1,6 @@
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
-import type { NodeBasis } from '../node/node-basis.js';
+import type { NodeContext } from '../node/node-context.js';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
 import type { Changes } from './changes.js';
@@ -11,7 +11,7 @@ import type { Uploader, UploadingNode } from './uploader.js';
 import type { WriterLease } from './writer-lease.js';
 
 /** What the components of one `NodeBackup` share. Each picks the part that it needs. */
-export interface BackupBasis extends Pick<NodeBasis, 'settings' | 'clock' | 'logger'> {
+export interface BackupContext extends Pick<NodeContext, 'settings' | 'clock' | 'logger'> {
   readonly timing: Timing;
   readonly hooks: BackupHooks;
   readonly group: Group;

@@ -4,12 +4,12 @@ import type { RawNode } from './core/raw-node.js';
 import type { LogPosition } from './core/source.js';
 
 /** The entries for a learner. `none` if there are none yet, and undefined if this node cannot tell. */
-export type Supply = Message | 'none' | undefined;
+export type FeedMessage = Message | 'none' | undefined;
 
 interface Request {
   readonly to: NodeId;
   readonly position: LogPosition;
-  readonly resolve: (supply: Supply) => void;
+  readonly resolve: (supply: FeedMessage) => void;
   readonly deadlineMs: number;
 }
 
@@ -17,7 +17,7 @@ interface Request {
 const waitMs = 2_000;
 
 /** Gives learners the committed entries of this log, see `core/source.ts`. Each waits until there are some. */
-export class Supplies {
+export class LearnerFeed {
   readonly #clock: Clock;
   readonly #maxBytes: number;
   readonly #core: () => Pick<RawNode, 'entriesAfter'>;
@@ -33,7 +33,7 @@ export class Supplies {
     this.#core = core;
   }
 
-  ask(to: NodeId, position: LogPosition): Promise<Supply> {
+  ask(to: NodeId, position: LogPosition): Promise<FeedMessage> {
     const supply = this.#core().entriesAfter(to, position, this.#maxBytes);
     if (supply !== 'none') return Promise.resolve(supply);
     this.#waiting.get(to)?.resolve('none');

@@ -3,9 +3,9 @@ import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame } from '../peers/forwarder.js';
 import type { GossipMember } from './membership-view.js';
 import type { MemberLinks } from './recovery.js';
-import type { Farewell } from './recovery-plan.js';
+import type { LeaveNotice } from './recovery-plan.js';
 
-export interface FarewellsOptions {
+export interface LeaveNoticesOptions {
   readonly log: Pick<RaftReplicatedLog, 'id' | 'status' | 'retire'>;
   readonly links: MemberLinks;
   /** The members of this cluster in gossip. */
@@ -14,7 +14,7 @@ export interface FarewellsOptions {
 }
 
 /** The number of farewells that a node keeps. Older ones concern nodes that were removed long ago. */
-const maxFarewells = 256;
+const maxLeaveNotices = 256;
 /** How long a node tries to reach a member with its farewell, and the pause between attempts, in milliseconds. */
 const deliverMs = 2_500;
 const againMs = 100;
@@ -26,18 +26,18 @@ const againMs = 100;
  *
  *     farewell  { id:u64 | lastTerm:u64 | lastIndex:u64 | hasRecovered:u8 }*
  */
-export class Farewells {
-  readonly #options: FarewellsOptions;
-  readonly #known = new Map<number, Farewell>();
+export class LeaveNotices {
+  readonly #options: LeaveNoticesOptions;
+  readonly #known = new Map<number, LeaveNotice>();
   /** Whether the own farewell was sent to a member. */
   #isSent = false;
 
-  constructor(options: FarewellsOptions) {
+  constructor(options: LeaveNoticesOptions) {
     this.#options = options;
   }
 
   /** By Raft id. */
-  get known(): ReadonlyMap<number, Farewell> {
+  get known(): ReadonlyMap<number, LeaveNotice> {
     return this.#known;
   }
 
@@ -84,9 +84,9 @@ export class Farewells {
     }
   }
 
-  #keep(id: number, farewell: Farewell): void {
+  #keep(id: number, farewell: LeaveNotice): void {
     this.#known.set(id, farewell);
-    if (this.#known.size > maxFarewells) this.#known.delete(this.#known.keys().next().value!);
+    if (this.#known.size > maxLeaveNotices) this.#known.delete(this.#known.keys().next().value!);
   }
 
   /** The members that may continue. One that gossip reports as failed may only be slow. */

@@ -7,7 +7,7 @@ import type { Security } from '../security/security.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 /** What every node has, wherever its data is. */
-export interface NodeBasis {
+export interface NodeContext {
   readonly settings: ResolvedOptions;
   readonly limits: Limits;
   readonly guard: InputGuard;

@@ -29,7 +29,7 @@ export interface QueryRequest {
   readonly timeoutMs: number;
 }
 
-export interface QueryDeskSetup {
+export interface QueryHandlerSetup {
   readonly timing: Timing;
   readonly random: Random;
   readonly codec: MessageCodec;
@@ -48,15 +48,15 @@ const maxOpenQueries = 4096;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Sends the queries of this member, and passes on and answers those of others. */
-export class QueryDesk {
+export class QueryHandler {
   readonly clock: LamportClock = new LamportClock();
-  readonly #setup: QueryDeskSetup;
+  readonly #setup: QueryHandlerSetup;
   readonly #buffer: QueryBuffer;
   readonly #pending = new PendingQueries();
   /** The key is `lTime:id`. */
   readonly #open = new Map<string, QueryMessage>();
 
-  constructor(setup: QueryDeskSetup) {
+  constructor(setup: QueryHandlerSetup) {
     this.#setup = setup;
     this.#buffer = new QueryBuffer(setup.timing.queryBuffer);
   }

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { HandClock, turn } from '@dcache/testing';
 import { ownerOf } from '../locks/owner.js';
 import { PeerWatch } from '../locks/peer-watch.js';
+import { FillLeases, type LeaseAnswer } from './fill-leases.js';
 import { decodeLease, LeaseOutcome, LeaseWait } from './lease.js';
-import { type LeaseAnswer, LeaseDesk } from './lease-desk.js';
 
 /** Several desks. The test controls their messages and their time. */
-class Desks {
-  readonly desks = new Map<string, LeaseDesk>();
+class Coordinators {
+  readonly desks = new Map<string, FillLeases>();
   readonly #watches = new Map<string, PeerWatch>();
   readonly clock = new HandClock();
   /** Pings have no bytes. */
@@ -28,7 +28,7 @@ class Desks {
       this.#watches.set(node, watch);
       this.desks.set(
         node,
-        new LeaseDesk({
+        new FillLeases({
           node,
           clock: this.clock,
           watch,
@@ -84,7 +84,7 @@ const owner = ownerOf('', 'k', names);
 const [first, second] = names.filter((name) => name !== owner) as [string, string];
 
 test('one node gets the lease, and the others wait for the value', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   const asks = [desks.ask(first), desks.ask(second), desks.ask(owner)];
   desks.deliver();
   await turn();
@@ -99,7 +99,7 @@ test('one node gets the lease, and the others wait for the value', async () => {
 
 test('if the holder fails or dies, the next waiting node gets the lease', async () => {
   for (const end of ['fails', 'dies'] as const) {
-    const desks = new Desks(names);
+    const desks = new Coordinators(names);
     const one = desks.ask(first);
     desks.deliver();
     const two = desks.ask(second);
@@ -115,7 +115,7 @@ test('if the holder fails or dies, the next waiting node gets the lease', async 
 });
 
 test('a node fills by itself if the coordinator of the key dies', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   const one = desks.ask(first);
   desks.wire = [];
   desks.desks.get(first)!.setPeers([second]);
@@ -124,7 +124,7 @@ test('a node fills by itself if the coordinator of the key dies', async () => {
 });
 
 test('lost requests and lost answers are repeated', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   const one = desks.ask(first);
   desks.wire = [];
   desks.pass(600);
@@ -144,7 +144,7 @@ test('lost requests and lost answers are repeated', async () => {
 });
 
 test('an expired lease frees the waiting nodes; if a release is lost, the value frees them', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   desks.ask(first, 5_000);
   desks.deliver();
   const two = desks.ask(second);
@@ -153,7 +153,7 @@ test('an expired lease frees the waiting nodes; if a release is lost, the value 
   await turn();
   assert.equal(two.answer, 'alone');
 
-  const others = new Desks(names);
+  const others = new Coordinators(names);
   others.ask(first);
   others.deliver();
   const waiting = others.ask(second);
@@ -165,7 +165,7 @@ test('an expired lease frees the waiting nodes; if a release is lost, the value 
 });
 
 test('a node fills by itself if the coordinator of the key does not answer, and at once the next time', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   desks.dead.add(owner);
   const one = desks.ask(first, 2_000);
   desks.pass(450);
@@ -183,7 +183,7 @@ test('a node fills by itself if the coordinator of the key does not answer, and 
 });
 
 test('a node that holds a lease and does not answer loses it to the next one', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   desks.ask(first);
   desks.deliver();
   const two = desks.ask(second);
@@ -195,7 +195,7 @@ test('a node that holds a lease and does not answer loses it to the next one', a
 });
 
 test('a node waits for a slow filler of another node that answers', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   desks.ask(first);
   desks.deliver();
   const two = desks.ask(second);
@@ -206,7 +206,7 @@ test('a node waits for a slow filler of another node that answers', async () => 
 });
 
 test('a lease is returned to its coordinator, though the members have changed since', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   const one = desks.ask(first);
   desks.deliver();
   await turn();
@@ -225,7 +225,7 @@ test('a lease is returned to its coordinator, though the members have changed si
 });
 
 test('a lease that is granted to a late copy of a request does not block the others', async () => {
-  const desks = new Desks(names);
+  const desks = new Coordinators(names);
   desks.ask(first);
   const [question] = desks.wire;
   desks.deliver();
