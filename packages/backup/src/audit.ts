@@ -1,5 +1,5 @@
 import { type Archive, type Head, padded, partName, recordName } from './archive.js';
-import { isDamage } from './errors.js';
+import { isDamage, UnknownKeyError } from './errors.js';
 
 export interface Audit {
   /** An object that a start would need. Undefined if all exist. */
@@ -29,6 +29,8 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
     ]);
     return { missing: part ?? record, records };
   } catch (error) {
+    // The uploader replaces a snapshot with a removed key.
+    if (error instanceof UnknownKeyError) return { missing: undefined, records };
     if (!isDamage(error)) throw error;
     return { missing: name, records };
   }

@@ -1,6 +1,6 @@
 import { CacheStateMachine, writeSnapshotFile } from '@dcache/state';
 import type { Archive, Head } from './archive.js';
-import { BackupError, isDamage } from './errors.js';
+import { BackupError, isDamage, UnknownKeyError } from './errors.js';
 import { Replay, type ReplayOptions } from './replay.js';
 
 /** A state in a backup. */
@@ -8,6 +8,8 @@ export interface SavedState {
   readonly kind: 'snapshot' | 'latest';
   readonly timeMs: number;
   readonly cluster: string;
+  /** Undefined if it is not encrypted. */
+  readonly keyId?: string | undefined;
   /** Of a snapshot. */
   readonly bytes?: number | undefined;
   /** Of the latest state: whether its writer has stopped in order or given way. */
@@ -43,31 +45,38 @@ export async function rebuild(archive: Archive, options: ReplayOptions = {}): Pr
   return { machine, timeMs: Math.max(uploadedMs, machine.stampMs), entries: machine.keyCount, file };
 }
 
-/** The snapshots, oldest first, and the latest state. Leaves out damaged objects, and calls `onDamage` for each. */
-export async function listBackup(archive: Archive, onDamage: (error: BackupError) => void): Promise<SavedState[]> {
+/** The snapshots, oldest first, and the latest state. Calls `onUnreadable` for damage and unknown keys. */
+export async function listBackup(archive: Archive, onUnreadable: (error: BackupError) => void): Promise<SavedState[]> {
   const states: SavedState[] = [];
   for (const { name } of await archive.checkpoints())
-    await reporting(onDamage, async () => {
-      const { timeMs, cluster, snapshot } = (await archive.read<Head>(name)).header;
-      states.push({ kind: 'snapshot', timeMs, cluster, bytes: snapshot?.bytes });
+    await reporting(onUnreadable, async () => {
+      const { timeMs, cluster, snapshot, keyId } = (await archive.read<Head>(name)).header;
+      states.push({ kind: 'snapshot', timeMs, cluster, keyId, bytes: snapshot?.bytes });
     });
-  await reporting(onDamage, async () => {
+  await reporting(onUnreadable, async () => {
     const head = await archive.head();
-    if (head) states.push({ kind: 'latest', timeMs: head.timeMs, cluster: head.cluster, isReleased: head.isReleased });
+    if (head)
+      states.push({
+        kind: 'latest',
+        timeMs: head.timeMs,
+        cluster: head.cluster,
+        keyId: head.keyId,
+        isReleased: head.isReleased,
+      });
   });
   return states;
 }
 
-/** Reads every object that some state needs, and calls `onDamage` for each that is cut, changed or missing. Returns their number. */
+/** Reads every object that some state needs, and calls `onUnreadable` for each that is damaged or has an unknown key. Returns their number. */
 export async function verifyObjects(
   archive: Archive,
-  onDamage: (error: BackupError) => void,
+  onUnreadable: (error: BackupError) => void,
   onProgress: (text: string, share: number) => void,
 ): Promise<number> {
   const checkpoints = await archive.checkpoints();
   const reads: (() => Promise<unknown>)[] = [];
   for (const { name } of checkpoints)
-    await reporting(onDamage, async () => {
+    await reporting(onUnreadable, async () => {
       const { snapshot } = (await archive.read<Head>(name)).header;
       for (const part of snapshot?.parts.keys() ?? []) reads.push(() => archive.part(snapshot!, part));
     });
@@ -77,7 +86,7 @@ export async function verifyObjects(
   let next = 0;
   const work = async (): Promise<void> => {
     while (next < reads.length) {
-      await reporting(onDamage, reads[next++]!);
+      await reporting(onUnreadable, reads[next++]!);
       onProgress(`read ${next} of ${reads.length} objects`, next / reads.length);
     }
   };
@@ -85,11 +94,11 @@ export async function verifyObjects(
   return checkpoints.length + reads.length;
 }
 
-async function reporting(onDamage: (error: BackupError) => void, read: () => Promise<unknown>): Promise<void> {
+async function reporting(onUnreadable: (error: BackupError) => void, read: () => Promise<unknown>): Promise<void> {
   try {
     await read();
   } catch (error) {
-    if (!isDamage(error)) throw error;
-    onDamage(error);
+    if (!(error instanceof UnknownKeyError) && !isDamage(error)) throw error;
+    onUnreadable(error);
   }
 }

@@ -1,5 +1,5 @@
 import { type Archive, type Checkpoint, type Head, padded } from './archive.js';
-import { type BackupError, isDamage } from './errors.js';
+import { type BackupError, isDamage, UnknownKeyError } from './errors.js';
 
 const concurrentDeletes = 8;
 
@@ -28,6 +28,8 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
       if (at > 0) await readSnapshot(archive, checkpoints[at]!);
       return await deleteBefore(archive, checkpoints, at);
     } catch (error) {
+      // Its key was removed. It is deleted when a later snapshot has reached the age.
+      if (error instanceof UnknownKeyError) continue;
       if (!isDamage(error)) throw error;
       retention.onDamage?.(error, at === checkpoints.length - 1);
     }

@@ -22,13 +22,27 @@ export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
       const setting = settingNamed(id);
       const given: unknown = Reflect.get(config, name) ?? ownDefaults[name] ?? setting?.byDefault ?? '';
       const value = setting && typeof given === 'string' && given !== '' ? parseSetting(setting, given) : given;
+      // The result is written to the data directory. The order of keys matters.
+      if (setting?.isSecret)
+        return [
+          id,
+          hashOf(
+            String(value)
+              .match(/[^\s,]+/g)
+              ?.join() ?? '',
+          ),
+        ];
       return [id, [value].flat().sort().join()];
     }),
   );
 }
 
 export function backupIdOf({ backup = '' }: ResolvedOptions): string {
-  return createHash('sha256').update(backup).digest('hex');
+  return hashOf(backup);
+}
+
+function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
 }
 
 /** The names of the options in which this process differs from the owner. */

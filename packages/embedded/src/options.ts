@@ -13,6 +13,8 @@ export interface EmbeddedOptions {
   readonly fsync?: 'always' | 'everysec' | undefined;
   /** Place of a continuous backup, from which an instance without data starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
   readonly backup?: string | undefined;
+  /** Encrypts the backup: 32 random bytes in base64. The first key writes, and all read; `'none'` means plain. Default none. */
+  readonly backupKey?: string | readonly (string | undefined)[] | undefined;
   /** Time between two uploads, in milliseconds. A crash loses about that much. Default 5,000. */
   readonly backupIntervalMs?: number | undefined;
   /** Time for which earlier states can be restored, in milliseconds. Default three days. */
@@ -74,6 +76,8 @@ export interface EmbeddedOptions {
   readonly skipEntry?: string | readonly string[] | undefined;
   /** Also serves HTTP on the port: the web UI under `/-/`, `/-/metrics`, and Redis commands under `/-/redis`. Default false. */
   readonly http?: boolean | undefined;
+  /** A bearer token that can read only `/-/metrics`. At least 16 visible ASCII characters. Default none. */
+  readonly metricsToken?: string | undefined;
   /** How long `stop` waits for the clients of this process to disconnect, in milliseconds. Default 5,000, and 3,000 with `backup`. */
   readonly drainMs?: number | undefined;
   /** Receives the log. Default: warnings and errors go to the console. */

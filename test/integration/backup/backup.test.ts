@@ -231,10 +231,12 @@ test('dcache-client lists and checks a backup, and restores the state before a F
 
   // Without a port for the client, the restore goes through the storage. It also leads around damage.
   await node.redis.flushall();
-  await node.saved();
+  // A running writer would find the damage, and repair it with a snapshot.
+  await node.stop();
   site.s3.objects.set([...site.s3.objects.keys()].findLast((key) => key.includes('/log/'))!, Buffer.from('cut'));
   const damaged = await cli('backup-check', url);
-  assert.deepEqual([damaged.code, /is cut or changed.*--at \S+ restores it/.test(damaged.stderr)], [1, true]);
+  assert.match(damaged.stderr, /is cut or changed.*--at \S+ restores it/);
+  assert.equal(damaged.code, 1);
   const folder = pathToFileURL(join(site.folder, 'restored')).href;
   assert.equal((await cli('backup-restore', url, '--at', at, '--to', folder)).code, 0);
   const copy = await site.start('copy', { backup: folder });

@@ -2,6 +2,7 @@ import {
   Archive,
   BackupError,
   type BackupErrorCode,
+  BackupKeys,
   formatTime,
   listBackup,
   openStorage,
@@ -54,35 +55,43 @@ export async function runBackup(action: BackupAction, surroundings: BackupSurrou
 class BackupRun {
   readonly damage = new Set<string>();
   readonly progress: Progress;
+  /** The errors of intact objects whose keys were not given. */
+  readonly #locked: BackupError[] = [];
+  readonly #keys = new BackupKeys([process.env['DCACHE_BACKUP_KEY']], 'DCACHE_BACKUP_KEY');
   readonly #archive: Archive;
   readonly #surroundings: BackupSurroundings;
 
   constructor(url: string, surroundings: BackupSurroundings) {
-    this.#archive = new Archive(openStorage(url, { signal: surroundings.signal }));
+    this.#archive = new Archive(openStorage(url, { signal: surroundings.signal }), this.#keys);
     this.#surroundings = surroundings;
     this.progress = new Progress(surroundings.progress);
   }
 
   async list(): Promise<void> {
-    const states = await listBackup(this.#archive, this.#onDamage);
+    const states = await listBackup(this.#archive, this.#onUnreadable);
+    if (this.#locked.length > 0 && states.at(-1)?.kind !== 'latest') throw this.#locked.at(-1);
+    for (const error of this.#locked) this.report(error);
     if (states.length === 0 && this.damage.size === 0)
       throw new BackupError('not-found', `${this.#archive.url} has no backup`);
     if (this.#surroundings.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
-    for (const { kind, timeMs, cluster, bytes = 0, isReleased } of states) {
+    for (const { kind, timeMs, cluster, bytes = 0, isReleased, keyId } of states) {
+      const key = keyId === undefined ? '' : `key ${keyId}, `;
       const writer = isReleased ? 'which has shut down cleanly' : 'which runs or has crashed';
       line(
-        `${formatTime(timeMs)}  ${kind.padEnd(8)}  cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
+        `${formatTime(timeMs)}  ${kind.padEnd(8)}  ${key}cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
       );
     }
   }
 
   async check(atMs: number | undefined): Promise<void> {
     const objects =
-      atMs === undefined ? await verifyObjects(this.#archive, this.#onDamage, this.#onProgress) : undefined;
+      atMs === undefined ? await verifyObjects(this.#archive, this.#onUnreadable, this.#onProgress) : undefined;
     const { timeMs, entries } = await this.#rebuild(atMs);
     const all = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
-    const text = `the state of ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}`;
-    this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size }, text);
+    const withUnknownKey = this.#locked.length;
+    const locked = withUnknownKey === 0 ? '' : `; ${withUnknownKey} of earlier states need a key that was not given`;
+    const text = `the state of ${formatTime(timeMs)} is intact and has ${counted(entries)}${all}${locked}`;
+    this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size, withUnknownKey }, text);
   }
 
   async restore(atMs: number | undefined, replace: boolean): Promise<void> {
@@ -94,7 +103,7 @@ class BackupRun {
   }
 
   async restoreTo(url: string, atMs: number | undefined, replace: boolean): Promise<void> {
-    const target = new Archive(openStorage(url, { name: '--to', signal: this.#surroundings.signal }));
+    const target = new Archive(openStorage(url, { name: '--to', signal: this.#surroundings.signal }), this.#keys);
     if (!replace && (await target.lastSequence()) > 0)
       throw new BackupError('foreign', `${target.url} has a backup; --replace continues it with the restored state`);
     const { machine, timeMs, entries } = await this.#rebuild(atMs);
@@ -112,7 +121,7 @@ class BackupRun {
   }
 
   #rebuild(untilMs: number | undefined): Promise<Rebuilt> {
-    return rebuild(this.#archive, { untilMs, onDamage: this.#onDamage, onProgress: this.#onProgress });
+    return rebuild(this.#archive, { untilMs, onDamage: this.#onUnreadable, onProgress: this.#onProgress });
   }
 
   #print(fields: object, text: string): void {
@@ -123,7 +132,11 @@ class BackupRun {
 
   readonly #onProgress = (text: string, share: number): void => this.progress.show(text, share);
 
-  readonly #onDamage = (error: BackupError): void => {
+  readonly #onUnreadable = (error: BackupError): void => {
+    if (error.code === 'unknown-key') {
+      this.#locked.push(error);
+      return;
+    }
     if (!this.damage.has(error.message)) this.report(error);
     this.damage.add(error.message);
   };

@@ -7,11 +7,12 @@ export function say(text: string): void {
   console.error(`dcache: ${withoutSecrets(text)}`);
 }
 
-export function startupLine({ host, dataDir, backup }: EmbeddedOptions, redis: EmbeddedRedis): string {
+export function startupLine({ host, dataDir, backup, backupKey = '' }: EmbeddedOptions, redis: EmbeddedRedis): string {
+  const isEncrypted = !/^(none\b|$)/.test(String(backupKey));
   return [
     `Redis at ${formatAddress(host || redis.host, redis.port)}`,
     dataDir ? `data in ${resolve(dataDir)}` : `data ${backup ? '' : 'only '}in memory`,
     redis.password === undefined ? 'no password' : 'password required',
-    backup ? `backup to ${backup.split('?')[0]}` : 'no backup',
+    backup ? `${isEncrypted ? 'encrypted ' : ''}backup to ${backup.split('?')[0]}` : 'no backup',
   ].join(', ');
 }

@@ -26,7 +26,7 @@ export class DiskCheck {
     this.#basis = basis;
   }
 
-  /** The first read of the backup. Rejects only if a node with data can never use it. */
+  /** The first read of the backup. Rejects only for a missing key, or if a node with data can never use it. */
   async readBackup(): Promise<void> {
     const { chain, localNode, clock, logger } = this.#basis;
     const { hasHistory, dataDir } = localNode.openLog;
@@ -37,9 +37,10 @@ export class DiskCheck {
       // It has a limit of its own: it writes one key three times, and R2 takes one such write a second.
       if (hasHistory) await inTime(clock, 2 * checkMs, chain.archive.probe(), late);
     } catch (error) {
+      const { code, message } = error as BackupError;
+      if (code === 'unknown-key') throw error;
       // An empty node gets its data from a leader, or meets the fault again when it restores.
       if (!hasHistory) return;
-      const { code, message } = error as BackupError;
       if (code === 'unsupported') throw error;
       logger.warn({}, `starts with the data of its disk, but the backup fails: ${message}`);
     }

@@ -153,7 +153,7 @@ async function firstRecord(
 /**
  * Log time never decreases in a cluster, so one instance with a clock in the future would pass its time on to all
  * successors. A new cluster begins at its own clock instead. This does not bring back the keys that have expired early.
- * (ADR 161)
+ * (docs/design/backup.md)
  */
 async function setTimeBack({ chain, machine, clock, logger }: Basis, head: Head): Promise<void> {
   const nowMs = Math.floor(clock.wallMs());

@@ -1,3 +1,4 @@
+import { settingAdvice, settingName } from '@dcache/base';
 import type { ResolvedOptions } from '../settings/options.js';
 import { Tls, type TlsFiles } from './tls.js';
 import { Tokens } from './tokens.js';
@@ -11,9 +12,14 @@ export class ClientSecurity {
   constructor(options: ResolvedOptions, nowMs: number) {
     const files = tlsFiles(options);
     this.tls = files && new Tls(files, options.id, nowMs);
-    const { token, otherTokens = [], authTokenFile } = options;
+    const { token, otherTokens = [], authTokenFile, metricsToken } = options;
     const source = token === undefined ? authTokenFile : [token, ...otherTokens];
-    this.tokens = source === undefined ? undefined : new Tokens(source);
+    if (metricsToken && source === undefined)
+      throw new TypeError(
+        `${settingName('metrics-token')} needs ${settingAdvice('auth-token-file', (name) => name, 'a secret')}: ` +
+          'without it, every client has full access',
+      );
+    this.tokens = source === undefined ? undefined : new Tokens(source, metricsToken || undefined);
   }
 
   /** Reads the files again. Throws as the constructor does, and then keeps the old contents. */

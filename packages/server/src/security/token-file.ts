@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { secretText, tokenMistake } from '@dcache/base';
 
 /** What a request does, and so what its token must allow. */
-export type Access = 'read' | 'write';
+export type Access = 'metrics' | 'read' | 'write';
 
 /** A line of `--auth-token-file`. */
 export interface TokenLine {

@@ -1,4 +1,5 @@
 import { createHash, createHmac } from 'node:crypto';
+import { settingName } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import { type Access, readTokenFile, type TokenLine } from './token-file.js';
 
@@ -23,12 +24,14 @@ interface Content {
 /** The tokens that clients must send. The time of a check does not depend on their number. */
 export class Tokens {
   readonly #source: string | readonly string[];
+  readonly #metricsToken: string | undefined;
   readonly #holders = new Set<Holder>();
   #content: Content;
 
   /** Takes a file, or tokens that may write. Throws a `TypeError` that names the file and the line. */
-  constructor(source: string | readonly string[]) {
+  constructor(source: string | readonly string[], metricsToken?: string) {
     this.#source = source;
+    this.#metricsToken = metricsToken;
     this.#content = this.#read();
   }
 
@@ -38,9 +41,15 @@ export class Tokens {
 
   #read(): Content {
     const source = this.#source;
-    return contentOf(
-      typeof source === 'string' ? readTokenFile(source) : source.map((token) => ({ token, access: 'write' })),
-    );
+    const lines: readonly TokenLine[] =
+      typeof source === 'string' ? readTokenFile(source) : source.map((token) => ({ token, access: 'write' }));
+    const token = this.#metricsToken;
+    if (token === undefined) return contentOf(lines);
+    if (typeof token !== 'string' || !/^[!-~]{16,}$/.test(token) || lines.some((line) => line.token === token))
+      throw new TypeError(
+        `${settingName('metrics-token')} takes 16 or more visible ASCII characters, and must differ from all other secrets`,
+      );
+    return contentOf([...lines, { token, access: 'metrics' }]);
   }
 
   /**
@@ -72,7 +81,8 @@ export class Tokens {
       throw new DcacheError('unauthenticated', 'this server asks for a token: authorization: Bearer TOKEN');
     const known = this.#content.accesses.get(digestOf(token));
     if (known === undefined) throw new DcacheError('unauthenticated', 'this server does not know the token');
-    if (!allows(known, access)) throw new DcacheError('forbidden', 'this token may only read');
+    if (!allows(known, access))
+      throw new DcacheError('forbidden', `this token may only read${known === 'metrics' ? ' /-/metrics' : ''}`);
   }
 
   /**
@@ -91,7 +101,7 @@ function tokenOf(authorization: string | undefined): string | undefined {
 }
 
 function allows(known: Access | undefined, access: Access): boolean {
-  return known === 'write' || known === access;
+  return known === 'write' || known === access || (known === 'read' && access === 'metrics');
 }
 
 function contentOf(lines: readonly TokenLine[]): Content {

@@ -92,6 +92,8 @@ export interface ServerOptions {
   readonly skipEntry?: readonly string[];
   /** Place of a continuous backup, from which a new cluster starts: `s3://bucket/prefix` or `file:///folder`. Default none. */
   readonly backup?: string;
+  /** Encrypts the backup: 32 random bytes in base64. The first key writes, and all read; `'none'` means plain. Default none. */
+  readonly backupKey?: readonly string[];
   /** Time between two uploads, in milliseconds. A crash of all nodes loses about that much. Default 5,000. */
   readonly backupIntervalMs?: number;
   /** Time for which earlier states can be restored, in milliseconds. Default three days. */
@@ -153,6 +155,8 @@ export interface ServerOptions {
   readonly peerTlsCaFile?: string;
   /** File with the tokens that clients must send, one per line. `read TOKEN` is read-only. */
   readonly authTokenFile?: string;
+  /** A bearer token that can read only `/-/metrics`. At least 16 visible ASCII characters. Default none. */
+  readonly metricsToken?: string;
   /** Allow an address that other machines can reach without TLS and tokens. Default false. */
   readonly insecure?: boolean;
   /** `redis://host:port,…` of a Valkey or Redis server or cluster that has the data instead of this node. */
@@ -177,7 +181,13 @@ export interface ServerOptions {
 /** Options that stay undefined without a value. */
 type Optional = Extract<
   keyof ServerOptions,
-  `${string}File` | 'encrypt' | 'serfRpcAuth' | 'engine' | 'backup' | (typeof redisPorts)[number]['option']
+  | `${string}File`
+  | 'encrypt'
+  | 'serfRpcAuth'
+  | 'metricsToken'
+  | 'engine'
+  | 'backup'
+  | (typeof redisPorts)[number]['option']
 >;
 
 type FilledOptions = Required<Omit<ServerOptions, 'advertise' | 'serfRpc' | Optional>> & Pick<ServerOptions, Optional>;

@@ -20,7 +20,9 @@ export function fromProgram(written: WrittenOptions): ServerOptions {
     if (value === undefined || value === null || setting.kind === 'text' || setting.kind === 'boolean') continue;
     if (typeof value === 'string') parsed[optionName(setting)] = parseSetting(setting, value);
     else if (setting.kind === 'list' && !Array.isArray(value))
-      throw new TypeError(`${settingName(setting.name)} is ${show(value)}; it takes an array of strings`);
+      throw new TypeError(
+        `${settingName(setting.name)} is ${setting.isSecret ? 'no text' : show(value)}; it takes an array of strings`,
+      );
   }
   const options = parsed as ServerOptions;
   return options.id === undefined && mayShareHost(options) ? { ...options, id: idAt(options.addr!) } : options;

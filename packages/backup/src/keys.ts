@@ -1,0 +1,51 @@
+import { hkdfSync } from 'node:crypto';
+
+export const keyIdBytes = 8;
+
+export interface BackupKey {
+  /** Public, and in hexadecimal. Each object names its key by it. */
+  readonly id: string;
+  readonly bytes: Uint8Array;
+}
+
+/** The keys of a backup: the first one writes, and all of them read. The word `none` stands for plain objects. */
+export class BackupKeys {
+  /** Undefined if new objects are plain. */
+  readonly writing: BackupKey | undefined;
+  readonly readsPlain: boolean;
+  readonly #keys: readonly (BackupKey | undefined)[];
+  readonly #option: string;
+
+  /** Spaces and commas separate keys, too. Throws a `TypeError` that names `option`, but contains no key. */
+  constructor(given: readonly (string | undefined)[] = [], option = 'the backup key') {
+    const words = given.join(' ').match(/[^\s,]+/g) ?? ['none'];
+    this.#keys = words.map((word, index) => {
+      if (word === 'none') return undefined;
+      if (!/^[\w+/-]{43}=?$/.test(word))
+        throw new TypeError(
+          `${option} has an invalid key at position ${index + 1}; ` +
+            'it takes 32 random bytes in base64 (openssl rand -base64 32), or none',
+        );
+      const bytes = Buffer.from(word, 'base64');
+      return {
+        id: Buffer.from(hkdfSync('sha256', bytes, '', 'dcache backup key id', keyIdBytes)).toString('hex'),
+        bytes,
+      };
+    });
+    this.#option = option;
+    this.writing = this.#keys[0];
+    this.readsPlain = this.#keys.includes(undefined);
+  }
+
+  find(id: string): BackupKey | undefined {
+    return this.#keys.find((key) => key?.id === id);
+  }
+
+  /** Explains how to read an object whose key is missing. Without an id, the object is plain. */
+  adviceFor(id: string | undefined): string {
+    if (id === undefined) return `is not encrypted; to read it, add the word none to ${this.#option}, after the key`;
+    const ids = this.#keys.flatMap((key) => key?.id ?? []);
+    const present = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
+    return `is encrypted with the key that has the id ${id}; add that key to ${this.#option}, which has ${present}`;
+  }
+}
