@@ -46,3 +46,22 @@ test('an overlay that has shrunk the states of its keys answers and writes as th
     for (let id = 0; id < 4_000; id++) assert.deepEqual(behind.read(keyOf(id))?.value, direct.read(keyOf(id))?.value);
   }
 });
+
+for (const [kind, bonus, reads] of [
+  ['transaction', 0, 3],
+  ['script', 16, 1],
+] as const)
+  test(`an absent key that a ${kind} reads and later writes counts once`, () => {
+    const overlay = new Overlay(() => undefined, 0, new Store(), { needsCheck: () => false });
+    Object.assign(overlay.entries.usedKeys, { max: 4_000, bonus });
+    const set = (id: number) =>
+      overlay.apply({ type: CommandType.set, key: utf8(`${id}`), value: utf8('1'), ttlMs: 0, flags: 0 });
+    for (let read = 0; read < reads * 3_000; read++) overlay.find(utf8(`${read % 3_000}`));
+    for (let id = 0; id < 3_000; id++) set(id);
+    assert.throws(
+      () => {
+        for (let id = 3_000; id <= 4_000; id++) set(id);
+      },
+      { code: 'too-large' },
+    );
+  });

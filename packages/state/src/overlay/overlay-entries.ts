@@ -32,7 +32,7 @@ export interface KeyState {
 /** Whether the transaction must check that a key is still as it was found. */
 export type NeedsCheck = (key: Uint8Array, found: Found | undefined) => boolean;
 
-/** The keys that an overlay has used. An absent key counts again if the overlay has forgotten it. */
+/** The keys that an overlay has used. In a script, an absent key counts again if it is forgotten and only read again. */
 export interface UsedKeys {
   count: number;
   max: number;
@@ -61,6 +61,8 @@ const maxLongKeyBytes = 8 * 1_048_576;
 
 /** The states of this many keys are kept in full before `shrink` looks at them. */
 const maxRecent = 256;
+/** Longer names of absent keys are not kept. */
+const maxAbsentNameBytes = 128;
 
 /** The revision of an entry that is not in the log yet. */
 const pending = -1;
@@ -78,6 +80,10 @@ export class OverlayEntries implements EntryTable {
   #kept: Map<string, KeyState> | undefined;
   /** All that is kept of the keys that `shrink` has removed. A state of the same key has priority. */
   #shrunk: Map<string, 'read' | 'deleted'> | undefined;
+  /** The absent keys that `shrink` has removed, so that they count once. Scripts can name too many for that. */
+  #absent: Set<string> | undefined;
+  /** The number of absent keys whose names are not kept, and that no created key has been set off against. */
+  #forgotten = 0;
   readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0, largest: 0 };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
@@ -123,9 +129,15 @@ export class OverlayEntries implements EntryTable {
     this.#kept ??= new Map();
     for (const state of this.#recent.values()) {
       const { name, held, wasThere, isWritten, isRemembered } = state;
+      if (isWritten && !wasThere && this.#forgotten > 0) {
+        // It may be a forgotten key, which has counted already.
+        this.#forgotten--;
+        this.usedKeys.count--;
+      }
       if ((isWritten && (held || !wasThere)) || name.length > maxHashedBytes) this.#kept.set(name, state);
       else {
         if (isRemembered) this.#shrunk.set(name, isWritten ? 'deleted' : 'read');
+        else this.#forget(name);
         this.#meter?.keep(-valueLength(held) - (isRemembered ? 0 : name.length));
       }
     }
@@ -224,6 +236,12 @@ export class OverlayEntries implements EntryTable {
     }
   }
 
+  #forget(name: string): void {
+    this.#absent ??= new Set();
+    if (this.usedKeys.bonus === 0 && name.length <= maxAbsentNameBytes) this.#absent.add(name);
+    else this.#forgotten++;
+  }
+
   #known(name: string): KeyState | undefined {
     return this.#recent.get(name) ?? this.#kept?.get(name);
   }
@@ -269,7 +287,7 @@ export class OverlayEntries implements EntryTable {
     const isWritten = earlier === 'deleted';
     const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
     const found = isCleared || isWritten ? undefined : this.#find(key);
-    if (!earlier) this.#count(key, found);
+    if (!earlier && !this.#absent?.has(name)) this.#count(key, found);
     const hasCheck = !earlier && !isCleared && this.#needsCheck(key, found);
     if (hasCheck)
       this.checks.push({
