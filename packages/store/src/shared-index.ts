@@ -231,8 +231,8 @@ export class SharedIndex {
     const span = 2 ** (DIRECTORY_BITS - depth);
     const from = Math.floor(directoryPlace(hash) / span) * span;
     // Must happen before the lock ends: a reader that does not find an entry in the old shard then searches the new
-    // one.
-    this.directory.fill(added, from + span / 2, from + span);
+    // one. With a plain store, a reader on arm64 could see the new shard before its slots.
+    for (let place = from + span / 2; place < from + span; place++) Atomics.store(this.directory, place, added);
     [this.#words, this.#base] = [words, base];
     this.#end();
     return true;
