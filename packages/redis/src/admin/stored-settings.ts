@@ -1,6 +1,6 @@
 /** The settings of CONFIG SET are replicated state, so they reach later nodes, and survive restarts and a start from a backup. (ADR 170) */
 
-import { checkReply, librariesKey, RelayTopic, ReplyType, RespError } from '@dcache/protocol/commands';
+import { checkReply, librariesKey, ReplyType, RespError } from '@dcache/protocol/commands';
 import { replaceLibraries } from '@dcache/state';
 import type { RespServer } from '../command/command.js';
 import { limitName } from '../shared/encodings.js';
@@ -64,24 +64,15 @@ export function followSettings(server: RespServer): void {
 export async function storeSettings(settings: Settings, server: RespServer): Promise<void> {
   if (settings.length === 0) return;
   if (server.hasCache) await write(settings, server);
-  for (const [name, text] of settings) {
-    if (!server.hasCache) setterOf(name, text, server)!();
-    // For nodes of version 0.4.0, which do not read the stored settings.
-    else if (name === 'notify-keyspace-events')
-      server.relay.send({ topic: RelayTopic.notify, parts: [Buffer.from(text), Buffer.from('stored')] });
-  }
+  else for (const [name, text] of settings) setterOf(name, text, server)!();
 }
 
-async function write(settings: Settings, { cache, notifications }: RespServer): Promise<void> {
-  // A node of version 0.4.0 changes the flags without storing them. Only a write makes all nodes apply the stored ones again.
-  const isOverridden = settings.some(
-    ([name, text]) => name === 'notify-keyspace-events' && !notifications.hasFlags(text),
-  );
+async function write(settings: Settings, { cache }: RespServer): Promise<void> {
   const read = () => cache.readStore({ level: 'linearizable' }, () => cache.store.get(librariesKey));
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await read();
     const present = FunctionLibraries.decode(found?.value);
-    if (!isOverridden && settings.every(([name, text]) => present.settings.get(name) === text)) return;
+    if (settings.every(([name, text]) => present.settings.get(name) === text)) return;
     const value = new FunctionLibraries(present.all, [...present.settings, ...settings]).encode();
     const reply = await cache.write(replaceLibraries(value, found?.revision));
     if (reply.type === ReplyType.preconditionFailed) continue;
