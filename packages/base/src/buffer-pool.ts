@@ -3,13 +3,13 @@
  * one, in page faults and garbage collections (ADR 151). Each thread has its own pool. `reused-memory.ts` has the rule for views.
  */
 
-import { memoryShare } from './host-memory.js';
+import { hostLimits } from './host/memory.js';
 import { markReusable } from './reused-memory.js';
 
 /** Smaller buffers are not worth it. */
 const minBytes = 8_192;
 /** Limit for the free buffers, in bytes. */
-const maxFreeBytes = (): number => memoryShare(1 / 64, 32 * 1_048_576);
+const maxFreeBytes = (): number => hostLimits().buffers.bufferPoolBytes;
 
 /** By size. Both the sizes and their buffers are in the order of their last return. */
 const free = new Map<number, ArrayBufferLike[]>();

@@ -1,7 +1,7 @@
 import cluster from 'node:cluster';
 import { EventEmitter } from 'node:events';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
-import { assert, type Logger, memoryShare, silentLogger, withSettingNames } from '@dcache/base';
+import { assert, hostLimits, type Logger, silentLogger, withSettingNames } from '@dcache/base';
 import type { Accelerator } from './accelerate/accelerator.js';
 import type { CallSite } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
@@ -25,7 +25,7 @@ import { startThread } from './start-thread.js';
 import { threadEnvironment } from './thread-environment.js';
 
 /** A larger young generation saves a tenth of the CPU time of a BullMQ job. V8 uses three times a power of two. */
-const youngMib = [48, 24, 12].find((mib) => mib * 1_048_576 <= memoryShare(1 / 40)) ?? 6;
+const youngMib = [48, 24, 12].find((mib) => mib * 1_048_576 <= hostLimits().youngHeapBytes) ?? 6;
 const resourceLimits = { maxYoungGenerationSizeMb: youngMib };
 
 /** Time limit for the status and the metrics, in milliseconds. */

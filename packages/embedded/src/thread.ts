@@ -2,11 +2,13 @@
 import './thread-names.js';
 import { inspect } from 'node:util';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import type { Logger } from '@dcache/base';
+import { claimHeap, type Logger } from '@dcache/base';
 import { CredentialsLink } from './credentials-link.js';
 import { Instance } from './instance.js';
 import { packError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions, ToWorker } from './resolved-options.js';
+
+claimHeap();
 
 const { config, application, reports } = workerData as { readonly config: ResolvedOptions } & Record<
   'application' | 'reports',

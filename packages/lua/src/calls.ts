@@ -1,4 +1,4 @@
-import { formatDouble, memoryShare } from '@dcache/base';
+import { formatDouble, hostLimits } from '@dcache/base';
 import { Index, LuaType, type State } from './c-api.js';
 import { tooMuchMemory } from './errors.js';
 import type { LuaHost } from './host.js';
@@ -8,7 +8,7 @@ import { Kind, LuaWriter } from './writer.js';
 
 /** Limits for the arguments of one call. Each is copied, and thousands of them can be the same long string. */
 const maxArguments = 8_000;
-const maxArgumentBytes = memoryShare(1 / 12, 67_108_864);
+const maxArgumentBytes = hostLimits().request.luaCallBytes;
 /** A call can take any time. But reading the clock after each one would slow down short scripts. */
 const callFuel = fullFuel / 4;
 

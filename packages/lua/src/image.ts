@@ -1,10 +1,10 @@
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 
 /** Bytes that are compared and stored together. */
 const blockBytes = 1_024;
 /** Limits for the memory of the kept differences, in bytes: those of guests, and all others. */
-const maxGuestBytes = memoryShare(1 / 256, 4_194_304);
-const maxOwnBytes = memoryShare(1 / 64, 16_777_216);
+const maxGuestBytes = hostLimits().buffers.luaGuestImageBytes;
+const maxOwnBytes = hostLimits().buffers.luaImageBytes;
 /** Limit for the names of scripts that have run once. */
 const maxSeen = 10_000;
 

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { assert, memoryShare } from '@dcache/base';
+import { assert, hostLimits } from '@dcache/base';
 import type { CApi, LuaFunction, State } from './c-api.js';
 import { type Callback, wrap } from './encoding.js';
 import { layout } from './layout.js';
@@ -10,7 +10,7 @@ import { Output } from './output.js';
 /** Limit for the memory of a script, in bytes. The stack of the module takes 4 MiB more, of which scripts touch little. */
 const maxHeapBytes = 63 * 1_048_576;
 /** Limit for the additional memory of a script that works on much stored data. */
-const maxAddedBytes = Math.max(0, memoryShare(1 / 4, 2 ** 30) - maxHeapBytes);
+const maxAddedBytes = Math.max(0, hostLimits().request.luaBytes - maxHeapBytes);
 const growthBytes = 4_194_304;
 const pageBytes = 65_536;
 /** The fuel lasts for some tens of microseconds. */

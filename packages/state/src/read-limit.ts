@@ -1,9 +1,9 @@
-import { eagerBytes, memoryShare } from '@dcache/base';
-import { DcacheError, type Found, maxLimits } from '@dcache/protocol/commands';
+import { eagerBytes, hostLimits } from '@dcache/base';
+import { DcacheError, type Found } from '@dcache/protocol/commands';
 import type { Find } from './found.js';
 
 /** Limit for the values that one request reads, in bytes. The largest value is readable on any host. */
-export const maxReadBytes: number = Math.max(maxLimits.maxValueBytes + 1_048_576, memoryShare(1 / 8, 134_217_728));
+export const maxReadBytes: number = hostLimits().request.readBytes;
 
 /** Limits the values that a request for many keys reads. Otherwise a few requests could use all memory of the node. */
 export function limited(find: Find, maxBytes: number = maxReadBytes): Find {

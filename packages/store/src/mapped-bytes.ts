@@ -1,4 +1,4 @@
-import { markReusable, memoryShare } from '@dcache/base';
+import { hostLimits, markReusable } from '@dcache/base';
 
 /*
  * V8 maps a resizable buffer itself, outside the heap of the C library, so it returns to the system when it is collected
@@ -25,7 +25,7 @@ function unmap({ buffer }: Uint8Array): void {
 }
 
 /** Above this, freed buffers are left to the garbage collector. */
-const MAX_SPARE_BYTES = memoryShare(1 / 64, 32 * 2 ** 20);
+const MAX_SPARE_BYTES = hostLimits().buffers.storeSpareBytes;
 
 /** A buffer for one large record. */
 export interface OwnBuffer {

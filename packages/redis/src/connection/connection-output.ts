@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { endWith, memoryShare, SocketWriter } from '@dcache/base';
+import { endWith, hostLimits, SocketWriter } from '@dcache/base';
 import { RespReplyWriter } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { ConnectionMemory } from './connection-memory.js';
@@ -8,7 +8,7 @@ import { ReplyQueue } from './reply-queue.js';
 /** The server reads no further commands while a client has this many bytes of unread replies. */
 const maxUnreadBytes = 1_048_576;
 /** A client with more bytes of unread messages is disconnected. */
-const maxPushedBytes = memoryShare(1 / 16, 33_554_432);
+const maxPushedBytes = hostLimits().queues.subscriberBytes;
 /** After the last reply, a client may send this number of bytes until it notices the end. */
 const maxDroppedBytes = 1_048_576;
 

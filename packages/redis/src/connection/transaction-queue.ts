@@ -1,11 +1,11 @@
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { Queued, RespClient, RespCommand, RespServer, Transaction } from '../command/command.js';
 import { toError } from '../syntax/errors.js';
 import { selectedBy } from '../types/databases.js';
 
 /** Limit for the commands between MULTI and EXEC, in bytes. */
-const maxQueuedBytes = memoryShare(1 / 12, 67_108_864);
+const maxQueuedBytes = hostLimits().request.transactionBytes;
 /** The approximate memory of an argument in addition to its bytes. */
 const argumentOverheadBytes = 160;
 

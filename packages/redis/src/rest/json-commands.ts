@@ -1,10 +1,10 @@
-import { memoryShare, type Steps } from '@dcache/base';
+import { hostLimits, type Steps } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import type { Words } from './batch.js';
 
 /** Limits for one request. */
 const maxCommands = 100_000;
-const maxWords = memoryShare(1 / 1024, 1_000_000);
+const maxWords = hostLimits().request.jsonWords;
 /** Other clients are served after this many bytes. */
 const stepBytes = 131_072;
 

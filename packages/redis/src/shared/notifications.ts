@@ -1,4 +1,4 @@
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 import { databaseOf, itemsEvents, keyWithoutDatabase, RespError } from '@dcache/protocol/commands';
 import type { Change } from '@dcache/state';
 import { PacedQueue } from './paced-queue.js';
@@ -37,7 +37,7 @@ interface Notification {
 
 /** One write can change 50,000 keys, and each notification can have many subscribers. Those beyond this number wait for later turns. */
 const maxInTurn = 5_000;
-const maxWaitingBytes = memoryShare(1 / 16, 32 * 1_048_576);
+const maxWaitingBytes = hostLimits().queues.notificationBytes;
 const waitingOverheadBytes = 160;
 
 /** Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and `__keyevent@DATABASE__:EVENT`. */
@@ -76,12 +76,6 @@ export class Notifications {
     this.#stop();
     // Without subscribers for them, changes cost nothing.
     this.#stop = this.isOn ? this.#listen((change) => this.#changed(change)) : () => {};
-  }
-
-  /** Whether `text` names exactly the present flags. Throws a `RespError`. */
-  hasFlags(text: string): boolean {
-    const flags = new Set(parseFlags(text));
-    return flags.size === this.#flags.size && [...flags].every((letter) => this.#flags.has(letter));
   }
 
   get isOn(): boolean {

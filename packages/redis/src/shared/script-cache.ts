@@ -1,4 +1,4 @@
-import { memoryShare, TextMap } from '@dcache/base';
+import { hostLimits, TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 
 /** Whose memory a script uses: `writers`, or the name of one token that may only read. */
@@ -7,8 +7,8 @@ export type Owner = string;
 export const writers: Owner = '';
 
 /** Memory for the scripts of `writers`, and for those of all other owners together, in bytes. */
-const maxWriterBytes = memoryShare(1 / 64, 16_777_216);
-const maxReaderBytes = memoryShare(1 / 128, 8_388_608);
+const maxWriterBytes = hostLimits().tables.writerScriptBytes;
+const maxReaderBytes = hostLimits().tables.readerScriptBytes;
 /** The approximate memory of a script without its text. */
 const overheadBytes = 512;
 

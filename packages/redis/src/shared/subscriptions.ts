@@ -1,4 +1,4 @@
-import { FairLimit, memoryShare, type Steps, TextMap, TextSet } from '@dcache/base';
+import { FairLimit, hostLimits, type Steps, TextMap, TextSet } from '@dcache/base';
 import { RespError, RespPush, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { PatternMatcher } from './pattern-matcher.js';
@@ -22,7 +22,7 @@ export interface Subscriber {
 }
 
 /** Memory for the names to which clients of this node have subscribed, in bytes. */
-const maxNameBytes = memoryShare(1 / 24, 67_108_864);
+const maxNameBytes = hostLimits().tables.subscriptionBytes;
 const nameOverheadBytes = 200;
 /** Other clients are served after names with this much memory, in bytes. */
 const stepBytes = 524_288;

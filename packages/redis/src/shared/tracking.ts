@@ -1,4 +1,4 @@
-import { memoryShare, TextMap, TextSet } from '@dcache/base';
+import { hostLimits, TextMap, TextSet } from '@dcache/base';
 import {
   type Command,
   CommandType,
@@ -14,7 +14,7 @@ import type { RespCache } from '../node/cache.js';
 import type { Subscriber } from './subscriptions.js';
 
 /** Memory for the keys that clients have read, in bytes. Above it, the oldest keys are invalidated. */
-const maxTableBytes = memoryShare(1 / 24, 67_108_864);
+const maxTableBytes = hostLimits().tables.trackingBytes;
 const keyOverheadBytes = 250;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
 const maxOwn = 10_000;

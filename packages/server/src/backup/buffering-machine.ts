@@ -1,10 +1,10 @@
 import { EntryBuffer, type Position } from '@dcache/backup';
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 import type { Reply } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 
 /** Limit for the entries that wait for their upload, in bytes. Beyond it, a snapshot replaces them. */
-export const maxBufferBytes: number = memoryShare(1 / 16, 64 * 1_048_576);
+export const maxBufferBytes: number = hostLimits().queues.backupBufferBytes;
 
 /** The state machine of a node with a backup. It keeps copies of the entries that it applies. */
 export class BufferingMachine extends CacheStateMachine {

@@ -1,4 +1,4 @@
-import { systemClock, useSettingNames, withoutSecrets } from '@dcache/base';
+import { claimHeap, systemClock, useSettingNames, withoutSecrets } from '@dcache/base';
 import type { Logger as PinoLogger } from 'pino';
 import type { EngineServer } from '../engine/engine-server.js';
 import type { Server } from '../node/server.js';
@@ -25,6 +25,7 @@ const stopTimeoutMs = 15_000;
  * standard error: as text if the node does not start, and as the last line of the log if it had to stop later.
  */
 export async function main(args: readonly string[], context: ServerContext = {}): Promise<number | undefined> {
+  claimHeap();
   if (args[0] === 'dev') return (await import('../solo/dev.js')).dev(args.slice(1));
   useSettingNames(flagNames(args));
   let server: Server | EngineServer;

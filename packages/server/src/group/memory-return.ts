@@ -1,7 +1,7 @@
-import { collectGarbage, emptyBufferPool, memoryShare } from '@dcache/base';
+import { collectGarbage, emptyBufferPool, hostLimits } from '@dcache/base';
 
 /** Minimum decrease of the store's size that justifies a garbage collection, in bytes. It takes some milliseconds. */
-const minBytes = memoryShare(1 / 32, 32 * 1_048_576);
+const minBytes = hostLimits().buffers.garbageBytes;
 /** The collection is repeated, because a snapshot that is being written or sent still refers to the old entries. */
 const collectingPolls: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 /** The request that has deleted the data may have left a large and nearly empty heap. */

@@ -1,4 +1,4 @@
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 
 const mebibyte = 1_048_576;
 
@@ -9,5 +9,5 @@ const mebibyte = 1_048_576;
 export function trailingBytesOf(maxBytes: number, inMemory: boolean, standalone: boolean): number {
   if (!inMemory) return 64 * mebibyte;
   if (standalone) return mebibyte;
-  return Math.min(64 * mebibyte, Math.max(memoryShare(1 / 32, 16 * mebibyte), Math.floor(maxBytes / 8)));
+  return Math.min(64 * mebibyte, Math.max(hostLimits().tables.trailingLogBytes, Math.floor(maxBytes / 8)));
 }

@@ -1,8 +1,10 @@
 import { parentPort, workerData } from 'node:worker_threads';
+import { claimHeap } from '@dcache/base';
 import type { ThreadStart, ToThread } from './messages.js';
 import { ThreadServer } from './thread-server.js';
 
 // The entry of an I/O thread.
+claimHeap();
 const port = parentPort!;
 const server = new ThreadServer(workerData as ThreadStart, (messages) => port.postMessage(messages));
 // The thread ends, because the main thread counts on each message.

@@ -1,9 +1,8 @@
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 import { type Command, CommandType, DcacheError, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 
-/** Each element takes about 150 bytes of heap while it is sorted. */
-const maxSortedElements = memoryShare(1 / 640);
+const maxSortedElements = hostLimits().request.sortedElements;
 
 /**
  * Refuses a write whose application would exhaust the heap, at once and after each restart. Only `SORT … STORE` keeps

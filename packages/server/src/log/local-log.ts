@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type Clock, fromUtf8, type Logger, memoryShare, settingAdvice, settingName, utf8 } from '@dcache/base';
+import { type Clock, fromUtf8, hostLimits, type Logger, settingAdvice, settingName, utf8 } from '@dcache/base';
 import {
   DiskStorage,
   type FileSystem,
@@ -73,7 +73,7 @@ export class LocalLog implements RespDisk {
     }
     const volume = options.fileSystem ? undefined : await measureVolume(dataDir, largeVolumeBytes);
     const segmentBytes = segmentBytesFor(volume?.usableBytes);
-    const cacheBytes = memoryShare(1 / 64, 32 * 1_048_576);
+    const cacheBytes = hostLimits().tables.logCacheBytes;
     try {
       const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
       const disk = await DiskStorage.open({

@@ -2,7 +2,7 @@
 
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { memoryShare } from '@dcache/base';
+import { hostLimits } from '@dcache/base';
 import { defaultSegmentBytes } from '@dcache/raft';
 
 const mib = 1_048_576;
@@ -38,7 +38,7 @@ export const largeVolumeBytes: number = 64 * defaultSegmentBytes;
 
 /** The size of a log file. Recovery reads a whole file, so it also follows the memory. */
 export function segmentBytesFor(usableBytes: number = largeVolumeBytes): number {
-  return mib * Math.max(1, Math.floor(Math.min(usableBytes / 64, memoryShare(1 / 64, defaultSegmentBytes)) / mib));
+  return mib * Math.max(1, Math.floor(Math.min(usableBytes / 64, hostLimits().buffers.segmentBytes) / mib));
 }
 
 /** The largest state for which the old snapshot, the new one and the log fit. */

@@ -1,4 +1,4 @@
-import { type Address, isUnspecified, memoryShare, parseAddress, settingName, show } from '@dcache/base';
+import { type Address, hostLimits, isUnspecified, parseAddress, settingName, show } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
 import { fitToContainer } from './container-memory.js';
@@ -253,8 +253,8 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     join: filled.join.map((text) => address('join', text)),
     advertise: advertised(options.advertise),
     maxBytes: options.maxBytes ?? fitToContainer(filled.maxBytes),
-    clientMemory: options.clientMemory ?? memoryShare(1 / 4, filled.clientMemory),
-    watchBytes: options.watchBytes ?? memoryShare(1 / 64, filled.watchBytes),
+    clientMemory: options.clientMemory ?? hostLimits().queues.clientBytes,
+    watchBytes: options.watchBytes ?? hostLimits().buffers.watchBytes,
     asked: {
       maxBytes: options.maxBytes,
       eviction: options.eviction,

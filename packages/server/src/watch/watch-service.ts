@@ -1,4 +1,4 @@
-import { type Clock, FairLimit, memoryShare } from '@dcache/base';
+import { type Clock, FairLimit, hostLimits } from '@dcache/base';
 import {
   DcacheError,
   type WatchedChange,
@@ -31,7 +31,7 @@ export interface WatchedReplica {
 /** How often a watch reports its position if nothing changes, in milliseconds. */
 export const progressMs = 2_000;
 /** Limit for the keys and prefixes of all watches, with the overhead of each watch. */
-const maxFilterBytes = memoryShare(1 / 24, 67_108_864);
+const maxFilterBytes = hostLimits().tables.watchFilterBytes;
 const watchOverheadBytes = 1_024;
 
 const kinds: Readonly<Record<ChangeKind, WatchedKind>> = {

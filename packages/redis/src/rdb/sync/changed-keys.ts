@@ -1,10 +1,10 @@
-import { memoryShare, TextSet } from '@dcache/base';
+import { hostLimits, TextSet } from '@dcache/base';
 import type { Change } from '@dcache/state';
 import { nameOf } from '@dcache/state';
 import { CopyEnded } from './copy-output.js';
 
 /** Limit for the memory of the keys that wait, and the memory of a key without its text. In bytes. */
-const maxBytes = memoryShare(1 / 32, 33_554_432);
+const maxBytes = hostLimits().queues.syncKeyBytes;
 const overheadBytes = 64;
 
 /** The keys that have changed since a copy got them, oldest first. A key waits once, however often it changes. */

@@ -1,11 +1,11 @@
 import { randomInt } from 'node:crypto';
-import { ByteReader, memoryShare } from '@dcache/base';
+import { ByteReader, hostLimits } from '@dcache/base';
 import { type Check, DcacheError, readCommand } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, Entries } from '../../command/command.js';
 
 /** Limit for the memory of one session, in bytes. */
-const maxBytes = memoryShare(1 / 32, 33_554_432);
+const maxBytes = hostLimits().request.debugSessionBytes;
 /** The approximate memory of a call, a key or an argument in addition to its bytes. */
 export const overheadBytes = 256;
 

@@ -1,16 +1,40 @@
-/** The one budget from which caches and limits take their sizes (ADR 171). Replicated state must not depend on it. */
+/** Measures the host and the heap. `limits.ts` derives all sizes from the result. */
+
+import { cgroupBytes } from './cgroup.js';
+import { budgetOf, type Host, type HostLimits, limitsFor, shareOf } from './limits.js';
 
 /** Loaded on demand, because most users of this package never ask. */
 const v8 = () => process.getBuiltinModule('node:v8');
 
 const machineBytes = (): number => process.getBuiltinModule('node:os').totalmem() || Number.POSITIVE_INFINITY;
 
-let budget: number | undefined;
+let host: Host | undefined;
+let limits: HostLimits | undefined;
+let ownsHeap = false;
 let collect: ((options?: object) => void) | undefined;
+
+/** The host as this thread found it at the first call. */
+export function currentHost(): Host {
+  host ??= { memoryBytes: Math.min(containerBytes(), machineBytes()), heapBytes: oldHeapBytes() };
+  return host;
+}
+
+export function hostLimits(): HostLimits {
+  limits ??= limitsFor(currentHost());
+  return limits;
+}
 
 /** The memory limit of the container or service, in bytes. Infinity or a huge number without one. */
 export function containerBytes(): number {
-  return process.constrainedMemory?.() || Number.POSITIVE_INFINITY;
+  return cgroupBytes(readOrEmpty, process.constrainedMemory?.() ?? 0);
+}
+
+function readOrEmpty(path: string): string {
+  try {
+    return process.platform === 'linux' ? process.getBuiltinModule('node:fs').readFileSync(path, 'utf8') : '';
+  } catch {
+    return '';
+  }
 }
 
 /** The limit for long-lived objects. That of V8 includes the young generation, which can be the larger part. */
@@ -24,26 +48,27 @@ function oldHeapBytes(): number {
   return Math.max(32 * mib, Math.min(givenMib * mib, v8().getHeapStatistics().heap_size_limit - youngMib * mib));
 }
 
-/**
- * A part of the memory budget, and at most `maxBytes`. The budget is the size of the container or machine, or twice
- * the heap limit of this thread if that is less.
- */
+/** @deprecated Add the size to `limitsFor`, whose test checks how the sizes relate. */
 export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE_INFINITY): number {
-  budget ??= Math.min(containerBytes(), machineBytes(), 2 * oldHeapBytes());
-  return Math.min(maxBytes, Math.floor(budget * fraction));
+  return shareOf(budgetOf(currentHost()))(fraction, maxBytes);
+}
+
+/** Declares that only a node runs in this thread, so that all of its heap is the node's. */
+export function claimHeap(): void {
+  ownsHeap = true;
 }
 
 /**
  * Whether a large request may continue to allocate. It must leave room to encode and apply its result, because V8 ends
- * the process when the heap is full. Collects garbage before it says no.
+ * the process when the heap is full. Collects garbage before it says no. Always true without `claimHeap`, because
+ * the size of an application's heap says nothing about a request.
  */
 export function hasHeapRoom(): boolean {
-  if (process.versions['bun']) return true;
+  if (!ownsHeap || process.versions['bun']) return true;
   const usedBytes = (): number => v8().getHeapStatistics().used_heap_size;
-  if (usedBytes() < memoryShare(0.33)) return true;
+  if (usedBytes() < hostLimits().collectHeapBytes) return true;
   collectGarbage();
-  // With the same threshold, a request just below it would cause a collection at each check.
-  return usedBytes() < memoryShare(0.28);
+  return usedBytes() < hostLimits().fullHeapBytes;
 }
 
 /**

@@ -1,0 +1,32 @@
+/** Returns the text of a file, or an empty string if it cannot be read. */
+type ReadFile = (path: string) => string;
+
+/**
+ * The lowest memory limit of this process's cgroup and its visible ancestors. Infinity or a huge number without one.
+ * `reportedBytes` is the value of the runtime, or 0. It ignores the ancestors, and on cgroup v1 it can be a mere reservation.
+ */
+export function cgroupBytes(read: ReadFile, reportedBytes: number): number {
+  const groups = read('/proc/self/cgroup');
+  const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1];
+  const v2 = /^0::(.*)$/m.exec(groups)?.[1] ?? '';
+  const directories = v1 === undefined ? ancestry('/sys/fs/cgroup', v2) : ancestry('/sys/fs/cgroup/memory', v1);
+  const values = (name: string, pattern = /^(\d+)/): number[] =>
+    directories.map((directory) => Number(pattern.exec(read(`${directory}/${name}`))?.[1]));
+  if (v1 === undefined) return lowest([reportedBytes, ...values('memory.max'), ...values('memory.high')]);
+  return lowest([
+    values('memory.soft_limit_in_bytes').includes(reportedBytes) ? 0 : reportedBytes,
+    ...values('memory.limit_in_bytes'),
+    // This includes the ancestors that a container cannot see.
+    ...values('memory.stat', /^hierarchical_memory_limit (\d+)/m),
+  ]);
+}
+
+/** In a container, the mount point is the container's own group, and the directories below it may not exist. */
+function ancestry(mountPoint: string, path: string): string[] {
+  const names = [mountPoint, ...path.split('/').filter(Boolean)];
+  return names.map((_, depth) => names.slice(0, depth + 1).join('/'));
+}
+
+function lowest(limits: readonly number[]): number {
+  return Math.min(...limits.filter((bytes) => bytes > 0));
+}
