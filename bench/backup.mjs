@@ -1,8 +1,9 @@
 // What a backup costs. `writes`: the processor time of a write on a node with a backup, as a multiple of that on a node without one, with
 // the same load on both at once. It includes all uploads and snapshots. `start`: the time and the peak memory of a start from the backup.
 // Needs Linux and redis-benchmark. The storage is the program in MINIO_SERVER, or else a folder.
-// Options: --only writes|start   --rounds 5   --megabytes 1000
+// Options: --only writes|start   --rounds 5   --megabytes 1000   --encrypted
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,12 +15,15 @@ import { Bench, median, processorMs } from './cluster.mjs';
 import { ask } from './redis.mjs';
 
 const text = (fallback) => ({ type: 'string', ...(fallback && { default: fallback }) });
-const { values } = parseArgs({ options: { only: text(), rounds: text('5'), megabytes: text('1000') } });
+const { values } = parseArgs({
+  options: { only: text(), rounds: text('5'), megabytes: text('1000'), encrypted: { type: 'boolean' } },
+});
 const longMs = 600_000;
 
 const bench = new Bench();
 const s3 = process.env.MINIO_SERVER && (await startRealS3('MINIO_SERVER'));
 Object.assign(process.env, s3Env);
+if (values.encrypted) process.env.DCACHE_BACKUP_KEY = randomBytes(32).toString('base64');
 const backup = (name) => ['--backup', s3 ? s3.url(name) : pathToFileURL(join(bench.folder, name)).href];
 
 async function started(flags) {

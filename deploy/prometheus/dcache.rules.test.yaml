@@ -47,11 +47,14 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'raft_voters{job="three", instance="a"}', values: '3x20' }
-      - { series: 'serf_members{job="three", instance="a", status="failed"}', values: '1x20' }
+      - { series: 'raft_voters_failed{job="three", instance="a"}', values: '1x20' }
+      - { series: 'raft_is_leader{job="three", instance="a"}', values: '1x20' }
       - { series: 'raft_voters{job="five", instance="a"}', values: '5x20' }
-      - { series: 'serf_members{job="five", instance="a", status="failed"}', values: '1x20' }
+      - { series: 'raft_voters_failed{job="five", instance="a"}', values: '1x20' }
+      - { series: 'raft_is_leader{job="five", instance="a"}', values: '1x20' }
       - { series: 'raft_voters{job="healthy", instance="a"}', values: '3x20' }
-      - { series: 'serf_members{job="healthy", instance="a", status="failed"}', values: '0x20' }
+      - { series: 'raft_voters_failed{job="healthy", instance="a"}', values: '0x20' }
+      - { series: 'raft_is_leader{job="healthy", instance="a"}', values: '1x20' }
     alert_rule_test:
       - eval_time: 10m
         alertname: DcacheOneFailureFromLoss
@@ -72,3 +75,18 @@ tests:
             exp_annotations:
               summary: The cache dcache is full and evicts collections without a TTL, such as queues.
               runbook: docs/operations.md#eviction
+  # Gossip remembers a crashed member of both clusters, and only one has got a replacement.
+  - interval: 1m
+    input_series:
+      - { series: 'raft_voters{job="replaced"}', values: '3x30 2 3x20' }
+      - { series: 'raft_voters{job="shrunk"}', values: '3x30 2x20' }
+      - { series: 'serf_members{job="replaced", status="failed"}', values: '0x30 1x20' }
+      - { series: 'serf_members{job="shrunk", status="failed"}', values: '0x30 1x20' }
+      - { series: 'raft_leader_changes_total{job="replaced"}', values: '0x35 6x20' }
+      - { series: 'raft_timeout_elections_total{job="flapping"}', values: '0+1x50' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="DcacheMemberNotReplaced", job="shrunk"}', value: 1 }
+          - { labels: '{alertname="DcacheFrequentElections", job="flapping"}', value: 1 }

@@ -4,17 +4,45 @@ groups:
     rules:
       - alert: DcacheNoLeader
         expr: max by (job) (raft_has_leader) == 0
-        for: 10s
+        # Longer than an automatic failover.
+        for: 30s
         labels: { severity: critical }
         annotations:
           summary: 'The cluster {{ $labels.job }} has no leader: it answers no write and no linearizable read.'
           runbook: docs/runbooks/lost-quorum.md
       - alert: DcacheBeganAgain
-        expr: max by (job) (increase(dcache_renewals_total[1h])) > 0
+        # Of the whole cluster, because a new node counts the earlier resets while it catches up.
+        expr: max by (job) (dcache_renewals_total) > min_over_time(max by (job) (dcache_renewals_total)[1h:1m])
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.job }} was reset to an empty state, because a majority of its nodes restarted at once.'
           runbook: docs/operations.md#lost-quorum
+      - alert: DcacheWritesLost
+        # The loss usually precedes the first scrape of the instance, so increase() would miss it.
+        expr: dcache_write_losses_total > 0 and time() - dcache_last_write_loss_timestamp_seconds < 900
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} has continued from its backup after a crash, and may lack acknowledged writes.'
+          runbook: docs/backup.md#what-a-crash-loses
+      - alert: DcacheWritesRefused
+        expr: sum by (job, reason) (increase(dcache_writes_refused_total[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} refuses writes because of its {{ $labels.reason }}.'
+          runbook: docs/observability.md#alerts
+      - alert: DcacheMemoryNearlyFull
+        expr: max by (job) (store_unevictable_bytes / store_max_bytes) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Keys that are never evicted take {{ $value | humanizePercentage }} of the memory limit of {{ $labels.job }}.'
+          runbook: docs/observability.md#alerts
+      - alert: DcacheObjectStoreSilent
+        expr: dcache_backup_silence_seconds > 30
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} could not read its object store for {{ $value | humanizeDuration }}.'
+          runbook: docs/backup.md#monitoring
       - alert: DcacheNotReady
         expr: dcache_ready == 0
         for: 1m
@@ -23,22 +51,33 @@ groups:
           summary: '{{ $labels.instance }} is not ready: it is catching up, or has no leader.'
           runbook: docs/troubleshooting.md#a-node-does-not-join
       - alert: DcacheMemberFailed
-        expr: max by (job) (serf_members{status="failed"}) > 0
+        # A failed voter loses its vote when it is replaced. Gossip would remember it for a day.
+        expr: max by (job) (raft_voters_failed and raft_is_leader == 1) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} members of {{ $labels.job }} do not answer. They are removed after --remove-failed-after.'
+          summary: '{{ $value }} voters of {{ $labels.job }} do not answer. They are removed after --remove-failed-after.'
+          runbook: docs/runbooks/members.md
+      - alert: DcacheMemberNotReplaced
+        expr: >-
+          max by (job) (raft_voters) < quantile_over_time(0.5, max by (job) (raft_voters)[6h:1m])
+          and max by (job) (serf_members{status="failed"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} has removed a failed member, and has fewer voters than usual.'
           runbook: docs/runbooks/members.md
       - alert: DcacheOneFailureFromLoss
         # With this many voters left, the next failure costs the majority.
-        expr: max by (job) (raft_voters) - max by (job) (serf_members{status="failed"}) <= floor(max by (job) (raft_voters) / 2) + 1 and max by (job) (serf_members{status="failed"}) > 0
+        expr: max by (job) (raft_voters - raft_voters_failed <= floor(raft_voters / 2) + 1 and raft_voters_failed > 0 and raft_is_leader == 1)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} loses its majority if one more node fails.'
           runbook: docs/runbooks/members.md
       - alert: DcacheFrequentElections
-        expr: max by (job) (increase(raft_leader_changes_total[10m])) > 3
+        # A deployment transfers the leadership, which does not count.
+        expr: sum by (job) (increase(raft_timeout_elections_total[10m])) > 3
         labels: { severity: warning }
         annotations:
           summary: 'The leader of {{ $labels.job }} changes often: the network, a disk or a CPU is too slow.'

@@ -53,6 +53,8 @@ const entries = {
   'dcache/simulation': ['sim'],
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
+  '@dcache/base/local-nodes': ['embedded', 'client'],
+  '@dcache/base/text-file': ['server', 'embedded', 'client'],
   '@dcache/base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
   '@dcache/redis/thread': ['server', 'embedded'],
   'dcache/embedding/application': ['embedded'],

@@ -40,3 +40,10 @@ export function durationMs(text: string): number | undefined {
   }
   return parts === '' ? undefined : sign * sum;
 }
+
+/** A warning for a number without a unit that is far below the usual value, and so was probably meant in seconds. */
+export function missingUnitWarning(name: string, text: string, usualMs: number): string | undefined {
+  const number = Number(text);
+  if (!(number > 0 && number < usualMs / 10)) return undefined;
+  return `${name} has no unit, so it means ${number} milliseconds; write ${number}s for seconds, or ${number}ms`;
+}

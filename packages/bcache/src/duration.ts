@@ -1,4 +1,4 @@
-import { ArgumentError, durationMs, show } from '@dcache/base';
+import { ArgumentError, durationMs, parseSize, show } from '@dcache/base';
 
 /** Milliseconds, or a number with a unit: `'250ms'`, `'30s'`, `'5m'`, `'2h'`, `'1d'`, `'1w'`. */
 export type Duration = number | string;
@@ -48,15 +48,12 @@ export function toTimerMs(duration: Duration, option: string, minMs: number, may
   throw new ArgumentError(`${option} takes ${minMs} to ${end}, got ${show(duration)}`);
 }
 
-const unitBytes: Readonly<Record<string, number>> = { b: 1, kb: 1024, mb: 1024 ** 2, gb: 1024 ** 3 };
-
 /**
  * Converts a size such as `65536`, `'64mb'` or `'1.5gb'` to bytes. Units are powers of 1,024. Throws an `ArgumentError`
  * if it is invalid.
  */
 export function toBytes(size: number | string, option: string): number {
-  const parts = typeof size === 'string' ? /^(\d+(?:\.\d+)?)\s*(b|kb|mb|gb)?$/i.exec(size.trim()) : null;
-  const exact = parts === null ? size : Number(parts[1]) * unitBytes[(parts[2] ?? 'b').toLowerCase()]!;
+  const exact = typeof size === 'string' ? parseSize(size.trim(), Math.floor) : size;
   const bytes = typeof exact === 'number' ? Math.floor(exact) : 0;
   if (!Number.isSafeInteger(bytes) || bytes < 1)
     throw new ArgumentError(`${option} takes bytes from 1, or a string such as '64mb', got ${show(size)}`);

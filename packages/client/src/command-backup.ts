@@ -1,13 +1,13 @@
 import { durationMs } from '@dcache/base';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
-/** Operations on the continuous backup at `url`. Only a restore without `to` needs a server. */
+/** Operations on the continuous backup at `url`, by default that of the local application. Only a restore without `to` needs a server. */
 export type BackupAction =
-  | { readonly kind: 'backup-list'; readonly url: string }
-  | { readonly kind: 'backup-check'; readonly url: string; readonly atMs: number | undefined }
+  | { readonly kind: 'backup-list'; readonly url: string | undefined }
+  | { readonly kind: 'backup-check'; readonly url: string | undefined; readonly atMs: number | undefined }
   | {
       readonly kind: 'backup-restore';
-      readonly url: string;
+      readonly url: string | undefined;
       readonly atMs: number | undefined;
       readonly to: string | undefined;
       readonly replace: boolean;
@@ -23,27 +23,32 @@ export function addBackupCommands(
       (text) => pointInTime(text, Date.now()),
     );
   command(
-    'backup-list <url>',
+    'backup-list [url]',
     'print the snapshots and the latest state of the backup at s3://bucket/prefix or file:///directory',
-  ).action((url: string) => act({ kind: 'backup-list', url }));
-  command('backup-check <url>', 'read all objects of a backup and rebuild its state; with --at, only that state')
+  ).action((url: string | undefined) => act({ kind: 'backup-list', url }));
+  command('backup-check [url]', 'read all objects of a backup and rebuild its state; with --at, only that state')
     .addOption(at())
-    .action((url: string, options: { at?: number }) => act({ kind: 'backup-check', url, atMs: options.at }));
-  command('backup-restore <url>', 'write a state of a backup to the cluster')
+    .action((url: string | undefined, options: { at?: number }) =>
+      act({ kind: 'backup-check', url, atMs: options.at }),
+    );
+  command('backup-restore [url]', 'write a state of a backup to the cluster')
     .addOption(at())
     .option('--to <url>', 'instead, make it the latest state of this backup, which may be the same; needs no server')
     .option('--replace', 'replace existing data; otherwise the cluster or the location of --to must be empty')
-    .action((url: string, options: { at?: number; to?: string; replace?: true }) =>
+    .action((url: string | undefined, options: { at?: number; to?: string; replace?: true }) =>
       act({ kind: 'backup-restore', url, atMs: options.at, to: options.to, replace: options.replace ?? false }),
     );
 }
 
 /** A time needs its zone, because a server's log and an operator's shell often have different ones. */
 export function pointInTime(text: string, nowMs: number): number {
-  const day = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
+  const time = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)$/i;
+  const [, day, clock = '', hours = '+00', minutes = '00'] = time.exec(text.trim()) ?? [];
+  const timeMs = Date.parse(`${day}T${clock.replace(',', '.')}${hours}:${minutes}`);
   // `Date.parse` takes February 30 for a day in March.
-  if (day && !Number.isNaN(Date.parse(text)) && new Date(day).toISOString().startsWith(day)) return Date.parse(text);
-  const agoMs = /^\d[\d.]*[a-z]+$/.test(text) ? durationMs(text) : undefined;
+  if (day && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
+  const age = text.trim().replace(/ ago$/, '');
+  const agoMs = /^\d.*[a-z]$/.test(age) ? durationMs(age) : undefined;
   if (agoMs !== undefined) return Math.max(0, nowMs - agoMs);
   throw new InvalidArgumentError(
     'it takes a time with its zone, such as 2030-01-31T14:05:00Z or 2030-01-31T15:05+01:00, or an age such as 10m.',

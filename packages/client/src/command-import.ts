@@ -14,7 +14,7 @@ export interface ImportAction {
   /** Empty if there is a `url`. */
   readonly files: readonly string[];
   readonly url: SourceUrl | undefined;
-  readonly sourceTls: TlsFiles;
+  readonly urlTls: TlsFiles;
   readonly isDryRun: boolean;
   readonly isFollowing: boolean;
   readonly maySync: boolean;
@@ -22,15 +22,24 @@ export interface ImportAction {
   readonly existing: 'refuse' | 'replace' | 'merge';
 }
 
+/** An import in the other direction: `url` is the target. */
+export interface ExportAction extends Pick<ImportAction, 'urlTls' | 'isFollowing' | 'existing'> {
+  readonly kind: 'export';
+  readonly url: SourceUrl;
+}
+
+/** The role of the server that the URL names. */
+type Side = 'source' | 'target';
+
 type Flags = Partial<Record<'dryRun' | 'follow' | 'sync' | 'replace' | 'merge', boolean>> &
-  Partial<Record<'sourceCaFile' | 'sourceCertFile' | 'sourceKeyFile' | 'sourceServerName', string>>;
+  Partial<Record<`${Side}${'CaFile' | 'CertFile' | 'KeyFile' | 'ServerName'}`, string>>;
 
 /** `command` adds a command to the program. `act` receives the requested action. */
 export function addImportCommand(
   command: (name: string, description: string) => Command,
   act: (action: ImportAction) => void,
 ): void {
-  command(
+  const importing = command(
     'import <source...>',
     'copy the data of Redis or Valkey: RDB files, - for standard input, or redis://[[user]:password@]host[:port], with rediss:// for TLS',
   )
@@ -40,35 +49,64 @@ export function addImportCommand(
         'dryRun',
       ),
     )
-    .option('--no-sync', 'with --follow: do not connect as a replica, for which the source may fork')
-    .option('--replace', 'delete all keys and functions of the cluster first; otherwise it must be empty')
-    .addOption(
-      new Option('--merge', 'keep the keys of the cluster, unless the source has the same').conflicts('replace'),
-    )
-    .option('--source-ca-file <file>', 'trust these certificate authorities for the source (PEM)')
-    .option('--source-cert-file <file>', 'the client certificate for the source (PEM)')
-    .option('--source-key-file <file>', 'the key of that certificate (PEM)')
-    .option('--source-server-name <name>', "the name in the source's certificates, if it differs from the host name")
-    .action((sources: string[], flags: Flags, self: Command) => {
-      const { sourceCaFile: caFile, sourceCertFile: certFile, sourceKeyFile: keyFile } = flags;
-      const sourceTls = { caFile, certFile, keyFile, serverName: flags.sourceServerName };
-      const given = sources.find(isUrl);
-      const url = given === undefined ? undefined : parseSourceUrl(given);
-      if (url && sources.length > 1) self.error('error: give files or one URL; any node of a cluster names the others');
-      if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
-      if (!url?.isTls && Object.values(sourceTls).some((value) => value !== undefined))
-        self.error('error: the flags for the TLS of the source need a URL with rediss://');
-      if ((certFile === undefined) !== (keyFile === undefined))
-        self.error('error: --source-cert-file and --source-key-file must be used together');
-      act({
-        kind: 'import',
-        files: url ? [] : sources,
-        url,
-        sourceTls,
-        isDryRun: flags.dryRun ?? false,
-        isFollowing: flags.follow ?? false,
-        maySync: flags.sync ?? true,
-        existing: flags.replace ? 'replace' : flags.merge ? 'merge' : 'refuse',
-      });
+    .option('--no-sync', 'with --follow: do not connect as a replica, for which the source may fork');
+  addCopyOptions(importing, 'source').action((sources: string[], flags: Flags, self: Command) => {
+    const given = sources.find(isUrl);
+    const url = given === undefined ? undefined : parseSourceUrl(given);
+    if (url && sources.length > 1) self.error('error: give files or one URL; any node of a cluster names the others');
+    if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
+    act({
+      kind: 'import',
+      files: url ? [] : sources,
+      url,
+      ...copyOptionsOf(self, 'source', url),
+      isDryRun: flags.dryRun ?? false,
+      maySync: flags.sync ?? true,
     });
+  });
+}
+
+export function addExportCommand(
+  command: (name: string, description: string) => Command,
+  act: (action: ExportAction) => void,
+): void {
+  const exporting = command(
+    'export <url>',
+    'copy all data to the Redis or Valkey at redis://[[user]:password@]host[:port] or rediss://, and compare both sides',
+  ).option('--follow', 'also copy the changes until Ctrl-C, then compare both sides');
+  addCopyOptions(exporting, 'target').action((text: string) => {
+    const url = parseSourceUrl(text, 'the target');
+    if (url.database) exporting.error('error: each key keeps its database, so give the URL without a database');
+    act({ kind: 'export', url, ...copyOptionsOf(exporting, 'target', url) });
+  });
+}
+
+function addCopyOptions(command: Command, side: Side): Command {
+  const target = side === 'source' ? 'the cluster' : 'the target';
+  return command
+    .option('--replace', `delete all keys and functions of ${target} first; otherwise it must be empty`)
+    .addOption(new Option('--merge', `keep the keys of ${target}, unless the source has the same`).conflicts('replace'))
+    .option(`--${side}-ca-file <file>`, `trust these certificate authorities for the ${side} (PEM)`)
+    .option(`--${side}-cert-file <file>`, `the client certificate for the ${side} (PEM)`)
+    .option(`--${side}-key-file <file>`, 'the key of that certificate (PEM)')
+    .option(`--${side}-server-name <name>`, `the name in the ${side}'s certificates, if it differs from the host name`);
+}
+
+function copyOptionsOf(command: Command, side: Side, url: SourceUrl | undefined): Omit<ExportAction, 'kind' | 'url'> {
+  const flags = command.opts<Flags>();
+  const urlTls = {
+    caFile: flags[`${side}CaFile`],
+    certFile: flags[`${side}CertFile`],
+    keyFile: flags[`${side}KeyFile`],
+    serverName: flags[`${side}ServerName`],
+  };
+  if (!url?.isTls && Object.values(urlTls).some((value) => value !== undefined))
+    command.error(`error: the flags for the TLS of the ${side} need a URL with rediss://`);
+  if ((urlTls.certFile === undefined) !== (urlTls.keyFile === undefined))
+    command.error(`error: --${side}-cert-file and --${side}-key-file must be used together`);
+  return {
+    urlTls,
+    isFollowing: flags.follow ?? false,
+    existing: flags.replace ? 'replace' : flags.merge ? 'merge' : 'refuse',
+  };
 }

@@ -1,10 +1,16 @@
 import { type CompletedCommand, completionScript, completionShells, withoutSecrets } from '@dcache/base';
-import { ReadLevel } from '@dcache/protocol';
+import { databaseCount, ReadLevel } from '@dcache/protocol';
 import { Command, Option } from 'commander';
 import { addBackupCommands, type BackupAction } from './command-backup.js';
-import { addImportCommand, type ImportAction, type TlsFiles } from './command-import.js';
+import {
+  addExportCommand,
+  addImportCommand,
+  type ExportAction,
+  type ImportAction,
+  type TlsFiles,
+} from './command-import.js';
 import { addKeyCommands, type KeyAction } from './command-keys.js';
-import { count, durationOption, levelOption, revision, timeToLive } from './command-values.js';
+import { count, durationOption, levelOption, revision, size, timeToLive } from './command-values.js';
 import { similar } from './similar.js';
 import type { ConditionOptions } from './write-options.js';
 
@@ -13,6 +19,9 @@ export interface Connection extends TlsFiles {
   readonly addresses: readonly string[];
   /** The data directory of an embedded node on this machine. It replaces `addresses`. */
   readonly dataDir?: string;
+  /** Whether no address was given, so that an embedded node may be meant. */
+  readonly isDefaultAddress?: true;
+  readonly database?: number;
   readonly timeoutMs: number;
   readonly isJson: boolean;
   readonly token: string | undefined;
@@ -36,6 +45,8 @@ export type Action =
   | { readonly kind: 'delete'; readonly key: string; readonly ifRevision: number | undefined }
   | KeyAction
   | ImportAction
+  | ExportAction
+  | { readonly kind: 'redis'; readonly words: readonly string[] }
   | BackupAction
   | { readonly kind: 'servers' }
   | { readonly kind: 'status' }
@@ -78,7 +89,7 @@ export const ExitCode = {
   unavailable: 5,
   /** The write may or may not have been applied. */
   unknownOutcome: 6,
-  /** An import has left something out, or its sides differ. */
+  /** An import or an export has left something out, or its sides differ. */
   incomplete: 7,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
@@ -90,11 +101,15 @@ const epilogue = `
 Two flags work without a command: --get-servers prints the servers, and --key K writes standard input to the key K.
 Long flags also work with one dash, such as -addr. A time without a unit is in milliseconds.
 
+Without --addr, and without a server at its default, the client uses the embedded node of this machine that has the
+same DCACHE_SECRET, DCACHE_BACKUP, DCACHE_DATA_DIR or working directory.
+
 Environment variables. Flags have priority:
   DCACHE_CLIENT_ADDR  same as --addr; the client does not read DCACHE_ADDR, which is for servers
   DCACHE_TOKEN        same as --token
-  DCACHE_SECRET       with --data-dir: the secret of the node, if there is no token
-  DCACHE_SOURCE_PASSWORD  the password for import, if its URL has none
+  DCACHE_SECRET, DCACHE_SECRET_FILE  the token, if there is no other; sent only to this machine, or with TLS
+  DCACHE_BACKUP, DCACHE_BACKUP_KEY  the default location and the keys for the backup commands
+  DCACHE_SOURCE_PASSWORD, DCACHE_TARGET_PASSWORD  the password for import or export, if its URL has none
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL  for a backup in s3://
 
 Exit codes:
@@ -107,7 +122,7 @@ Exit codes:
   5  no server could be reached, or none responded in time; nothing was done. From status: there is no leader, or no
      majority of the voters responds
   6  the write may or may not have been applied
-  7  import: something was left out, or the two sides differ; standard output has the list
+  7  import, export: something was left out, or the two sides differ; standard output has the list
   130, 143  ended by SIGINT or SIGTERM
 
 Examples:
@@ -117,6 +132,7 @@ Examples:
   dcache-client scan user: && dcache-client delete-prefix user:
   dcache-client --key K < path/to/file
   dcache-client status --json
+  dcache-client --db 1 redis HGETALL user:1
   dcache-client import dump.rdb --dry-run && dcache-client import redis://old-host:6379 --follow
   dcache-client snapshot-save backup.dcache && dcache-client snapshot-restore backup.dcache --replace`;
 
@@ -136,6 +152,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .addOption(
       durationOption('--timeout <time>', 'maximum time for a call, such as 500ms or 10s').default(10_000, '10s'),
     )
+    .option('--db <number>', 'the Redis database of get, scan and redis; default 0', count(databaseCount - 1, 0))
     .option('--json', 'print JSON, with values in base64')
     .addOption(new Option('--token <token>', 'the token that the servers require').env('DCACHE_TOKEN'))
     .option('--token-file <file>', 'a file with that token')
@@ -214,15 +231,19 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   addKeyCommands(command, (asked) => {
     action = asked;
   });
-  command('ui', 'enable the web UI of the embedded node in --data-dir, and print its URL').action(() => {
-    if (!program.getOptionValue('dataDir'))
-      program.error('error: ui needs --data-dir; a server with --http has its web UI at /-/');
+  command(
+    'redis <command> [arguments...]',
+    'send a Redis command, and print its reply; give flags before the command',
+  ).action((name: string, rest: string[]) => {
+    action = { kind: 'redis', words: [name, ...rest] };
+  });
+  command('ui', 'enable the web UI of the embedded node on this machine, and print its URL').action(() => {
     action = { kind: 'ui' };
   });
   command('servers', 'print all servers of the cluster, one per line').action(() => {
     action = { kind: 'servers' };
   });
-  command('status', 'print the state of each server: role, log indexes, entries, hash of the data').action(() => {
+  command('status', 'print the state of each server: role, log indexes, entries, memory, backup lag').action(() => {
     action = { kind: 'status' };
   });
   command(
@@ -263,11 +284,14 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
   addImportCommand(command, (asked) => {
     action = asked;
   });
+  addExportCommand(command, (asked) => {
+    action = asked;
+  });
   command('bench', 'measure throughput and latency; writes keys with the prefix dcache-bench-, which expire')
     .addOption(durationOption('--duration <time>', 'duration, at least 100ms', minBenchMs).default(5_000, '5s'))
     .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
     .option('--keys <count>', 'number of keys', count(10_000_000), 1_000)
-    .option('--value-bytes <bytes>', 'size of a value', count(33_554_432), 100)
+    .option('--value-bytes <bytes>', 'size of a value', size(33_554_432), 100)
     .option('--reads <percent>', 'percentage of reads, 0 to 100', count(100, 0), 80)
     .addOption(levelOption())
     .action((options: { duration: number; clients: number; keys: number; valueBytes: number } & BenchReads) => {
@@ -283,7 +307,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     action = { kind: 'completion', script: completionScript(shell, completed(program)) };
   });
 
-  program.parse(normalizeArguments(args), { from: 'user' });
+  program.parse(normalizeArguments(withLiteralRedisCommand(args, program)), { from: 'user' });
   return { connection: toConnection(program), action: action! };
 }
 
@@ -303,6 +327,20 @@ function completed(command: Command): CompletedCommand {
 interface BenchReads {
   readonly reads: number;
   readonly consistency?: ReadLevel;
+}
+
+/** Puts `--` before a Redis command, because its arguments can look like flags, as `-1` and `-inf` do. */
+function withLiteralRedisCommand(args: readonly string[], { options }: Command): readonly string[] {
+  let isRedis = false;
+  for (let index = 0; index < args.length && args[index] !== '--'; index++) {
+    const arg = args[index]!;
+    if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
+    else if (arg.startsWith('-')) continue;
+    else if (isRedis) return args.toSpliced(index, 0, '--');
+    else if (arg === 'redis') isRedis = true;
+    else break;
+  }
+  return args;
 }
 
 /** Accepts long flags with one dash. Arguments after `--` are not changed. */
@@ -327,15 +365,15 @@ function toConnection(program: Command): Connection {
   const dataDir = options['dataDir'];
   if (dataDir !== undefined && program.getOptionValueSource('addr') === 'cli')
     program.error('error: give --addr or --data-dir, not both');
-  // During a rotation, the variable has several secrets.
-  const secret = dataDir === undefined ? undefined : process.env['DCACHE_SECRET']?.match(/\S+/)?.[0];
   return {
     ...(dataDir !== undefined && { dataDir }),
+    ...(program.getOptionValueSource('addr') === 'default' && { isDefaultAddress: true }),
+    ...(options['db'] !== undefined && { database: Number(options['db']) }),
     addresses: (options['addr'] ?? '').split(',').filter((part) => part !== ''),
     timeoutMs: options.timeout,
     isJson: options.json ?? false,
     // Scripts often set a variable to an empty string if there is no value.
-    token: isTokenInEnvironment && token === '' ? secret : (token ?? secret),
+    token: isTokenInEnvironment && token === '' ? undefined : token,
     tokenFile,
     isTls:
       (options.tls ?? false) || tlsCaFile !== undefined || tlsCertFile !== undefined || tlsServerName !== undefined,

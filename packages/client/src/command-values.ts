@@ -1,5 +1,7 @@
+import { missingUnitWarning, parseSize } from '@dcache/base';
 import { DcacheError, isInteger64, maxDurationMs, parseDuration, ReadLevel } from '@dcache/protocol';
 import { InvalidArgumentError, Option } from 'commander';
+import { hint } from './cli/output.js';
 
 /** Parsers for the arguments and options of `dcache-client`. */
 
@@ -14,7 +16,15 @@ export function durationOption(flags: string, description: string, minMs?: numbe
 }
 
 export function timeToLive(text: string): number {
-  return text === 'none' ? Number.POSITIVE_INFINITY : duration()(text);
+  if (text === 'none') return Number.POSITIVE_INFINITY;
+  const ttlMs = duration()(text);
+  const warning = missingUnitWarning('the TTL', text, 86_400_000);
+  if (warning) hint(warning);
+  return ttlMs;
+}
+
+export function size(maxBytes: number): (text: string) => number {
+  return (text) => count(maxBytes)(String(parseSize(text)));
 }
 
 export function duration(minMs = 1): (text: string) => number {

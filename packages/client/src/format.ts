@@ -34,8 +34,11 @@ export function formatStatus(
       .trimEnd(),
   );
   const disks = views.filter((view) => !('error' in view) && view.isDiskFull);
+  const replies = views.flatMap((view) => ('error' in view ? [] : view));
+  const leader = replies.find(({ role }) => role === 'leader') ?? replies[0];
   return [
     ...table,
+    ...(leader ? summaryLines(leader) : []),
     ...views.flatMap((view) =>
       'error' in view || !view.unencryptedPeers
         ? []
@@ -46,6 +49,18 @@ export function formatStatus(
         `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,
     ),
   ];
+}
+
+function summaryLines({ liveBytes, maxBytes, backup }: NodeStatus): string[] {
+  const lines: string[] = [];
+  if (maxBytes)
+    lines.push(
+      `memory: ${formatBytes(liveBytes)} of ${formatBytes(maxBytes)} (${Math.round((100 * liveBytes) / maxBytes)}%)`,
+    );
+  if (backup)
+    lines.push(`backup lag: ${backup.lagMs === undefined ? 'unknown' : `${(backup.lagMs / 1_000).toFixed(1)} s`}`);
+  if (backup?.error) lines.push(`the backup fails: ${backup.error}`);
+  return lines;
 }
 
 /**

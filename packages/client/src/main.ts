@@ -1,19 +1,21 @@
 import { isUtf8 } from 'node:buffer';
 import { readFile } from 'node:fs/promises';
-import { secretText, tokenMistake } from '@dcache/base';
+import { tokenMistake } from '@dcache/base';
+import { readTextFile, wordLines } from '@dcache/base/text-file';
 import { CommanderError } from 'commander';
 import { checkAddress } from './address.js';
 import { explain } from './cli/advice.js';
 import { EndSignals } from './cli/end-signals.js';
 import { reportError } from './cli/error-report.js';
 import { FileError, isOfDisk } from './cli/file-error.js';
-import { localAddress } from './cli/local-node.js';
+import { localBackup, withLocalNode } from './cli/local-node.js';
 import { run } from './cli/run.js';
+import { runRedis } from './cli/run-redis.js';
 import { Client } from './client.js';
-import type { ImportAction, TlsFiles } from './command-import.js';
-import { type Connection, ExitCode, parseCommandLine } from './command-line.js';
+import type { TlsFiles } from './command-import.js';
+import { type Action, type Connection, ExitCode, parseCommandLine } from './command-line.js';
 import { ClientError, type ClientErrorCode } from './errors.js';
-import { type ImportSettings, runImport } from './import/run-import.js';
+import { type ClusterSettings, runCopy } from './import/run-import.js';
 import { checkTls, type TlsOptions } from './tls.js';
 import { version } from './version.js';
 
@@ -34,8 +36,8 @@ export async function main(args: readonly string[]): Promise<number> {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? 0 : 1));
   using endings = new EndSignals();
   let isJson = false;
-  /** The errors of an import have their own advice. */
-  let isImport = false;
+  /** The commands that speak Redis have their own advice for errors. */
+  let speaksRedis = false;
   let timeoutMs = Number.POSITIVE_INFINITY;
   const fail = (code: string, error: Error, exitCode: ExitCode, text = error.message): ExitCode => {
     reportError(isJson, text, { code, reason: (error as Partial<ClientError>).reason, message: error.message });
@@ -45,21 +47,26 @@ export async function main(args: readonly string[]): Promise<number> {
     await checkEncoding(args);
     const { connection: given, action } = parseCommandLine(args, version);
     ({ isJson, timeoutMs } = given);
-    const local =
-      given.dataDir === undefined
-        ? undefined
-        : await localAddress(given.dataDir, action.kind === 'ui' ? 'ui' : 'clients');
-    const connection = local === undefined ? given : { ...given, addresses: [local] };
+    const connection = needsNode(action) ? await withLocalNode(given, action.kind === 'ui' ? 'ui' : 'clients') : given;
     const { signal } = endings;
-    // The signal is the usual end of an import that follows a server.
-    isImport = action.kind === 'import';
-    if (action.kind === 'import') return await runImport(action, await importSettings(connection, action, signal));
-    await using client = await connect(connection);
+    const { database = 0 } = connection;
+    speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
+    if (action.kind === 'redis' || database !== 0)
+      return await runRedis(action, database, clusterSettings(connection, signal));
+    // The signal is the usual end of a copy that follows its source.
+    if (action.kind === 'import' || action.kind === 'export') {
+      const side = action.kind === 'import' ? 'source' : 'target';
+      const urlTls = action.url?.isTls ? readTls(action.urlTls, side) : undefined;
+      if (urlTls) withFlags(action.urlTls, side, () => checkTls(urlTls));
+      return await runCopy(action, { ...clusterSettings(connection, signal), urlTls });
+    }
+    await using client = connect(connection);
     const code = await run(client, action, {
       addresses: connection.addresses,
       isJson: connection.isJson,
       signal,
       progress: process.stderr,
+      localBackup: () => localBackup(given),
     });
     return endings.by?.exitCode ?? code;
   } catch (error) {
@@ -76,7 +83,7 @@ export async function main(args: readonly string[]): Promise<number> {
         error.code,
         error,
         exitCodes[error.code] ?? ExitCode.error,
-        isImport ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + strayAddress(error),
+        speaksRedis ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + strayAddress(error),
       );
     if (error instanceof FileError || isOfDisk(error)) return fail('file', error, ExitCode.error);
     throw error;
@@ -97,56 +104,56 @@ async function checkEncoding(args: readonly string[]): Promise<void> {
   );
 }
 
-async function connect(connection: Connection): Promise<Client> {
+function connect(connection: Connection): Client {
   const { addresses, timeoutMs } = connection;
-  const { token, tls } = await readSecrets(connection);
+  const { token, tls } = readSecrets(connection);
   const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
   return withFlags(connection, 'tls', () => new Client(options));
 }
 
-async function importSettings(
-  connection: Connection,
-  { url, sourceTls: files }: ImportAction,
-  signal: AbortSignal,
-): Promise<ImportSettings> {
+function needsNode(action: Action): boolean {
+  if (action.kind === 'backup-restore') return action.to === undefined;
+  return !['completion', 'backup-list', 'backup-check'].includes(action.kind);
+}
+
+function clusterSettings(connection: Connection, signal: AbortSignal): ClusterSettings {
   const { addresses, timeoutMs, isJson } = connection;
-  const { token, tls } = await readSecrets(connection);
-  const sourceTls = url?.isTls ? await readTls(files, 'source') : undefined;
+  const { token, tls } = readSecrets(connection);
   withFlags(connection, 'tls', () => {
     for (const address of addresses.length > 0 ? addresses : ['']) checkAddress(address);
     if (tls) checkTls(tls);
   });
-  if (sourceTls) withFlags(files, 'source', () => checkTls(sourceTls));
-  return { addresses, timeoutMs, isJson, token, tls, sourceTls, signal };
+  return { addresses, timeoutMs, isJson, token, tls, signal };
 }
 
-async function readSecrets(connection: Connection): Promise<Pick<ImportSettings, 'token' | 'tls'>> {
+function readSecrets(connection: Connection): Pick<ClusterSettings, 'token' | 'tls'> {
   const { token, tokenFile, isTls } = connection;
   return {
-    token: tokenFile === undefined ? token : await tokenIn(tokenFile),
-    tls: isTls ? await readTls(connection, 'tls') : undefined,
+    token: tokenFile === undefined ? token : tokenIn(tokenFile),
+    tls: isTls ? readTls(connection, 'tls') : undefined,
   };
 }
 
 /** `side` begins the names of the flags. */
-async function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): Promise<TlsOptions> {
+function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): TlsOptions {
   return {
-    ca: await readFlag(`--${side}-ca-file`, caFile),
-    cert: await readFlag(`--${side}-cert-file`, certFile),
-    key: await readFlag(`--${side}-key-file`, keyFile),
+    ca: readFlag(`--${side}-ca-file`, caFile),
+    cert: readFlag(`--${side}-cert-file`, certFile),
+    key: readFlag(`--${side}-key-file`, keyFile),
     serverName,
   };
 }
 
-async function readFlag(flag: string, file: string | undefined): Promise<string | undefined> {
-  return file === undefined ? undefined : (await readBytes(flag, file, 'PEM')).toString();
+function readFlag(flag: string, file: string | undefined): string | undefined {
+  return file === undefined ? undefined : readText(flag, file, 'PEM');
 }
 
-async function readBytes(flag: string, file: string, takes: string): Promise<Buffer> {
+function readText(flag: string, file: string, takes: string): string {
   try {
-    return await readFile(file);
+    return readTextFile(file, file);
   } catch (error) {
-    const { message } = new FileError(file, 'read', error as NodeJS.ErrnoException);
+    const { cause } = error as Error;
+    const { message } = cause ? new FileError(file, 'read', cause as NodeJS.ErrnoException) : (error as Error);
     throw new TypeError(`${flag} ${message}; it takes a file with ${takes}`, { cause: error });
   }
 }
@@ -181,16 +188,18 @@ function isOurs(error: TypeError): boolean {
 }
 
 /** Reads a file with a single token. */
-async function tokenIn(file: string): Promise<string> {
+function tokenIn(file: string): string {
   const name = `--token-file ${file}`;
-  const lines = secretText(await readBytes('--token-file', file, 'one token'), name).split(/\r\n|\r|\n/);
-  const [first, second] = lines.flatMap((line, at) => (line.trim() === '' ? [] : [{ text: line.trim(), at }]));
+  const lines = wordLines(readText('--token-file', file, 'one token'));
+  const [first, second] = lines
+    .filter(({ isComment }) => !isComment || lines.length === 1)
+    .map(({ number, words }) => ({ number, text: words.join(' ') }));
   const wrong = first && /^[!-~]+$/.test(first.text) ? second : first;
   if (!first || wrong)
     throw new TypeError(
-      `${name} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.at + 1})` : ''}`,
+      `${name} does not contain a single token; it takes exactly one, unlike --auth-token-file of a server${wrong ? ` (see line ${wrong.number})` : ''}`,
     );
   const mistake = tokenMistake(first.text);
-  if (mistake) throw new TypeError(`${name} line ${first.at + 1} ${mistake}; it takes the token alone`);
+  if (mistake) throw new TypeError(`${name} line ${first.number} ${mistake}; it takes the token alone`);
   return first.text;
 }

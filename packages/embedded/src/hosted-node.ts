@@ -1,17 +1,21 @@
 import { randomUUID } from 'node:crypto';
+import { rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { resolve } from 'node:path';
 import type { Owner } from '@dcache/base/data-directory';
+import { proofOf, registerNode } from '@dcache/base/local-nodes';
 import type { Server } from 'dcache/embedding/worker';
 import type { ClientListener } from './client-listener.js';
 import { type LocalPort, openLocalPort } from './local-port.js';
 import type { EventFeed } from './node-events.js';
 import { answersOf } from './questions.js';
+import type { ResolvedOptions } from './resolved-options.js';
 
 /** Time limit for a connection that asks nothing, in milliseconds. */
 const idleMs = 5_000;
 
 /**
- * The node of this process, as other processes and `dcache-client` reach it through the data directory. (ADR 187)
+ * The node of this process, as other processes and `dcache-client` reach it. (ADR 187)
  *
  * One loopback port takes their clients. Another one reads a line `KEY QUESTION` from each connection:
  *
@@ -30,6 +34,8 @@ export class HostedNode {
   readonly #ports: LocalPort[] = [];
   #uiPort: Promise<LocalPort> | undefined;
   #servesHttp = false;
+  /** The file by which `dcache-client` finds the node. */
+  #entryPath: string | undefined;
 
   constructor(server: Server, listener: ClientListener, events: EventFeed) {
     this.#server = server;
@@ -39,10 +45,24 @@ export class HostedNode {
 
   readonly accept = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
 
-  async open(): Promise<Pick<Owner, 'address' | 'questions'>> {
+  async open({
+    secret,
+    otherSecrets,
+    dataDir,
+    backup,
+  }: ResolvedOptions): Promise<Pick<Owner, 'address' | 'questions'>> {
     const { address } = await this.#openPort(this.accept);
     const { port } = await this.#openPort((socket) => this.#readQuestion(socket));
-    return { address, questions: { port, key: this.#key } };
+    const ports = { address, questions: { port, key: this.#key } };
+    this.#entryPath = await registerNode({
+      ...ports,
+      pid: process.pid,
+      cwd: process.cwd(),
+      dataDir: dataDir && resolve(dataDir),
+      backup,
+      proofs: (secret === undefined ? [] : [secret, ...otherSecrets]).map((known) => proofOf(known, ports)),
+    });
+    return ports;
   }
 
   /** Accepts no more connections. */
@@ -52,6 +72,11 @@ export class HostedNode {
 
   destroy(): void {
     for (const port of this.#ports) port.destroy();
+    try {
+      if (this.#entryPath) rmSync(this.#entryPath);
+    } catch {
+      // Clients ignore the entry of a node that does not reply.
+    }
   }
 
   async #openPort(accept: (socket: Socket) => void): Promise<LocalPort> {

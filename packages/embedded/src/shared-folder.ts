@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseAddress, settingName } from '@dcache/base';
 import { inheritOwnership, type Owner, ownerFiles, ownerOf, readOwnerFile } from '@dcache/base/data-directory';
+import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from 'dcache/embedding/worker';
 import { limitToThisBoot } from './boot-mark.js';
@@ -157,12 +158,4 @@ async function isReachable(address: string): Promise<boolean> {
       () => false,
     )
     .finally(() => socket.on('error', () => {}).destroy());
-}
-
-function isRunning(pid: number): boolean {
-  try {
-    return process.kill(pid, 0);
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
-  }
 }

@@ -2,12 +2,12 @@ import { durationMs } from '@dcache/base';
 import { DcacheError } from './errors.js';
 
 /**
- * Parses `1500`, `250ms`, `5s`, `10m`, `1h`, `7d` or `2w` to whole milliseconds, from 0 to `maxDurationMs`. Throws
+ * Parses a duration in the grammar of `durationMs` to whole milliseconds, from 0 to `maxDurationMs`. Throws
  * `bad-argument` for anything else.
  */
 export function parseDuration(text: string, name: string): number {
-  // In a URL or a flag, a space is probably an error.
-  const value = /\s/.test(text) ? Number.NaN : Math.round(durationMs(text) ?? Number.NaN);
+  // In a URL, a plus sign becomes a space.
+  const value = text !== text.trim() ? Number.NaN : Math.round(durationMs(text) ?? Number.NaN);
   if (!(value >= 0 && value <= maxDurationMs))
     throw new DcacheError(
       'bad-argument',

@@ -68,6 +68,8 @@ export interface RaftStats {
   readonly readRounds: number;
   readonly appliedEntries: number;
   readonly leaderChanges: number;
+  /** Elections that this node has won after a pre-vote. A transfer of the leadership has none. */
+  readonly timeoutElections: number;
   readonly messagesSent: number;
   readonly messagesReceived: number;
   /**

@@ -5,7 +5,7 @@ const protocols = { http: 'HTTP', grpc: 'gRPC', resp: 'Redis' };
 
 const meanings = {
   'bad-argument': 'The request was invalid.',
-  'resp bad-argument': 'Such as a wrong argument, WRONGTYPE or NOSCRIPT. INFO errorstats counts each kind.',
+  'resp bad-argument': 'Such as a wrong argument or WRONGTYPE. INFO errorstats counts each kind.',
   'unknown-command': 'A client sent a command that this server lacks. The log names it.',
   unauthenticated: 'The token was missing or unknown.',
   forbidden: 'The token may only read, or a foreign web page sent the request.',

@@ -15,21 +15,32 @@ export function duration(ms) {
   return ms < 1_000 ? [trim(ms), 'ms'] : [trim(ms / 1_000), 's'];
 }
 
+const spanUnits = [
+  ['d', 86_400],
+  ['h', 3_600],
+  ['min', 60],
+  ['s', 1],
+];
+
+/** A time in its two largest units, such as `1 h 55 min`. */
 export function span(seconds) {
-  const [unit, size] = [
-    ['d', 86_400],
-    ['h', 3_600],
-    ['min', 60],
-    ['s', 1],
-  ].find(([, size]) => seconds >= size) ?? ['s', 1];
-  return `${Math.floor(seconds / size)} ${unit}`;
+  const first = spanUnits.findIndex(([, size]) => seconds >= size || size === 1);
+  const [unit, size] = spanUnits[first];
+  const [nextUnit, nextSize] = spanUnits[first + 1] ?? spanUnits[first];
+  const rest = Math.floor((seconds % size) / nextSize);
+  return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ''}`;
 }
 
 export const counted = (value, one, many = `${one}s`) => `${count(value)} ${value === 1 ? one : many}`;
 
 // Keys and values are strings with one character for each byte, because they need not be text.
 
-export const toBytes = (binary) => Uint8Array.from(binary, (character) => character.charCodeAt(0));
+export function toBytes(binary) {
+  const array = new Uint8Array(binary.length);
+  for (let index = 0; index < binary.length; index++) array[index] = binary.charCodeAt(index);
+  return array;
+}
+
 export const fromBytes = (array) => Array.from(array, (byte) => String.fromCharCode(byte)).join('');
 export const fromText = (text) => fromBytes(new TextEncoder().encode(text));
 export const fromPercent = (text) => text.replace(/%([\da-f]{2})/gi, (_, digits) => fromHex(digits));
@@ -42,7 +53,7 @@ function toText(binary, isWhole) {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(toBytes(binary), {
       stream: !isWhole,
     });
-    return [...text].some((character) => character < ' ' && !'\t\n\r'.includes(character)) ? undefined : text;
+    return /[^\t\n\r -\uffff]/.test(text) ? undefined : text;
   } catch {
     return undefined;
   }
@@ -58,7 +69,7 @@ export function shown(binary, maxLength = 400) {
 /** Text as it is, and other bytes as lines of hexadecimal numbers. */
 export function readable(binary, isWhole) {
   const toLine = (line) => [...line].map(toHex).join(' ');
-  return toText(binary, isWhole) ?? (binary.slice(0, 1_024).match(/.{1,16}/gs) ?? []).map(toLine).join('\n');
+  return toText(binary, isWhole) ?? (binary.match(/.{1,16}/gs) ?? []).map(toLine).join('\n');
 }
 
 /** Deeper levels of JSON are not indented further. */
@@ -76,7 +87,7 @@ export function indented(text) {
     depth += change;
     return `\n${'  '.repeat(Math.min(depth, maxDepth))}`;
   };
-  return text.replace(/"(?:[^"\\]|\\.)*"|[[{]\s*[\]}]|[[\]{},:]|\s+/g, (token) => {
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|[[{]\s*[\]}]|[[\]{},:]|\s+/g, (token) => {
     if (token === '[' || token === '{') return token + line(1);
     if (token === ']' || token === '}') return line(-1) + token;
     if (token === ',') return token + line(0);

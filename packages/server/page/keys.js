@@ -1,26 +1,15 @@
 import { button, element, onVisible } from './dom.js';
-import { bytes, count, counted, fromText, indented, readable, shown, span } from './format.js';
+import { bytes, count, counted, fromText, shown, span } from './format.js';
 
-/** Only the beginning of a large value is read, in bytes. */
-export const shownBytes = 16_384;
 /** One search asks until it has this many keys, or has asked this often. */
 const [pageKeys, maxRounds] = [100, 50];
-
-/** Shows the beginning of a string that has `length` bytes. */
-export function stringView(start, length, type) {
-  const about = [type, bytes(length)];
-  if (length > start.length) about.push(`the first ${bytes(start.length)} are shown`);
-  const text = readable(start, length <= start.length);
-  const json = length <= start.length ? indented(text) : undefined;
-  if (json !== undefined) about.push('JSON, formatted');
-  return [element('p', 'quiet', about.join(' · ')), element('pre', '', json ?? text)];
-}
 
 /**
  * Finds keys by a pattern, and shows the value of one. The source is `RedisKeys` or `PlainKeys`:
  *
  * - `scan(pattern, cursor)` returns `{ keys, cursor }`. The first cursor and the one after the last keys are undefined.
  * - `describe(keys)` returns `{ key, type, items, size, ttlMs }` for each.
+ * - `has(key)` is optional, and tells whether the key exists.
  * - `view(key)` returns the elements that show the value.
  * - `onChange(listener)` reports that it has other keys now.
  */
@@ -41,7 +30,7 @@ export class KeySearch {
     this.#value = section.querySelector('.value');
     this.#more = section.querySelector('.found + .more');
     this.#status = section.querySelector('[role=status]');
-    const begin = () => this.#begin(section.querySelector('input').value);
+    const begin = () => this.begin(fromText(section.querySelector('input').value));
     section.querySelector('form').addEventListener('submit', (event) => {
       event.preventDefault();
       begin();
@@ -52,11 +41,11 @@ export class KeySearch {
     onVisible(section, (isVisible) => isVisible && !this.#search && begin());
   }
 
-  #begin(text) {
-    this.#search = {
-      pattern: fromText(/[*?[]/.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`),
-      seen: new Set(),
-    };
+  /** A text with wildcards is a pattern, and also a beginning, because keys such as `cart[items]` contain them. */
+  begin(text, isPrefix = false) {
+    const patterns = [`${text.replace(/[*?[\\]/g, '\\$&')}*`];
+    if (!isPrefix && /[*?[]/.test(text)) patterns.splice(0, text.includes('*') ? 1 : 0, text);
+    this.#search = { text, patterns, seen: new Set() };
     this.#list.replaceChildren();
     this.#value.replaceChildren(element('p', 'quiet', 'Choose a key to see its value.'));
     void this.#next();
@@ -64,23 +53,29 @@ export class KeySearch {
 
   async #next() {
     const search = this.#search;
-    const { pattern, seen } = search;
+    const { text, patterns, seen } = search;
     this.#more.hidden = true;
     this.#status.textContent = 'searching';
     try {
       const keys = new Map();
+      // A scan can take many rounds to reach the key with exactly this name.
+      if (text && !seen.has(text) && (await this.#source.has?.(text))) keys.set(text, { key: text });
       for (let round = 0; round < maxRounds && keys.size < pageKeys && search === this.#search; round++) {
-        const page = await this.#source.scan(pattern, search.cursor);
+        const page = await this.#source.scan(patterns[0], search.cursor);
         for (const one of page.keys) if (!seen.has(one.key)) keys.set(one.key, one);
         search.cursor = page.cursor;
-        if (page.cursor === undefined) break;
+        if (page.cursor === undefined) patterns.shift();
+        if (patterns.length === 0) break;
       }
       const described = await this.#source.describe([...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1)));
       if (search !== this.#search) return;
       for (const { key } of described) seen.add(key);
       this.#list.append(...described.map((one) => this.#item(one)));
-      this.#more.hidden = search.cursor === undefined;
-      this.#status.textContent = `${counted(seen.size, 'key')}${search.cursor === undefined ? '' : ' so far'}`;
+      this.#more.hidden = patterns.length === 0;
+      this.#status.textContent =
+        patterns.length === 0
+          ? counted(seen.size, 'key')
+          : `a sample, not all matches: ${counted(seen.size, 'key')} so far`;
     } catch (error) {
       if (search === this.#search) this.#status.textContent = error.message;
     }

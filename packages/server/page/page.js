@@ -3,8 +3,9 @@ import { Clients } from './clients.js';
 import { Console } from './console.js';
 import { element } from './dom.js';
 import { showErrors } from './errors.js';
-import { bytes, count, counted, duration, percent, short, span } from './format.js';
+import { bytes, count, counted, duration, percent, short, shown, span } from './format.js';
 import { History } from './history.js';
+import { showKeyGroups } from './key-groups.js';
 import { KeySearch } from './keys.js';
 import { PlainKeys } from './plain-keys.js';
 import { Redis } from './redis.js';
@@ -138,7 +139,7 @@ const isVoter = ({ voteStatus }) => voteStatus === 'Voter';
 const gossipState = { alive: 'good', leaving: 'warn', left: 'warn', failed: 'bad' };
 
 function showMembers({ members, status }) {
-  say('leader', status.leader ? `${members.length} members, ${status.leader} leads` : 'no leader is known');
+  say('leader', status.leader ? `${counted(members.length, 'member')}, ${status.leader} leads` : 'no leader is known');
   by('members').replaceChildren(
     ...members.map((member) => {
       const { id, rpcAddr, isLeader, isSelf, gossip, lagEntries, isDiskFull } = member;
@@ -170,14 +171,14 @@ function showMembers({ members, status }) {
 }
 
 function showMemory({ store, memory, uptimeSeconds, connections, version }) {
-  say('process', `up ${span(uptimeSeconds)} · ${count(connections)} connections · ${version}`);
+  say('process', `up ${span(uptimeSeconds)} · ${counted(connections, 'connection')} · ${version}`);
   const rows = [
     ['Entries', `${bytes(store.liveBytes)} of ${bytes(store.maxBytes)}`, store.liveBytes / store.maxBytes],
     ['Taken for entries', bytes(store.allocatedBytes), store.allocatedBytes / memory.rssBytes],
     ['JavaScript heap', bytes(memory.heapBytes), memory.heapBytes / memory.rssBytes],
     ['Process', bytes(memory.rssBytes), undefined],
-    ['Evicted', `${count(store.evictions)} entries`, undefined],
-    ['Expired', `${count(store.expirations)} entries`, undefined],
+    ['Evicted', counted(store.evictions, 'entry', 'entries'), undefined],
+    ['Expired', counted(store.expirations, 'entry', 'entries'), undefined],
   ];
   by('memory').replaceChildren(
     ...rows.map(([name, text, share]) => {
@@ -294,7 +295,7 @@ let hasTools = false;
 
 /** The sections are hidden while the page loads, so the browser cannot follow the fragment of its address by itself. */
 function goTo(fragment) {
-  const section = /^#(keys|clients|console)$/.test(fragment) ? by(fragment.slice(1)) : undefined;
+  const section = /^#(prefixes|keys|clients|console)$/.test(fragment) ? by(fragment.slice(1)) : undefined;
   section?.scrollIntoView();
   section?.querySelector('input')?.focus({ preventScroll: true });
 }
@@ -312,14 +313,25 @@ function openTools({ servesRedis }) {
   if (!servesRedis || !isTrusted) {
     const remedy = servesRedis ? 'open the web UI by an IP address, or use tokens' : 'start the node with --resp';
     say('plain', `For databases, tables, clients and a console, ${remedy}.`);
-    new KeySearch(by('keys'), new PlainKeys(ask));
+    openKeys(new PlainKeys(ask));
     return;
   }
   for (const id of ['database', 'type', 'clients', 'console', 'clients-link', 'console-link']) by(id).hidden = false;
   const redis = new Redis(ask, by('database'));
-  new KeySearch(by('keys'), new RedisKeys(redis, by('type')));
+  openKeys(new RedisKeys(redis, by('type')), redis);
   new Clients(by('clients'), redis);
   new Console(by('console'), redis);
+}
+
+function openKeys(source, redis) {
+  const search = new KeySearch(by('keys'), source);
+  showKeyGroups(by('prefixes'), ask, ({ database, prefix }) => {
+    by('type').value = '';
+    by('pattern').value = shown(prefix);
+    if (redis && redis.database !== database) redis.select(database);
+    search.begin(prefix, true);
+    goTo('#keys');
+  });
 }
 
 by('login').addEventListener('submit', (event) => {

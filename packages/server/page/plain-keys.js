@@ -1,6 +1,6 @@
 import { fromBytes, fromPercent } from './format.js';
-import { shownBytes, stringView } from './keys.js';
 import { readStart } from './redis.js';
+import { shownBytes, stringView } from './value.js';
 
 /** Whether a key fits a pattern in which `*` stands for any text. */
 function fits(key, pattern) {
@@ -26,7 +26,7 @@ export class PlainKeys {
   }
 
   async scan(escaped, cursor) {
-    const pattern = escaped.replaceAll('\\\\', '\\');
+    const pattern = escaped.replace(/\\([*?[\\])/g, '$1');
     const prefix = pattern.split('*')[0].replace(/./gs, (one) => `%${one.charCodeAt(0).toString(16).padStart(2, '0')}`);
     const response = await this.#get(
       `/-/keys?prefix=${prefix}${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`,
@@ -42,8 +42,11 @@ export class PlainKeys {
 
   async view({ path }) {
     const response = await this.#get(`/${path}`);
-    const start = fromBytes(new Uint8Array(await (await readStart(response, shownBytes)).arrayBuffer()));
-    return stringView(start, Number(response.headers.get('content-length')), response.headers.get('content-type'));
+    const read = async (from, maxBytes) =>
+      fromBytes(new Uint8Array(await (await readStart(from, maxBytes)).arrayBuffer()));
+    const length = Number(response.headers.get('content-length'));
+    const readWhole = async () => read(await this.#get(`/${path}`), Number.MAX_SAFE_INTEGER);
+    return stringView(await read(response, shownBytes), length, response.headers.get('content-type'), readWhole);
   }
 
   async #get(path) {

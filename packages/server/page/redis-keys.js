@@ -1,6 +1,6 @@
 import { button, element, table } from './dom.js';
 import { count, counted, shown } from './format.js';
-import { shownBytes, stringView } from './keys.js';
+import { cell, shownBytes, stringView } from './value.js';
 
 const pageItems = 50;
 /** Limit for the fields that are shown of one entry of a stream. */
@@ -18,16 +18,22 @@ const scanned = (command, toRows) => async (run, key, cursor) => {
 const ranked = (command, options, toItems) => async (run, key, from) => {
   const at = from ?? 0;
   const items = toItems(await run(command, key, at, at + pageItems, ...options));
-  const rows = items.slice(0, pageItems).map((cells, i) => [count(at + i), ...cells.map((one) => shown(one))]);
+  const rows = items.slice(0, pageItems).map((cells, i) => [count(at + i), ...cells.map(cell)]);
   return { rows, next: items.length > pageItems ? at + pageItems : undefined };
 };
 
 async function streamPage(run, key, from) {
   const entries = await run('XREVRANGE', key, from ?? '+', '-', 'COUNT', pageItems + 1);
-  const toField = ([name, value]) => [element('span', 'field', `${shown(name)} `), `${shown(value)}  `];
+  const toField = ([name, value]) => [element('span', 'field', `${shown(name)} `), cell(value), '  '];
   const rows = entries.slice(0, pageItems).map(([id, flat]) => {
     const fields = pairs(flat.slice(0, 2 * maxFields)).flatMap(toField);
-    return [id, element('span', '', ...fields, flat.length > 2 * maxFields ? '…' : '')];
+    const view = element('span', '', ...fields);
+    const showAll = () => {
+      view.replaceChildren();
+      for (const field of pairs(flat)) view.append(...toField(field));
+    };
+    if (flat.length > 2 * maxFields) view.append(button('Show all', showAll, 'link'));
+    return [id, view];
   });
   return { rows, next: entries[pageItems]?.[0] };
 }
@@ -38,13 +44,13 @@ const types = {
     length: 'HLEN',
     names: ['field'],
     columns: { Field: 'data', Value: 'data' },
-    page: scanned('HSCAN', (flat) => pairs(flat.map((one) => shown(one)))),
+    page: scanned('HSCAN', (flat) => pairs(flat.map(cell))),
   },
   set: {
     length: 'SCARD',
     names: ['member'],
     columns: { Member: 'data' },
-    page: scanned('SSCAN', (members) => members.map((one) => [shown(one)])),
+    page: scanned('SSCAN', (members) => members.map((member) => [cell(member)])),
   },
   list: {
     length: 'LLEN',
@@ -65,6 +71,15 @@ const types = {
     page: streamPage,
   },
 };
+
+/** In parts, because the size of a reply is limited. */
+async function readString(run, key) {
+  const partBytes = 16 * 1_048_576;
+  let value = '';
+  for (let from = 0; from === value.length; from += partBytes)
+    value += await run('GETRANGE', key, from, from + partBytes - 1);
+  return value;
+}
 
 function groupsTable(groups) {
   const columns = { Group: 'data', Consumers: 'number', Pending: 'number', Lag: 'number', 'Last delivered': 'code' };
@@ -121,6 +136,11 @@ export class RedisKeys {
     return { keys: keys.map((key) => ({ key })), cursor: next === '0' ? undefined : next };
   }
 
+  async has(key) {
+    const [type] = await this.#redis.pipeline([['TYPE', key]]);
+    return typeof type === 'string' && type !== 'none' && type === (this.#type.value || type);
+  }
+
   /** Leaves out the keys that have gone meanwhile. */
   async describe(keys) {
     const questions = [['TYPE'], ['PTTL'], ['MEMORY', 'USAGE']];
@@ -140,7 +160,9 @@ export class RedisKeys {
     const run = (...words) => this.#redis.run(...words);
     const type = await run('TYPE', key);
     if (type === 'string')
-      return stringView(await run('GETRANGE', key, 0, shownBytes - 1), await run('STRLEN', key), type);
+      return stringView(await run('GETRANGE', key, 0, shownBytes - 1), await run('STRLEN', key), type, () =>
+        readString(run, key),
+      );
     if (!Object.hasOwn(types, type))
       throw new Error(type === 'none' ? 'This key has gone.' : `The web UI cannot show the type ${type}.`);
     const { length, names, columns, page } = types[type];

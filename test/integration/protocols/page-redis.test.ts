@@ -1,6 +1,6 @@
 /** The parts of the page that send Redis commands. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
@@ -93,7 +93,7 @@ test('keys are found by database and pattern, and collections are tables in page
   };
   await enter(page, '#pattern', 'shop:');
   await shows(page, '#keys [role=status]', /^6 keys$/);
-  await shows(page, '#keys ul', /shop:orders\s+stream · 120\s+[\d.]+ KiB.*\\xff"\\u\s+1 h left\s+\d+ B/s);
+  await shows(page, '#keys ul', /shop:orders\s+stream · 120\s+[\d.]+ KiB.*\\xff"\\u\s+1 h 5\d min left\s+\d+ B/s);
   await choose('\\xff', /found by bytes/);
   await choose(markup, /hash · 1 field.*<img[^\t]*>\t<img/s);
   await choose('orders', /120 entries · 1 group.*>\t1\t7\t113\t7-0.*\n120-0\titem <img.*\n71-0\t/s);
@@ -219,4 +219,55 @@ test('the console has the rights of the token', options, async (context) => {
   await run(page, 'SET a 1', /^NOPERM/);
   await shows(page, '#keys [role=status]', /^0 keys$/);
   await shows(page, '#clients', /on all nodes/);
+});
+
+test('a healthy node with a million keys shows what fills its memory, and whole values', {
+  skip,
+  timeout: 600_000,
+}, async (context) => {
+  const single = await Cluster.start(1, ['--resp']);
+  const client = new Redis(single.nodes[0]!.rpcPort, '127.0.0.1');
+  context.after(() => {
+    client.disconnect();
+    return single.destroy();
+  });
+  const json = JSON.stringify({ text: 'x'.repeat(50_000), last: markup });
+  await client.set('cart[items]', json);
+  await client.hset('job', 'data', json);
+  await assert.rejects(client.call('CLIENT', 'MAINT_NOTIFICATIONS', 'ON'));
+  await assert.rejects(client.evalsha('0'.repeat(40), 0));
+  for (let batch = 0; batch < 1_000; batch++) {
+    const prefix = batch % 4 === 0 ? 'sess:' : 'bull:mail:';
+    await client.mset(Array.from({ length: 1_000 }, (_, index) => [`${prefix}${batch}-${index}`, 'v']).flat());
+  }
+  await client.set(`${markup}:report`, Buffer.alloc(8_000_000, 'r'));
+
+  const { page, faults } = await visit(context, single.nodes[0]!.rpcPort);
+  await page.click('#sections a[href="#prefixes"]');
+  await shows(
+    page,
+    '#prefixes',
+    /sample of 50,\d+ of 1,000,003 keys.*bull:mail:\*\t≈ 7[45]\d,.*sess:\*\t≈ 2[45]\d,.*<img.*≈ 7.6 MiB/s,
+  );
+  await shows(page, '#leader', /^1 member,/);
+  await page.click('#prefixes button:has-text("sess:")');
+  await shows(page, '#keys', /a sample, not all matches.*sess:\d/s);
+  const choose = async (key: string): Promise<void> => {
+    await enter(page, '#pattern', key);
+    await page.locator('#keys li button', { hasText: key }).click();
+  };
+  for (const key of ['cart[items]', 'job']) {
+    await choose(key);
+    await page.click('#keys button:has-text("Show all")');
+    await shows(page, '#keys pre', /x",\n {2}"last": "<img.*"\n}$/);
+  }
+  if (shots) await page.screenshot({ path: join(shots, 'prefixes.png'), fullPage: true });
+  await choose(`${markup}:report`);
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.click('#keys button:has-text("Download")'),
+  ]);
+  assert.equal((await stat(await download.path())).size, 8_000_000);
+  assert.ok(await page.isHidden('#errors'));
+  assert.deepEqual(faults, []);
 });

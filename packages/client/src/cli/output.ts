@@ -26,3 +26,8 @@ export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, si
     throw new ClientError('aborted', 'the reader closed the output before its end', { cause: error });
   }
 }
+
+/** Advice for people, on standard error. */
+export function hint(text: string): void {
+  process.stderr.write(`dcache-client: ${text}\n`);
+}

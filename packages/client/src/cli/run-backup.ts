@@ -23,6 +23,7 @@ export interface BackupSurroundings {
   readonly isJson: boolean;
   readonly signal: AbortSignal;
   readonly progress: NodeJS.WriteStream;
+  readonly localBackup: () => Promise<string>;
   /** Sends a snapshot to the cluster, as `snapshot-restore` does. */
   readonly restore: (chunks: AsyncIterable<Uint8Array>, replace: boolean) => Promise<RestoreResult>;
   readonly describe: (result: RestoreResult) => string;
@@ -36,7 +37,7 @@ const exitCodes: Partial<Record<BackupErrorCode, ExitCode>> = {
 
 /** Runs a command for backups, and reports the errors of the backup. Rejects with those of the cluster. */
 export async function runBackup(action: BackupAction, surroundings: BackupSurroundings): Promise<ExitCode> {
-  const run = new BackupRun(action.url, surroundings);
+  const run = new BackupRun(action.url ?? (await surroundings.localBackup()), surroundings);
   try {
     if (action.kind === 'backup-list') await run.list();
     else if (action.kind === 'backup-check') await run.check(action.atMs);

@@ -4,7 +4,8 @@ import type { KeyAction } from '../command-keys.js';
 import { ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { formatKey } from '../format.js';
-import { json, line, tellMissing, write } from './output.js';
+import type { ScannedKey } from '../scan.js';
+import { hint, json, line, tellMissing, write } from './output.js';
 
 /** Runs the commands that increment, touch, scan, watch and delete keys. Resolves with the exit code. */
 export async function runKeys(
@@ -29,12 +30,9 @@ export async function runKeys(
       return touched ? ExitCode.ok : ExitCode.notFound;
     }
     case 'scan':
-      for await (const { key, revision, ttlMs } of client.scan(action.prefix, { level: action.level, signal })) {
-        if (isJson) await tell(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
-        else await tell(keyText(key, action.isNull), endOf(action.isNull), signal);
-      }
-      return ExitCode.ok;
+      return printKeys(client.scan(action.prefix, { level: action.level, signal }), action, { isJson, signal });
     case 'watch':
+      if (!isJson) explainPattern(action.prefix);
       for await (const { kind, key, revision, position } of client.watch({
         prefix: action.prefix,
         position: action.position,
@@ -56,9 +54,33 @@ export async function runKeys(
       const deleted = await client.deletePrefix(prefix, { signal });
       if (isJson) json({ prefix, deleted });
       else line(String(deleted));
+      if (deleted === 0 && !isJson) explainPattern(prefix);
       return ExitCode.ok;
     }
   }
+}
+
+export async function printKeys(
+  keys: AsyncIterable<Pick<ScannedKey, 'key'> & Partial<ScannedKey>>,
+  { prefix, isNull }: KeyAction & { readonly kind: 'scan' },
+  { isJson, signal }: { readonly isJson: boolean; readonly signal: AbortSignal },
+): Promise<ExitCode> {
+  let isEmpty = true;
+  for await (const { key, revision, ttlMs } of keys) {
+    isEmpty = false;
+    if (isJson) await tell(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
+    else await tell(keyText(key, isNull), endOf(isNull), signal);
+  }
+  if (isEmpty && !isJson) explainPattern(prefix);
+  return ExitCode.ok;
+}
+
+function explainPattern(prefix: string): void {
+  const wildcard = prefix.search(/[*?]/);
+  if (wildcard >= 0)
+    hint(
+      `the argument is a prefix, not a pattern, so ${prefix[wildcard]} matches only itself; did you mean '${prefix.slice(0, wildcard)}'?`,
+    );
 }
 
 function endOf(isNull: boolean): '\0' | '\n' {

@@ -1,6 +1,5 @@
 import type { RestoreResult, SavedMoment } from '@dcache/protocol';
 import type { Client } from '../client.js';
-import type { ImportAction } from '../command-import.js';
 import { type Action, ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { counted, formatBytes, formatSaved, formatServer, formatStatus, formatValue } from '../format.js';
@@ -22,6 +21,8 @@ export interface Surroundings {
   readonly signal: AbortSignal;
   /** The stream for the progress, if it is a terminal. */
   readonly progress: NodeJS.WriteStream;
+  /** The backup location for a command that names none. */
+  readonly localBackup: () => Promise<string>;
 }
 
 type Of<Kind extends Action['kind']> = Action & { readonly kind: Kind };
@@ -29,13 +30,13 @@ type Of<Kind extends Action['kind']> = Action & { readonly kind: Kind };
 /** Runs an action of the command line. Resolves with the exit code, and rejects with a `ClientError`. */
 export async function run(
   client: Client,
-  action: Exclude<Action, ImportAction>,
+  action: Exclude<Action, { readonly kind: 'import' | 'export' | 'redis' }>,
   surroundings: Surroundings,
 ): Promise<ExitCode> {
   const { isJson, signal } = surroundings;
   switch (action.kind) {
     case 'get':
-      return get(client, action, surroundings);
+      return printEntry(action.key, await client.getEntry(action.key, { level: action.level, signal }), surroundings);
     case 'set':
       return set(client, action, surroundings);
     case 'delete': {
@@ -107,8 +108,11 @@ export async function run(
   }
 }
 
-async function get(client: Client, { key, level }: Of<'get'>, { isJson, signal }: Surroundings): Promise<ExitCode> {
-  const entry = await client.getEntry(key, { level, signal });
+export async function printEntry(
+  key: string,
+  entry: { readonly value: Uint8Array; readonly revision?: number; readonly ttlMs?: number | undefined } | undefined,
+  { isJson, signal }: Pick<Surroundings, 'isJson' | 'signal'>,
+): Promise<ExitCode> {
   if (!entry) {
     if (isJson) json({ key, found: false });
     else tellMissing(key);

@@ -1,5 +1,6 @@
 import { type KeyHead, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../errors.js';
+import type { Direction } from './direction.js';
 import type { Report } from './report.js';
 import type { Target } from './target.js';
 
@@ -104,7 +105,7 @@ export class Batches {
     const replies = await this.#target.write(
       batch.map(({ owner, write }) => ({ database: owner.database, args: write.args })),
     );
-    for (const reply of replies) if (reply instanceof ServerError) checkFatal(reply);
+    for (const reply of replies) if (reply instanceof ServerError) checkFatal(reply, this.#report.direction);
     return replies;
   }
 }
@@ -119,11 +120,11 @@ function faultOf({ expects, repeated }: Write, reply: ServerReply): string | und
 }
 
 /** Throws for an error that concerns all further keys. */
-function checkFatal({ message }: ServerError): void {
+function checkFatal({ message }: ServerError, direction: Direction): void {
   const stop = (code: ClientError['code'], advice: string): never => {
-    throw new ClientError(code, `the import is incomplete: ${message}; ${advice}`);
+    throw new ClientError(code, `the ${direction.verb} is incomplete: ${message}; ${advice}`);
   };
-  if (message.startsWith('OOM')) stop('full', '--dry-run tells how much memory it needs');
+  if (message.startsWith('OOM')) stop('full', direction.memoryAdvice);
   if (message.startsWith('MISCONF')) stop('disk-full', 'make room, and repeat it with --replace');
-  if (message.startsWith('NOPERM')) stop('forbidden', 'give a token that may write');
+  if (message.startsWith('NOPERM')) stop('forbidden', direction.accessAdvice);
 }

@@ -34,7 +34,7 @@ export async function differences(target: Target, keys: readonly Expected[]): Pr
     for (const [at, one] of some.entries()) {
       const reply = replies[2 * at]!;
       const found = reply === 1 ? await readLarge(target, one, one.digest) : digestOf(reply, one.digest);
-      faults.push(differenceOf(one, found, Number(replies[2 * at + 1]), target.nowMs + toleranceMs));
+      faults.push(differenceOf(one, found, Number(replies[2 * at + 1]), target));
     }
   }
   return faults;
@@ -50,7 +50,9 @@ export async function compareLibraries(
   const found = librariesIn(await target.call(['FUNCTION', 'LIST', 'WITHCODE']));
   for (const [name, code] of expected)
     if (Buffer.compare(code, found.get(name) ?? new Uint8Array()) !== 0)
-      report.problems.add(`the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in dcache`);
+      report.problems.add(
+        `the library ${name} ${found.has(name) ? 'differs' : 'is missing'} in ${target.direction.product}`,
+      );
 }
 
 /** Whether a key stays unless it is deleted. */
@@ -63,10 +65,11 @@ export async function confirmTarget(target: Target, report: Report, losses: numb
   const missing = report.lasting - (await target.size('lasting'));
   if (missing > 0 && report.isComplete)
     report.problems.add(
-      `${amount(missing, 'key')} left the cluster during the comparison; no client may use it before the end`,
+      `${amount(missing, 'key')} left ${target.direction.target} during the comparison; no client may use it before the end`,
     );
   await target.check();
-  if (target.losses > losses) report.problems.add(`${lossText}; repeat the import with --replace`);
+  if (target.losses > losses)
+    report.problems.add(`${lossText(target.direction)}; repeat the ${target.direction.verb} with --replace`);
 }
 
 function isLarge({ digest }: Expected): boolean {
@@ -99,12 +102,13 @@ function differenceOf(
   { digest, expiresAtMs }: Expected,
   found: Digest | Error | ServerError,
   time: number,
-  soonMs: number,
+  target: Target,
 ): string | undefined {
+  const soonMs = target.nowMs + toleranceMs;
   const endsSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
   const isGone = time === -2 || endsSoon(time);
   if (isGone && (endsSoon(expiresAtMs) || digest.items === 0)) return undefined;
-  if (time === -2) return 'it is missing in dcache';
+  if (time === -2) return `it is missing in ${target.direction.product}`;
   if (!(found instanceof Digest)) return `it cannot be compared: ${found.message}`;
   if (found.text !== digest.text) return 'its value differs';
   const isSame = digest.items === 0 || Math.abs(Math.max(0, time) - expiresAtMs) <= toleranceMs;

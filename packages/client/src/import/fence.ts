@@ -21,8 +21,10 @@ export class Fence {
   losses = 0;
 
   static async open(wire: Wire): Promise<Fence> {
-    const [selected] = await wire.send([['SELECT', String(databaseCount - 1)]]);
-    return new Fence(selected instanceof ServerError ? 0 : databaseCount - 1);
+    const replies = await wire.send(
+      Array.from({ length: databaseCount }, (_, database) => ['SELECT', String(database)]),
+    );
+    return new Fence(Math.max(0, replies.lastIndexOf('OK')));
   }
 
   private constructor(database: number) {

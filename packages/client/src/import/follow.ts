@@ -46,7 +46,7 @@ const asReplica =
 
 const blindSpots = {
   tracking:
-    'following with CLIENT TRACKING. It does not report consumer groups, functions and SWAPDB: these are copied at the end, so end the import before clients use the cluster',
+    'following with CLIENT TRACKING. It does not report consumer groups, functions and SWAPDB: these are copied at the end, so end this command before clients use the copy',
   scan: 'following with SCAN alone. A change is seen only in the next pass over all keys, and a key that lives shorter than a pass may never be seen',
 } as const;
 
@@ -120,15 +120,13 @@ export class Follower {
     const restarted = source.restartedSince(last);
     if (restarted.length === 0 && source.info.get('run_id') === last.info.get('run_id')) return;
     for (const address of restarted)
-      this.#options.report.notes.add(
-        `${address} has restarted; writes that it has lost are gone from the cluster, too`,
-      );
+      this.#options.report.notes.add(`${address} has restarted; writes that it has lost are gone from the copy, too`);
     const keys = await sizeOf(source);
     const size = this.#currentAtMs === undefined ? this.#firstSize : this.#options.mirror.size;
     if (keys < size / 2)
       throw new ClientError(
         'precondition-failed',
-        `the source has restarted with ${amount(keys, 'key')} instead of ${size}; the cluster keeps what was copied, and --replace starts over`,
+        `the source has restarted with ${amount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps what was copied, and --replace starts over`,
       );
   }
 
@@ -183,7 +181,7 @@ export class Follower {
   async #check(source: Source): Promise<void> {
     const { mirror, clocks, display } = this.#options;
     if (await mirror.checkTarget()) {
-      display.tell(`${lossText}; copying all keys again`);
+      display.tell(`${lossText(this.#options.report.direction)}; copying all keys again`);
       this.#changes.needsPass = true;
     }
     await source.check();

@@ -45,7 +45,8 @@ export async function importFiles({
     );
   // A damaged file changes nothing.
   if (target)
-    for (const file of regular) await read(file, new KeyWriter(new Report(true), undefined, false), 'checked');
+    for (const file of regular)
+      await read(file, new KeyWriter(new Report(report.direction, true), undefined, false), 'checked');
   if (existing === 'replace') await target?.clear();
 
   const comparison = target && new FileComparison(target, report);

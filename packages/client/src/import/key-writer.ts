@@ -35,11 +35,16 @@ const itemBytes = 64;
 /** A stream up to this size is one `RESTORE`, which also keeps the times of its consumers. */
 const wholeStreamBytes = 2 * 1_048_576;
 
+/** Versions of Redis encode a stream item of these sizes differently, and abort at the other form. (ADR 146) */
+const ambiguousSizes = [16_378, 2_097_146];
+
 /** The key that is being read. */
 interface Current extends Outgoing {
   /** The rest of it is ignored: it has expired, or cannot be imported. */
   isDropped: boolean;
   hasWrites: boolean;
+  /** A stream that must not be sent with `RESTORE`. */
+  needsCommands: boolean;
   readonly memory: MemoryEstimate;
   type: CollectionType | undefined;
   /** The number of items or entries that were written. */
@@ -84,6 +89,7 @@ export class KeyWriter implements FileVisitor {
       hasFailed: false,
       isDropped: hasExpired || fault !== undefined,
       hasWrites: false,
+      needsCommands: this.#target?.canRestore === false,
       memory: new MemoryEstimate(database, key),
       type: undefined,
       written: 0,
@@ -230,6 +236,8 @@ export class KeyWriter implements FileVisitor {
       if (!this.#fits(bytes)) return;
       current.memory.addEntry(bytes + entry.fields.length);
       current.entries.push(entry);
+      if (this.#report.direction.verb === 'export')
+        current.needsCommands ||= entry.fields.some(({ length }) => ambiguousSizes.includes(length));
       current.heldBytes += bytes + itemBytes;
     }
     if (!this.#isWhole(raw)) this.#writeEntries();
@@ -240,7 +248,7 @@ export class KeyWriter implements FileVisitor {
   #isWhole(raw: Uint8Array): boolean {
     const current = this.#current;
     current.heldBytes += raw.length;
-    return current.heldBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
+    return !current.needsCommands && current.heldBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
   }
 
   #writeEntries(): void {

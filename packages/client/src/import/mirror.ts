@@ -149,7 +149,10 @@ export class Mirror {
     for await (const { database, page } of this.#targetPages())
       for (const key of page)
         if (!this.#copied.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
-          this.#options.report.different.add({ database, key }, 'only dcache has it');
+          this.#options.report.different.add(
+            { database, key },
+            `only ${this.#options.report.direction.product} has it`,
+          );
   }
 
   /** The databases of a server that are copied, with the numbers of their keys. */

@@ -1,6 +1,7 @@
 import { fromLatin1 } from '@dcache/base';
 import { databaseCount } from '@dcache/protocol';
 import { formatBytes, formatKey } from '../format.js';
+import type { Direction } from './direction.js';
 
 export interface KeyName {
   readonly database: number;
@@ -60,11 +61,12 @@ export function amount(count: number, noun: string, plural = `${noun}s`): string
   return `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
 }
 
-export const lossText =
-  'the cluster has lost keys meanwhile: it has restarted without its data, or they were flushed or evicted';
+export const lossText = ({ target }: Direction): string =>
+  `${target} has lost keys meanwhile: it has restarted without its data, or they were flushed or evicted`;
 
-/** The result of an import. */
+/** The result of an import or an export. */
 export class Report {
+  readonly direction: Direction;
   readonly isDryRun: boolean;
   keys = 0;
   expired = 0;
@@ -84,7 +86,8 @@ export class Report {
   /** What the user should know, although no data is missing. */
   readonly notes: Set<string> = new Set();
 
-  constructor(isDryRun: boolean) {
+  constructor(direction: Direction, isDryRun: boolean) {
+    this.direction = direction;
     this.isDryRun = isDryRun;
   }
 
@@ -113,14 +116,14 @@ export class Report {
       ? 'both sides are equal'
       : different.size > 0
         ? 'the sides differ'
-        : 'the import is incomplete';
+        : `the ${this.direction.verb} is incomplete`;
     return [
-      `${isDryRun ? 'would import' : 'imported'} ${content}${expired}`,
+      `${isDryRun ? 'would import' : `${this.direction.verb}ed`} ${content}${expired}`,
       ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),
       ...(compared === undefined ? [] : [`compared ${amount(compared, 'key')}: ${outcome}`]),
       ...Array.from(this.notes, (text) => `note: ${text}`),
       ...this.skipped.lines(isDryRun ? 'would leave out' : 'left out'),
-      ...this.partial.lines(isDryRun ? 'would import in part' : 'imported in part'),
+      ...this.partial.lines(isDryRun ? 'would import in part' : `${this.direction.verb}ed in part`),
       ...different.lines('different'),
       ...Array.from(this.problems, (text) => `problem: ${text}`),
     ];

@@ -1,11 +1,13 @@
 import { json, write } from '../cli/output.js';
-import type { ImportAction } from '../command-import.js';
+import type { ExportAction, ImportAction } from '../command-import.js';
 import { ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
 import { formatBytes } from '../format.js';
 import type { TlsOptions } from '../tls.js';
 import { Clocks } from './clocks.js';
+import { directions } from './direction.js';
 import { Display } from './display.js';
+import { checkExport } from './export-checks.js';
 import { Follower } from './follow.js';
 import { importFiles } from './from-files.js';
 import { KeyWriter } from './key-writer.js';
@@ -17,32 +19,49 @@ import { hasNeverSynchronized, linkFault } from './source-replica.js';
 import type { SourceUrl } from './source-url.js';
 import { narrowUsers } from './source-users.js';
 import { Target } from './target.js';
-import { sourceTlsFlags, targetTlsFlags } from './tls-advice.js';
-import type { Info } from './wire.js';
+import { clusterTlsFlags, urlTlsFlags } from './tls-advice.js';
+import type { Access, Info } from './wire.js';
 
-export interface ImportSettings {
+/** How to reach dcache with the Redis protocol. */
+export interface ClusterSettings {
   readonly addresses: readonly string[];
   readonly token: string | undefined;
   readonly tls: TlsOptions | undefined;
-  readonly sourceTls: TlsOptions | undefined;
   readonly timeoutMs: number;
   readonly isJson: boolean;
   /** Aborts when the user interrupts the program. */
   readonly signal: AbortSignal;
 }
 
+interface CopySettings extends ClusterSettings {
+  /** For the server that the URL names. */
+  readonly urlTls: TlsOptions | undefined;
+}
+
+interface Endpoint {
+  readonly addresses: readonly string[];
+  readonly access: Access;
+}
+
+interface CopyPlan extends Omit<ImportAction, 'kind' | 'url' | 'urlTls'> {
+  /** Undefined for files. */
+  readonly source: (Endpoint & Partial<Pick<SourceUrl, 'database'>>) | undefined;
+  readonly target: Endpoint;
+}
+
 /** A wrapper such as `npx` passes on a signal that the terminal has sent already. Within this time, they count as one. */
 const repeatedSignalMs = 500;
 
-/** Runs `dcache-client import`. Rejects with a `ClientError` or a `FileError`. */
-export async function runImport(action: ImportAction, settings: ImportSettings): Promise<ExitCode> {
+/** Runs `dcache-client import` or `export`. Rejects with a `ClientError` or a `FileError`. */
+export async function runCopy(action: ImportAction | ExportAction, settings: CopySettings): Promise<ExitCode> {
   const { isJson, signal } = settings;
-  const report = new Report(action.isDryRun);
+  const plan = planOf(action, settings);
+  const report = new Report(directions[action.kind], plan.isDryRun);
   ignoreRepetition(signal);
   try {
     using display = new Display(process.stderr, isJson);
-    using target = await openTarget(action, settings, report, display);
-    await new Import(action, settings, report, display, target).run().catch(async (error: unknown) => {
+    using target = await openTarget(plan, report, display);
+    await new Copy(plan, settings, report, display, target).run().catch(async (error: unknown) => {
       // The first error matters. The next import removes a fence that stays.
       await target?.release(false).catch(() => {});
       throw error;
@@ -50,11 +69,45 @@ export async function runImport(action: ImportAction, settings: ImportSettings):
     await target?.release(true);
   } catch (error) {
     if (!signal.aborted || (error !== signal.reason && (error as Error).name !== 'AbortError')) throw error;
-    throw new ClientError('aborted', action.isDryRun ? 'nothing was written' : 'the import is incomplete');
+    throw new ClientError('aborted', plan.isDryRun ? 'nothing was written' : `the ${action.kind} is incomplete`);
   }
   if (isJson) json(report);
   else await write(process.stdout, Buffer.from(`${report.lines().join('\n')}\n`), new AbortController().signal);
   return report.isComplete ? ExitCode.ok : ExitCode.incomplete;
+}
+
+function planOf(action: ImportAction | ExportAction, settings: CopySettings): CopyPlan {
+  const cluster = { addresses: settings.addresses, access: clusterAccess(settings) };
+  if (action.kind === 'export') {
+    const target = endpointOf(action.url, 'target', settings);
+    return { ...action, source: cluster, target, files: [], isDryRun: false, maySync: false };
+  }
+  const { url } = action;
+  return {
+    ...action,
+    source: url && { ...endpointOf(url, 'source', settings), database: url.database },
+    target: cluster,
+  };
+}
+
+export function clusterAccess({ token, tls, timeoutMs }: ClusterSettings): Access {
+  const passwordAdvice = 'give a valid token with --token or --token-file, or the secret in DCACHE_SECRET';
+  return { tls, tlsFlags: clusterTlsFlags, timeoutMs, credentials: token === undefined ? [] : [token], passwordAdvice };
+}
+
+function endpointOf(
+  { address, user, password }: SourceUrl,
+  side: 'source' | 'target',
+  { urlTls, timeoutMs }: CopySettings,
+): Endpoint {
+  const variable = `DCACHE_${side.toUpperCase()}_PASSWORD`;
+  // With a name alone, as in redis://secret@host, clients take it for the password.
+  const credentials = [user, password || (process.env[variable] ?? '')].filter((word) => word !== '');
+  const passwordAdvice = `give the password as in redis://user:password@host, or in ${variable}`;
+  return {
+    addresses: [address],
+    access: { tls: urlTls, tlsFlags: urlTlsFlags(side), timeoutMs, credentials, passwordAdvice },
+  };
 }
 
 function ignoreRepetition(signal: AbortSignal): void {
@@ -67,21 +120,12 @@ function ignoreRepetition(signal: AbortSignal): void {
 
 /** A dry run needs no cluster. */
 async function openTarget(
-  { isDryRun }: ImportAction,
-  { addresses, token, tls, timeoutMs }: ImportSettings,
+  { isDryRun, target: { addresses, access } }: CopyPlan,
   report: Report,
   display: Display,
 ): Promise<Target | undefined> {
-  const credentials = token === undefined ? [] : [token];
-  const access = {
-    tls,
-    tlsFlags: targetTlsFlags,
-    timeoutMs,
-    credentials,
-    passwordAdvice: 'give a valid token with --token or --token-file',
-  };
   try {
-    return await Target.open(addresses, access, (text) => display.tell(text));
+    return await Target.open(report.direction, addresses, access, (text) => display.tell(text));
   } catch (error) {
     if (!isDryRun || !(error instanceof ClientError) || error.code !== 'unavailable') throw error;
     report.notes.add(`no node serves Redis clients at ${addresses.join()}, so the default limits are assumed`);
@@ -89,15 +133,15 @@ async function openTarget(
   }
 }
 
-class Import {
-  readonly #action: ImportAction;
-  readonly #settings: ImportSettings;
+class Copy {
+  readonly #action: CopyPlan;
+  readonly #settings: ClusterSettings;
   readonly #report: Report;
   readonly #display: Display;
   readonly #target: Target | undefined;
   readonly #writer: KeyWriter;
 
-  constructor(action: ImportAction, settings: ImportSettings, report: Report, display: Display, target?: Target) {
+  constructor(action: CopyPlan, settings: ClusterSettings, report: Report, display: Display, target?: Target) {
     this.#action = action;
     this.#settings = settings;
     this.#report = report;
@@ -109,15 +153,15 @@ class Import {
   }
 
   async run(): Promise<void> {
-    const { url, files, isDryRun, existing } = this.#action;
+    const { source, files, isDryRun, existing } = this.#action;
     const before = await this.#target?.info();
     const keys = (await this.#target?.size()) ?? 0;
     if (keys > 0 && existing === 'refuse') {
-      const message = `the cluster has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
+      const message = `${this.#report.direction.target} has ${amount(keys, 'key')}: --replace deletes them first, and --merge keeps those that the source does not have`;
       if (!isDryRun) throw new ClientError('precondition-failed', message);
       this.#report.notes.add(message);
     }
-    if (url) await this.#fromServer(url);
+    if (source) await this.#fromServer(source);
     else {
       const [writer, report, display, { signal }] = [this.#writer, this.#report, this.#display, this.#settings];
       await importFiles({
@@ -133,21 +177,20 @@ class Import {
     if (before) await this.#checkMemory(before);
   }
 
-  async #fromServer({ address, user, password: inUrl, database }: SourceUrl): Promise<void> {
+  async #fromServer({ addresses, access, database }: NonNullable<CopyPlan['source']>): Promise<void> {
     const [display, report, writer, target] = [this.#display, this.#report, this.#writer, this.#target];
-    const { sourceTls: tls, timeoutMs, signal } = this.#settings;
+    const { signal } = this.#settings;
     const { isFollowing, isDryRun, maySync, existing } = this.#action;
-    const password = inUrl || (process.env['DCACHE_SOURCE_PASSWORD'] ?? '');
-    // With a name alone, as in redis://secret@host, clients take it for the password.
-    const credentials = [user, password].filter((word) => word !== '');
-    const passwordAdvice = 'give the password as in redis://user:password@host, or in DCACHE_SOURCE_PASSWORD';
-    const access = { tls, tlsFlags: sourceTlsFlags, timeoutMs, credentials, passwordAdvice };
     const clocks = new Clocks(target, (text) => report.notes.add(text));
     const reconnect = (known: readonly string[]): Promise<Source> =>
-      Source.open([...new Set([address, ...known])], { access, clocks, signal });
+      Source.open([...new Set([...addresses, ...known])], { access, clocks, signal });
     using source = await reconnect([]);
-    if (source.info.has('dcache_version') && existing === 'replace')
-      throw new ClientError('bad-argument', `${address} is a node of dcache, so --replace might delete the source`);
+    if (report.direction.verb === 'export') await checkExport(source, target!, existing === 'refuse', report);
+    else if (source.info.has('dcache_version') && existing === 'replace')
+      throw new ClientError(
+        'bad-argument',
+        `${addresses[0]} is a node of dcache, so --replace might delete the source`,
+      );
     // A source that refuses to be read does so before anything is deleted.
     for (const primary of source.primaries) {
       const info = await source.infoOf(primary, 'replication');
@@ -182,12 +225,12 @@ class Import {
     const maxBytes = Number(before.get('maxmemory'));
     const freeBytes = maxBytes - (this.#action.existing === 'merge' ? Number(before.get('used_memory')) : 0);
     if (isDryRun && maxBytes > 0 && neededBytes > freeBytes)
-      problems.add(`the cluster has room for only ${formatBytes(freeBytes)}; raise --max-bytes`);
+      problems.add(`${this.#report.direction.target} has room for only ${formatBytes(freeBytes)}; raise --max-bytes`);
     if (isDryRun) return;
     const evicted = Number((await this.#target!.info()).get('evicted_keys')) - Number(before.get('evicted_keys'));
     if (evicted > 0)
       problems.add(
-        `the cluster has evicted ${amount(evicted, 'key')} meanwhile; --dry-run tells how much memory it needs`,
+        `${this.#report.direction.target} has evicted ${amount(evicted, 'key')} meanwhile; ${this.#report.direction.memoryAdvice}`,
       );
   }
 }

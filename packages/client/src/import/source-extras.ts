@@ -33,6 +33,8 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
 /** Tells what the source has now, and an import does not copy. */
 export async function leftOut(source: Source): Promise<string[]> {
   const texts = [...(await source.unreadKeys()), ...(await readLibraries(source)).faults];
+  // A node would log the next command as unknown.
+  if (source.info.has('dcache_version')) return texts;
   for (const address of source.primaries) {
     // The indexes of the module for search are no keys.
     const [names] = await source.send(address, 0, [['FT._LIST']]);

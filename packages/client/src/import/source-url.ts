@@ -15,7 +15,7 @@ export function isUrl(source: string): boolean {
 }
 
 /** Throws a `TypeError`, whose message does not contain the password. */
-export function parseSourceUrl(text: string): SourceUrl {
+export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
   try {
     const { protocol, hostname, port, username, password, pathname, search, hash } = new URL(text);
     const [, secure] = /^(?:redis|valkey)(s?):$/.exec(protocol)!;
@@ -30,7 +30,7 @@ export function parseSourceUrl(text: string): SourceUrl {
     };
   } catch {
     throw new TypeError(
-      'the source is not a valid URL; it takes redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password',
+      `${name} is not a valid URL; it takes redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password`,
     );
   }
 }

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   defaultLimits,
   type Limits,
+  maxLimits,
   nullArray,
   type RequestArguments,
   ServerError,
@@ -9,6 +10,7 @@ import {
 } from '@dcache/protocol';
 import { ClientError } from '../errors.js';
 import { type ClockReading, readClock } from './clocks.js';
+import type { Direction } from './direction.js';
 import { Fence, fenceKey } from './fence.js';
 import type { KeyName } from './report.js';
 import { type Access, type Info, infoOf, keyCounts, LostError, listOf, refusal, sumOf, textOf, Wire } from './wire.js';
@@ -22,8 +24,9 @@ export interface TargetWrite {
   readonly args: RequestArguments;
 }
 
-/** The cluster that receives the keys. Commands are repeated on any of its nodes, so running one twice must do no harm. */
+/** The cluster, or the Redis of an export, that receives the keys. Commands are repeated on any of its nodes, so running one twice must do no harm. */
 export class Target {
+  readonly direction: Direction;
   readonly #addresses: readonly string[];
   readonly #access: Access;
   readonly #tell: (text: string) => void;
@@ -37,17 +40,24 @@ export class Target {
   /** Pipelines run one after the other. */
   #turn: Promise<unknown> = Promise.resolve();
   limits: Limits = defaultLimits;
+  /** Whether it allows `RESTORE`. */
+  canRestore = true;
   /** Ends the waiting for a cluster that does not serve. */
   signal: AbortSignal | undefined;
 
   /** Rejects with a `ClientError` if no node serves. `tell` gets messages for the user. */
-  static async open(addresses: readonly string[], access: Access, tell: (text: string) => void): Promise<Target> {
+  static async open(
+    direction: Direction,
+    addresses: readonly string[],
+    access: Access,
+    tell: (text: string) => void,
+  ): Promise<Target> {
     const failures: string[] = [];
     for (const address of addresses) {
       let wire: Wire | undefined;
       try {
         wire = await Wire.open(address, access);
-        const target = new Target(addresses, access, tell, wire);
+        const target = new Target(direction, addresses, access, tell, wire);
         await target.#learn();
         return target;
       } catch (error) {
@@ -56,11 +66,17 @@ export class Target {
         failures.push(error.message);
       }
     }
-    const advice = 'import speaks Redis, so --addr must be the --redis-port of a node, or its --rpc-port with --resp';
-    throw new ClientError('unavailable', `${failures.join('; ')}; ${advice}`);
+    throw new ClientError('unavailable', `${failures.join('; ')}; ${direction.addressAdvice}`);
   }
 
-  private constructor(addresses: readonly string[], access: Access, tell: (text: string) => void, wire: Wire) {
+  private constructor(
+    direction: Direction,
+    addresses: readonly string[],
+    access: Access,
+    tell: (text: string) => void,
+    wire: Wire,
+  ) {
+    this.direction = direction;
     this.#addresses = addresses;
     this.#access = access;
     this.#tell = tell;
@@ -93,10 +109,10 @@ export class Target {
     if (writes.length === 0) return [];
     const commands: RequestArguments[] = [['MULTI']];
     const places = writes.map(({ database, args }, at) => {
-      if (database !== 0 && this.#fence.database === 0)
+      if (database > this.#fence.database)
         throw new ClientError(
           'unsupported',
-          `the import is incomplete: --addr must be a port with the database ${database}`,
+          `the ${this.direction.verb} is incomplete: ${this.direction.verb === 'import' ? '--addr' : 'the target'} must be a port with the database ${database}`,
         );
       if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
       return commands.push(args) - 2;
@@ -117,7 +133,14 @@ export class Target {
   /** Deletes all keys and functions. */
   async clear(): Promise<void> {
     const { database } = this.#fence;
-    const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.mark(), ['PERSIST', fenceKey]];
+    // Some managed services have no functions.
+    const [libraries] = await this.read(0, [['FUNCTION', 'LIST']]);
+    const commands = [
+      ['FLUSHALL'],
+      ...(libraries instanceof ServerError ? [] : [['FUNCTION', 'FLUSH']]),
+      this.#fence.mark(),
+      ['PERSIST', fenceKey],
+    ];
     for (const reply of await this.write(commands.map((args) => ({ database, args }))))
       if (reply instanceof ServerError) throw refusal(this.#wire.address, 'FLUSHALL', reply);
   }
@@ -125,7 +148,7 @@ export class Target {
   /** Sends a pipeline to one database. Errors are among the replies. */
   async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     // A batch can still be under way when an error ends the import. It must not create the fence or a connection again.
-    if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
+    if (this.#isReleased) throw new ClientError('aborted', `the ${this.direction.verb} has ended`);
     const all = [['SELECT', String(database)], ...commands];
     const [selected, ...replies] = await this.#repeat((wire) =>
       this.#isFenced ? this.#fence.send(wire, all) : wire.send(all),
@@ -185,10 +208,12 @@ export class Target {
         } catch (error) {
           if (!(error instanceof LostError)) throw error;
           this.#wire.close();
-          if (failedAtMs === undefined) this.#tell(`${error.message}; trying the cluster again`);
+          if (failedAtMs === undefined) this.#tell(`${error.message}; trying ${this.direction.target} again`);
           failedAtMs ??= performance.now();
           if (maxAttempts ? count >= maxAttempts : this.signal?.aborted || performance.now() - failedAtMs > patienceMs)
-            throw new ClientError('unknown-outcome', `${error.message}; the import is incomplete`, { cause: error });
+            throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {
+              cause: error,
+            });
         }
     });
     this.#turn = result.catch(() => {});
@@ -197,11 +222,37 @@ export class Target {
 
   async #learn(): Promise<void> {
     const wire = this.#wire;
-    if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
-      throw new ClientError('bad-argument', `${wire.address} is no node of dcache; --addr names the new cluster`);
-    this.#clock = (await readClock(wire))!;
+    const isExport = this.direction.verb === 'export';
+    if (isExport) checkExportTarget(wire.address, infoOf(await wire.call('INFO')));
+    else if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
+      throw new ClientError(
+        'bad-argument',
+        `${wire.address} is no node of dcache; --addr names the new cluster, and export copies to Redis`,
+      );
+    this.#clock = (await readClock(wire)) ?? { offsetMs: Date.now() - performance.now(), errorMs: 0 };
     this.#fence = await Fence.open(wire);
+    if (isExport) {
+      // Managed services hide CONFIG. A value that they refuse is listed in the report.
+      this.limits = { ...maxLimits, maxValueBytes: Number.MAX_SAFE_INTEGER };
+      const [restored] = await wire.send([['RESTORE', fenceKey, '0', 'no payload', 'REPLACE']]);
+      this.canRestore = restored instanceof ServerError && restored.message.includes('DUMP payload');
+      return;
+    }
     const [, maxValueBytes] = listOf(await wire.call('CONFIG', 'GET', 'proto-max-bulk-len'));
     if (maxValueBytes) this.limits = { ...defaultLimits, maxValueBytes: Number(textOf(maxValueBytes)) };
   }
+}
+
+/** Throws a `ClientError` unless this kind of server can receive an export. */
+function checkExportTarget(address: string, info: Info): void {
+  const mode = info.get('redis_mode') ?? info.get('server_mode');
+  const version = info.get('redis_version') ?? '';
+  const refuse = (fault: string): never => {
+    throw new ClientError('bad-argument', `${address} ${fault}; nothing was written`);
+  };
+  if (info.has('dcache_version'))
+    refuse('is a node of dcache, and might be the source; import copies between clusters');
+  if (mode === 'sentinel' || info.get('role') === 'slave') refuse('is a Sentinel or a replica; give its primary');
+  if (mode === 'cluster') refuse('is in cluster mode; export needs a target with cluster mode disabled');
+  if (Number.parseInt(version, 10) < 7) refuse(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
 }

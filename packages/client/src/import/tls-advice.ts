@@ -6,8 +6,12 @@ export interface TlsFlags {
   readonly turnOff: string;
 }
 
-export const sourceTlsFlags: TlsFlags = { prefix: '--source', turnOn: 'use rediss://', turnOff: 'use redis://' };
-export const targetTlsFlags: TlsFlags = {
+export const urlTlsFlags = (side: string): TlsFlags => ({
+  prefix: `--${side}`,
+  turnOn: 'use rediss://',
+  turnOff: 'use redis://',
+});
+export const clusterTlsFlags: TlsFlags = {
   prefix: '--tls',
   turnOn: 'add --tls',
   turnOff: 'leave out the flags for TLS',

@@ -45,6 +45,7 @@ export class Wire {
   takeMessage: ((reply: ServerReply) => boolean) | undefined;
   /** If set, it gets all bytes, and no replies are read. It may throw, to end the connection. */
   takeBytes: ((chunk: Buffer) => void) | undefined;
+  onClose: ((failure: LostError) => void) | undefined;
 
   /** Connects and authenticates. Rejects with a `ClientError`. `signal` ends the attempt. */
   static async open(address: string, access: Access, signal?: AbortSignal): Promise<Wire> {
@@ -135,6 +136,7 @@ export class Wire {
     this.failure ??= new LostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
     this.#socket.destroy();
     for (const { settle } of this.#waiting.splice(0)) settle(this.failure);
+    this.onClose?.(this.failure);
   }
 
   #read(chunk: Buffer): void {

@@ -8,11 +8,12 @@ import {
 } from 'dcache/embedding/command-line';
 import { tlsOptionsOf } from '../tls-options.js';
 import { secretsOf } from './command-line.js';
-import { loadFiles } from './environment.js';
+import { loadFiles } from './env-files.js';
 import { flags as runFlags } from './flags.js';
+import { say } from './output.js';
 
 const flags: readonly Setting[] = [
-  ...runFlags.filter(({ name }) => name === 'secret-file' || name === 'env-file'),
+  ...runFlags.filter(({ name }) => ['secret-file', 'dotenv', 'env-file'].includes(name)),
   {
     name: 'tls-names',
     kind: 'list',
@@ -48,10 +49,9 @@ function rootsFor(args: readonly string[]): string {
   );
   addFlags(program, flags, () => 'Options:');
   const given = flagValues(program.parse(args, { from: 'user' }), flags);
-  const files = [given.get('env-file') ?? (process.env['DCACHE_ENV_FILE'] || [])].flat();
-  const environment = { ...process.env, ...loadFiles(files, process.env) };
+  const environment = { ...process.env, ...loadFiles(given, process.env, say) };
   const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
-  const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile).filter(Boolean);
+  const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, say).filter(Boolean);
   if (secrets.length === 0)
     throw new TypeError('the secret is missing; give that of the node in DCACHE_SECRET or --secret-file');
   const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] }, true);

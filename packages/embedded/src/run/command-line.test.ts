@@ -25,9 +25,9 @@ test('flags win over variables, and the arguments of the command stay as they ar
 test('a mistake is an error that names its place', () => {
   assert.throws(() => parse('--data-dir data'), /the command is missing/);
   assert.throws(() => parse('--http true -- x'), /--http=true/);
-  assert.throws(() => parse('--env-file no-such-file x'), /--env-file cannot be read/);
+  assert.throws(() => parse('--env-file no-such-file x'), /--env-file no-such-file cannot be read/);
   assert.throws(() => parse('--secret=abc -- x'), /DCACHE_SECRET or --secret-file$/);
-  assert.throws(() => parse('--secret-file no-such-file -- x'), /--secret-file cannot be used/);
+  assert.throws(() => parse('--secret-file no-such-file -- x'), /--secret-file no-such-file cannot be read/);
   assert.throws(() => parse('--env REDIS={uri} -- x'), /--env takes/);
   assert.throws(() => parse('-- x', { DCACHE_PORT: 'six' }), /\(DCACHE_PORT\)/);
   assert.throws(() => parse('-- x', { DCACHE_DATADIR: 'd' }), /there is DCACHE_DATA_DIR/);

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readSecretFile } from '@dcache/base/text-file';
 import {
   addFlags,
   flagValues,
@@ -7,9 +7,12 @@ import {
   optionName,
   parseSetting,
   readEnvironment,
+  unitWarnings,
+  withoutPlaceholders,
 } from 'dcache/embedding/command-line';
 import type { EmbeddedOptions } from '../options.js';
-import { loadFiles, overriddenVariables, parseVariables, usualVariables, variablesInDotenv } from './environment.js';
+import { loadFiles, variablesInDotenv } from './env-files.js';
+import { overriddenVariables, parseVariables, usualVariables } from './environment.js';
 import { flags, nodeFlags } from './flags.js';
 
 export interface RunLine {
@@ -18,7 +21,7 @@ export interface RunLine {
   readonly command: readonly [string, ...string[]];
   /** The variables for the command, with placeholders. */
   readonly variables: Readonly<Record<string, string>>;
-  /** The variables of `--env-file`. */
+  /** The variables of `--dotenv` and `--env-file`. */
   readonly loaded: Readonly<Record<string, string>>;
   readonly isQuiet: boolean;
   readonly warnings: readonly string[];
@@ -54,7 +57,9 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
     );
 
   const given = flagValues(program, flags);
-  const loaded = loadFiles([given.get('env-file') ?? (inherited['DCACHE_ENV_FILE'] || [])].flat(), inherited);
+  const warnings: string[] = [];
+  const warn = (text: string): void => void warnings.push(text);
+  const loaded = loadFiles(given, inherited, warn);
   const environment = { ...inherited, ...loaded };
   // An empty variable counts as not set.
   const { DCACHE_SECRET: secret, ...others } = Object.fromEntries(
@@ -62,7 +67,26 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   );
   const variables = readEnvironment(others, 'the environment', { name: 'dcache run', settings: flags });
   const values = new Map([...variables.values, ...given]);
-  const options: Record<string, unknown> = { secret: secretsOf(secret, values.get('secret-file')?.toString()) };
+  const written = flags
+    .filter(({ name }) => values.has(name) && name !== 'env')
+    .map((setting) => {
+      const { name } = setting;
+      const source = given.has(name) ? 'flag' : 'environment';
+      return {
+        setting,
+        written: values.get(name),
+        source,
+        place: given.has(name) ? `--${name}` : variables.placeOf(name),
+      } as const;
+    });
+  // The values of files are expanded already.
+  const expanded = withoutPlaceholders(
+    written.filter(({ place }) => !Object.hasOwn(loaded, place)),
+    environment,
+  );
+  for (const value of expanded.effective) values.set(value.setting.name, value.written!);
+  warnings.push(...expanded.warnings, ...unitWarnings(written));
+  const options: Record<string, unknown> = { secret: secretsOf(secret, values.get('secret-file')?.toString(), warn) };
   for (const flag of nodeFlags) {
     try {
       if (values.has(flag.name)) options[optionName(flag)] = parseSetting(flag, values.get(flag.name)!);
@@ -80,7 +104,7 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
     variables: { ...usualVariables, ...Object.fromEntries(named) },
     loaded,
     isQuiet: parseSetting(quiet, values.get('quiet') ?? 'false') === true,
-    warnings: [...variables.warnings, ...environmentWarnings(environment, given)],
+    warnings: [...warnings, ...variables.warnings, ...environmentWarnings(environment, given)],
   };
 }
 
@@ -108,25 +132,23 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<
   const overridden = overriddenVariables(environment);
   const warnings: string[] = [];
   if (unused.length > 0)
-    warnings.push(`.env is not loaded, so the node ignores ${unused.join(', ')}; add --env-file .env`);
+    warnings.push(`.env is not loaded, so the node ignores ${unused.join(', ')}; add --dotenv .env`);
   if (overridden.length > 0)
     warnings.push(`the command uses this Redis, and does not inherit your ${overridden.join(', ')}`);
   if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
     warnings.push(
       'DCACHE_SECRET is empty, so every user of this machine can read and change the data; set or unset it',
     );
+  if (environment['DCACHE_BACKUP_KEY']?.trim() === '' && !hasFlag('DCACHE_BACKUP_KEY'))
+    warnings.push('DCACHE_BACKUP_KEY is empty, so the backup is not encrypted; set or unset it');
   return warnings;
 }
 
 /** White space separates several secrets while one replaces another. */
-export function secretsOf(variable: string | undefined, file: string | undefined): string[] {
-  if (!file) return variable?.trim().split(/\s+/) ?? [];
-  try {
-    const text = readFileSync(file, 'utf8').trim();
-    // The node would otherwise start without a password.
-    if (text === '') throw new Error(`${file} is empty`);
-    return text.split(/\s+/);
-  } catch (error) {
-    throw new TypeError(`--secret-file cannot be used: ${(error as Error).message}`);
-  }
+export function secretsOf(
+  variable: string | undefined,
+  file: string | undefined,
+  warn: (text: string) => void,
+): string[] {
+  return file ? readSecretFile(file, `--secret-file ${file}`, warn) : (variable?.trim().split(/\s+/) ?? []);
 }

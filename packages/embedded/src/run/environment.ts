@@ -1,8 +1,6 @@
-/** The environment variables that `dcache run` loads from files, and those that it gives to the command. */
+/** The environment variables that `dcache run` gives to the command. */
 import { createHash } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { parse } from 'dotenv';
 import type { EmbeddedOptions, EmbeddedRedis } from '../options.js';
 
 type Variables = Readonly<Record<string, string>>;
@@ -16,27 +14,6 @@ export const usualVariables: Variables = {
 /** Left from another Redis, these would send the application there, or make its login fail. */
 const conflicting = ['REDIS_USERNAME', 'REDIS_USER', 'REDIS_TLS_URL', 'REDIS_TLS', 'REDIS_SSL'];
 const placeholders = /\{(url|host|port|password)\}/g;
-
-/** The variables of these files that the environment lacks, or has empty. Later files win. Throws a `TypeError`. */
-export function loadFiles(files: readonly string[], environment: NodeJS.ProcessEnv): Variables {
-  try {
-    const entries = files.flatMap((file) => Object.entries(parse(readFileSync(file))));
-    return Object.fromEntries(entries.filter(([name]) => !environment[name]));
-  } catch (error) {
-    throw new TypeError(`--env-file cannot be read: ${(error as Error).message}`, { cause: error });
-  }
-}
-
-/** The `DCACHE_` variables that `./.env` sets. */
-export function variablesInDotenv(): string[] {
-  try {
-    // Password managers serve this file through a named pipe, which would block.
-    const entries = statSync('.env').isFile() ? Object.entries(parse(readFileSync('.env'))) : [];
-    return entries.flatMap(([name, text]) => (text && name.startsWith('DCACHE_') ? name : []));
-  } catch {
-    return [];
-  }
-}
 
 /**
  * Parses `NAME=text,NAME=text`. Connection strings contain commas too, as in `Cache={host},password={password}`. So
@@ -70,6 +47,8 @@ export function commandEnvironment(
   return Object.fromEntries([
     ...Object.entries(process.env).filter(([name]) => !conflicting.includes(name)),
     ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, part)]),
+    // For a `dcache-client` under this command.
+    ['DCACHE_RUN_NODE', redis.url],
     ...(options.backup ? [['DCACHE_RUN_BACKUP', backupMark(options).join(' ')]] : []),
   ]);
 }

@@ -72,10 +72,17 @@ export const flags: readonly Setting[] = [
     group: 'security',
   },
   {
+    name: 'dotenv',
+    kind: 'list',
+    placeholder: 'file',
+    description: 'load the DCACHE_ variables of a file, such as .env; existing variables win',
+    group: 'cluster',
+  },
+  {
     name: 'env-file',
     kind: 'list',
     placeholder: 'file',
-    description: 'load environment variables for the node and the command, such as .env; existing variables win',
+    description: 'as --dotenv, but also export all other variables of the file to the command',
     group: 'cluster',
   },
   { name: 'quiet', kind: 'boolean', byDefault: 'false', description: 'omit the startup line', group: 'log' },

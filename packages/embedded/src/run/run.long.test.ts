@@ -130,10 +130,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     assert.match(loaded.err, /^dcache: .* does not inherit your REDIS_USERNAME\n$/);
     const ignored = run(t, command, {}, directory);
     await ignored.ended;
-    assert.match(
-      ignored.err,
-      /^dcache: \.env is not loaded, so the node ignores DCACHE_SECRET; add --env-file \.env\n$/,
-    );
+    assert.match(ignored.err, /^dcache: \.env is not loaded, so the node ignores DCACHE_SECRET; add --dotenv \.env\n$/);
   });
 
   test('a failed final upload gives exit code 125, also if standard error is closed', async (t) => {

@@ -44,6 +44,10 @@ export interface NodeStatus {
   readonly entries: number;
   /** Logical size of all entries in bytes. */
   readonly liveBytes: number;
+  /** The limit for `liveBytes`. Missing before version 0.7.0. */
+  readonly maxBytes?: number;
+  /** Only over gRPC, and with a continuous backup. The lag is undefined if the node cannot tell. */
+  readonly backup?: { readonly lagMs: number | undefined; readonly error: string | undefined };
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
   readonly servers: readonly ServerInfo[];
@@ -99,6 +103,10 @@ export function grpcStatus(status: NodeStatus, version: string): StatusResponse 
     stampMs: BigInt(rest.stampMs),
     entries: BigInt(rest.entries),
     liveBytes: BigInt(rest.liveBytes),
+    maxBytes: BigInt(Number.isSafeInteger(rest.maxBytes) ? rest.maxBytes! : 0),
+    ...(rest.backup && {
+      backup: { lagMs: BigInt(Math.ceil(rest.backup.lagMs ?? -1)), error: rest.backup.error ?? '' },
+    }),
     version,
     members: servers.map((server) => ({
       id: server.id,
@@ -122,6 +130,13 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
     leader: message.leader || undefined,
     isReady: message.ready,
     isDiskFull: message.diskFull,
+    ...(message.maxBytes > 0 && { maxBytes: Number(message.maxBytes) }),
+    ...(message.backup && {
+      backup: {
+        lagMs: message.backup.lagMs < 0 ? undefined : Number(message.backup.lagMs),
+        error: message.backup.error || undefined,
+      },
+    }),
     ...(message.unencryptedPeers.length > 0 && { unencryptedPeers: message.unencryptedPeers }),
     commitIndex: Number(message.commitIndex),
     appliedIndex: Number(message.appliedIndex),

@@ -6,7 +6,15 @@ import type { GetFastPath } from './get-fast-path.js';
 import { UnknownCommandError } from './unknown-commands.js';
 
 /** Error codes of Redis that have an equivalent in dcache. All others mean an invalid request. */
-const codes: Readonly<Record<string, ErrorCode>> = { NOAUTH: 'unauthenticated', NOPERM: 'forbidden', OOM: 'full' };
+const codes: Readonly<Record<string, ErrorCode>> = {
+  NOAUTH: 'unauthenticated',
+  NOPERM: 'forbidden',
+  OOM: 'full',
+  MISCONF: 'disk-full',
+};
+
+/** Clients provoke these replies to find out what exists, so they are no errors of an application. INFO counts them. */
+const probeReplies = /^(NOSCRIPT |BUSYGROUP |NOPROTO |ERR unknown subcommand '(maint_notifications|capa)')/i;
 
 /** Maximum number of different first words of errors. */
 const maxErrors = 128;
@@ -81,7 +89,7 @@ export class Accounting {
       this.#series.set(command, series);
     }
     const key = firstKey(command, args);
-    const error = thrown === undefined ? undefined : faultOf(thrown);
+    const error = thrown === undefined || isProbeReply(thrown) ? undefined : faultOf(thrown);
     this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error, turnMs }, endMs);
   }
 
@@ -109,12 +117,17 @@ export class Accounting {
 
   /** A command was refused before it began. */
   refused(thrown: unknown): void {
-    if (!(thrown instanceof UnknownCommandError)) this.#metrics.failed('resp', faultOf(thrown).code);
+    if (!(thrown instanceof UnknownCommandError) && !isProbeReply(thrown))
+      this.#metrics.failed('resp', faultOf(thrown).code);
   }
+}
+
+function isProbeReply(thrown: unknown): boolean {
+  return thrown instanceof RespError && probeReplies.test(thrown.message);
 }
 
 function faultOf(thrown: unknown): DcacheError {
   if (!(thrown instanceof RespError)) return toDcacheError(thrown);
-  const code = thrown.message.slice(0, thrown.message.indexOf(' '));
+  const code = /^(?:EXECABORT [^:]*: )?(\w*)/.exec(thrown.message)![1]!;
   return new DcacheError(codes[code] ?? 'bad-argument', thrown.message);
 }

@@ -1,6 +1,7 @@
 import type { ServerInfo } from '@dcache/protocol';
 import type { ApiServer } from '../api/api-server.js';
 import type { Diagnostics } from '../api/http/internal.js';
+import { type GroupedStore, groupKeys, type KeyGroups } from '../observe/key-groups.js';
 import { type NodeStats, nodeMetrics } from '../observe/metrics-node.js';
 import { type Overview, overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
@@ -25,6 +26,8 @@ export interface ReportingNode {
   isReady(): boolean;
   servers(): readonly ServerInfo[];
   report(): NodeReport;
+  backupState?(): Promise<ServerStatus['backup']> | undefined;
+  store?(): GroupedStore;
   /** Undefined until the node has made it, because the API server itself uses the diagnostics. */
   apiServer(): Pick<ApiServer, 'stats' | 'collect'>;
 }
@@ -35,6 +38,7 @@ export class NodeDiagnostics implements Diagnostics {
   readonly #context: ServerContext;
   readonly #node: ReportingNode;
   readonly #startedMs: number;
+  #grouping: Promise<KeyGroups> | undefined;
 
   constructor(basis: NodeContext, context: ServerContext, node: ReportingNode) {
     this.#basis = basis;
@@ -53,6 +57,21 @@ export class NodeDiagnostics implements Diagnostics {
 
   status(): ServerStatus {
     return this.#statusOf(this.#node.report());
+  }
+
+  async backupState(): Promise<ServerStatus['backup']> {
+    return this.#node.backupState?.();
+  }
+
+  /** Concurrent requests share one pass. */
+  async keyGroups(): Promise<KeyGroups | undefined> {
+    const { store } = this.#node;
+    this.#grouping ??=
+      store &&
+      groupKeys(store).finally(() => {
+        this.#grouping = undefined;
+      });
+    return this.#grouping;
   }
 
   /** All metrics in the Prometheus text format. */

@@ -84,7 +84,13 @@ export class ServerNode {
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       connect: (to, from) => peersOf(to, from, security, { guard, clock, logger }),
       observeRead: (isHit) => metrics.observeRead(isHit),
-      hooks: context.backup ?? {},
+      hooks: {
+        ...context.backup,
+        onWritesLost: () => {
+          metrics.noteWriteLoss(clock.wallMs());
+          context.backup?.onWritesLost?.();
+        },
+      },
       isReady: (): boolean => isReady(),
       onAvailability,
       restart: owner.restart,
@@ -110,6 +116,8 @@ export class ServerNode {
       isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
+      backupState: () => backup?.state(),
+      store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,
     });
     this.diagnostics = diagnostics;

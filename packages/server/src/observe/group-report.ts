@@ -1,4 +1,5 @@
 import type { Clock } from '@dcache/base';
+import { canBeFull } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import { hasDeadVoter } from '../members/standing.js';
@@ -45,6 +46,12 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
     unencryptedPeers: group.links.unencryptedPeers?.().map((id) => group.nameOf(id) ?? String(id)),
     serf: () => serf.stats(),
     store: stateMachine.store.stats(),
+    unevictableBytes: canBeFull(stateMachine.eviction) ? stateMachine.store.keptBytes() : 0,
+    failedMembers: () => {
+      const alive = group.membership.gossip().filter((member) => member.status === 'alive');
+      const { voters = [], learners = [] } = status?.confState ?? {};
+      return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === group.nameOf(id)));
+    },
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,

@@ -25,6 +25,10 @@ export interface NodeStats {
   /** Undefined without `--backup`. */
   readonly backup?: BackupStats | undefined;
   readonly store: StoreStats;
+  /** The bytes that the eviction policy never frees. Default 0. */
+  readonly unevictableBytes?: number;
+  /** The Raft ids of the members that gossip does not know as alive. Default none. */
+  readonly failedMembers?: () => readonly number[];
   readonly mux: PortStats;
   readonly isReady: boolean;
   readonly sessions: number;
@@ -40,7 +44,11 @@ export async function nodeMetrics(
   requests: RequestMetrics,
   node: NodeStats,
 ): Promise<{ readonly text: string; readonly type: string }> {
-  const text = await metricsText([...requestFamilies(requests), ...nodeFamilies(node)]);
+  const text = await metricsText([
+    ...requestFamilies(requests),
+    ...writeFamilies(requests, node),
+    ...nodeFamilies(node),
+  ]);
   return { text, type: metricsContentType };
 }
 
@@ -52,17 +60,44 @@ function nodeFamilies(node: NodeStats): Family[] {
     ...serverFamilies(node),
     ...raftFamilies(node),
     ...(node.serf ? serfFamilies(node.serf) : []),
-    ...storeFamilies(node.store),
+    ...storeFamilies(node),
     ...(node.backup ? backupFamilies(node.backup) : []),
   ];
 }
 
-function backupFamilies({ ageMs, failures }: BackupStats): Family[] {
+/** Each series exists from the start, because Prometheus does not see the first increase of a new one. */
+function writeFamilies(requests: RequestMetrics, { backup }: NodeStats): Family[] {
+  const errors = [...requests.errors()];
+  const countOf = (code: string): number =>
+    errors.reduce((sum, error) => sum + (error.code === code ? error.count : 0), 0);
+  const refusals = { memory: countOf('full'), disk: countOf('disk-full'), backup: backup?.refusals ?? 0 };
+  const { count, lastAtMs } = requests.writeLosses;
+  return [
+    counter(
+      'dcache_writes_refused_total',
+      'Refused writes, by the reason: memory, disk or backup.',
+      ...Object.entries(refusals).map(([reason, value]) => ({ labels: { reason }, value })),
+    ),
+    counter('dcache_write_losses_total', 'Restores and failovers that may have lost acknowledged writes.', count),
+    gauge(
+      'dcache_last_write_loss_timestamp_seconds',
+      'Time of the last possible loss of writes, since 1970, or 0.',
+      lastAtMs / 1_000,
+    ),
+  ];
+}
+
+function backupFamilies({ ageMs, failures, silentMs }: BackupStats): Family[] {
   return [
     gauge(
       'dcache_backup_age_seconds',
       'On the leader: the time for which writes have waited for their upload. 0 if the backup has all.',
       ...(ageMs === undefined ? [] : [ageMs / 1_000]),
+    ),
+    gauge(
+      'dcache_backup_silence_seconds',
+      'On the leader: the time since it could last read the object store.',
+      silentMs / 1_000,
     ),
     counter('dcache_backup_failures_total', 'Uploads and other tasks of the backup that have failed.', failures),
   ];
@@ -117,9 +152,10 @@ function threadFamilies({ threads = { serving: 0, clients: [] } }: PortStats): F
   ];
 }
 
-function raftFamilies({ raft, nameOf }: NodeStats): Family[] {
+function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
   if (!raft) return [];
   const { stats, status } = raft;
+  const failed = failedMembers?.() ?? [];
   const latency = (name: string, help: string, kind: 'commitLatency' | 'appendLatency'): Family => ({
     name,
     help,
@@ -134,16 +170,28 @@ function raftFamilies({ raft, nameOf }: NodeStats): Family[] {
     gauge('raft_applied_index', 'Highest entry applied.', status.appliedIndex),
     gauge('raft_last_index', 'Highest entry in the log.', status.lastIndex),
     gauge('raft_voters', 'Voters of the configuration.', status.confState.voters.length),
+    gauge(
+      'raft_voters_failed',
+      'Voters that gossip does not know as alive.',
+      status.confState.voters.filter((id) => failed.includes(id)).length,
+    ),
     gauge('raft_learners', 'Members without a vote.', status.confState.learners.length),
     gauge(
       'raft_follower_lag_entries',
-      "On the leader: how many entries a member's log is behind.",
-      ...status.progress.map(({ id, matchIndex }) => ({
-        labels: { node: nameOf(id) ?? '', raft_id: String(id) },
-        value: Math.max(0, status.lastIndex - matchIndex),
-      })),
+      "On the leader: how many entries a live member's log is behind.",
+      ...status.progress
+        .filter(({ id }) => !failed.includes(id))
+        .map(({ id, matchIndex }) => ({
+          labels: { node: nameOf(id) ?? '', raft_id: String(id) },
+          value: Math.max(0, status.lastIndex - matchIndex),
+        })),
     ),
     counter('raft_leader_changes_total', 'Times that another leader, or none, was seen.', stats.leaderChanges),
+    counter(
+      'raft_timeout_elections_total',
+      'Elections that this node has won after a timeout, not by a transfer.',
+      stats.timeoutElections,
+    ),
     counter('raft_proposals_total', 'Entries proposed here.', stats.proposals),
     counter(
       'raft_proposals_refused_total',
@@ -203,11 +251,16 @@ function serfFamilies(serf: SerfStats): Family[] {
   ];
 }
 
-function storeFamilies(store: StoreStats): Family[] {
+function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
   return [
     gauge('store_entries', 'Entries.', store.entries),
     gauge('store_expiring_entries', 'Entries with a TTL.', store.expiringEntries),
     gauge('store_live_bytes', 'Logical bytes of all entries; the limit counts these.', store.liveBytes),
+    gauge(
+      'store_unevictable_bytes',
+      'Bytes that the eviction policy never frees. Writes fail when they reach the limit.',
+      unevictableBytes,
+    ),
     gauge('store_max_bytes', 'The limit of the logical bytes.', store.maxBytes),
     gauge('store_allocated_bytes', 'Memory taken for entries and indexes.', store.allocatedBytes),
     counter('store_evictions_total', 'Entries thrown away to make room.', store.evictions),

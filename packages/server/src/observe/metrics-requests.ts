@@ -81,6 +81,8 @@ export class RequestMetrics {
   hits: number = 0;
   misses: number = 0;
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number> = { gap: 0, slow: 0 };
+  /** How often acknowledged writes may have been lost, and when last. It outlives the replacement of a standby's node. */
+  writeLosses: { readonly count: number; readonly lastAtMs: number } = { count: 0, lastAtMs: 0 };
   /** The reads of accelerated clients, by the thread that has answered them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 
@@ -236,6 +238,10 @@ export class RequestMetrics {
     for (const [name, count] of counts.errors) this.#errors.set(name, (this.#errors.get(name) ?? 0) + count);
     this.hits += counts.hits;
     this.misses += counts.misses;
+  }
+
+  noteWriteLoss(nowMs: number): void {
+    this.writeLosses = { count: this.writeLosses.count + 1, lastAtMs: nowMs };
   }
 
   observeRead(isHit: boolean): void {

@@ -27,10 +27,10 @@ test('at most ten lines per second are written, and the next line contains the n
   clock.pass(1_000);
   log.note(get, 200, utf8('k'));
   assert.equal(lines.length, 11);
-  assert.equal(lines[10]?.['unsaid'], 15);
+  assert.equal(lines[10]?.['suppressed'], 15);
   clock.pass(1_000);
   log.note(get, 200, utf8('k'));
-  assert.equal(lines[11]?.['unsaid'], undefined);
+  assert.equal(lines[11]?.['suppressed'], undefined);
 });
 
 test('equal requests of one second get one line', () => {

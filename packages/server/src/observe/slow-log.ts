@@ -35,7 +35,7 @@ export class SlowLog {
   #second = -1;
   /** The requests that were logged in this second. Those of a pipeline end together, and would give equal lines. */
   readonly #said = new Set<string>();
-  #unsaid = 0;
+  #suppressed = 0;
 
   /** With `thresholdMs` 0, nothing is logged. */
   constructor(thresholdMs: number, clock: Clock, logger: Logger) {
@@ -110,7 +110,7 @@ export class SlowLog {
     }
     const request = `${slow.protocol} ${slow.verb} ${slow.error} ${redactKey(slow.key)}`;
     if (this.#said.has(request) || this.#said.size >= linesPerSecond) {
-      this.#unsaid++;
+      this.#suppressed++;
       return;
     }
     this.#said.add(request);
@@ -121,11 +121,11 @@ export class SlowLog {
         key: redactKey(slow.key),
         ms: Math.round(slow.ms * 10) / 10,
         ...(error === undefined ? {} : { error }),
-        ...(this.#unsaid > 0 ? { unsaid: this.#unsaid } : {}),
+        ...(this.#suppressed > 0 ? { suppressed: this.#suppressed } : {}),
       },
       'a slow request',
     );
-    this.#unsaid = 0;
+    this.#suppressed = 0;
   }
 }
 

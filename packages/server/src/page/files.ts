@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 const contentPolicy =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-const modules = 'page dom format history chart errors keys plain-keys redis redis-keys clients console'.split(' ');
+const modules =
+  'page dom format history chart errors key-groups value keys plain-keys redis redis-keys clients console'.split(' ');
 
 /** The files of the page by their paths. They are in the folder `page` beside `src`, because they need no build. */
 const files: Readonly<Record<string, readonly [file: string, type: string]>> = {

@@ -59,11 +59,23 @@ export function deriveRoot(
     criticalExtension(oid.basicConstraints, der.sequence(der.booleanTrue, der.integer(0))),
     criticalExtension(oid.keyUsage, keyCertSign),
   ];
-  if (permittedNames) {
-    const subtrees = permittedNames.map((name) => der.sequence(generalName(name, true)));
-    extensions.push(criticalExtension(oid.nameConstraints, der.sequence(der.constructed(0, ...subtrees))));
-  }
+  if (permittedNames) extensions.push(criticalExtension(oid.nameConstraints, nameConstraints(permittedNames)));
   return issue(root, root, extensions);
+}
+
+/**
+ * A permitted host name includes its subdomains (RFC 5280, 4.2.1.10), so `app` would cover the whole domain `.app`. An
+ * excluded name with a leading dot removes them. An exclusion always wins, so a name above another listed name has none.
+ */
+function nameConstraints(names: readonly string[]): Buffer {
+  const hosts = names.filter((name) => isIP(name) === 0).map((name) => name.toLowerCase());
+  const excluded = hosts
+    .filter((name) => !name.startsWith('*.'))
+    .map((name) => `.${name}`)
+    .filter((suffix) => !hosts.some((name) => name.endsWith(suffix)));
+  const subtrees = (tag: number, list: readonly string[]): Buffer[] =>
+    list.length === 0 ? [] : [der.constructed(tag, ...list.map((name) => der.sequence(generalName(name, true))))];
+  return der.sequence(...subtrees(0, names), ...subtrees(1, excluded));
 }
 
 /** A certificate for these host names and IP addresses, signed by the root of the same secret. */

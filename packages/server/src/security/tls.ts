@@ -1,5 +1,4 @@
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import {
   checkServerIdentity,
@@ -13,6 +12,7 @@ import {
   TLSSocket,
 } from 'node:tls';
 import { type Address, formatAddress } from '@dcache/base';
+import { readTextFile } from '@dcache/base/text-file';
 
 /** The six files, named like their flags. */
 export interface TlsFiles {
@@ -239,11 +239,7 @@ function readOptional(flag: string, file: string | undefined, nowMs: number): st
 }
 
 function read(flag: string, file: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch (error) {
-    throw new TypeError(`--${flag} ${file} cannot be read: ${(error as Error).message}`);
-  }
+  return readTextFile(file, `--${flag} ${file}`);
 }
 
 function certificatesOf(pem: string): X509Certificate[] {

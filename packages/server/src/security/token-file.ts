@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
-import { secretText, tokenMistake } from '@dcache/base';
+import { tokenMistake } from '@dcache/base';
+import { readTextFile, wordLines } from '@dcache/base/text-file';
 
 /** What a request does, and so what its token must allow. */
 export type Access = 'metrics' | 'read' | 'write';
@@ -27,29 +27,20 @@ const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
  */
 export function readTokenFile(file: string): readonly TokenLine[] {
   const flag = `--auth-token-file ${file}`;
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(file);
-  } catch (error) {
-    throw new TypeError(`${flag} cannot be read: ${(error as Error).message}`);
-  }
   const tokens: TokenLine[] = [];
   const known = new Map<string, { readonly access: Access; readonly line: number }>();
-  for (const [at, line] of secretText(bytes, flag)
-    .split(/\r\n|\r|\n/)
-    .entries()) {
-    const words = line.trim().split(/\s+/);
-    if (words[0] === '' || words[0]!.startsWith('#')) continue;
+  for (const { number, words, isComment } of wordLines(readTextFile(file, flag))) {
+    if (isComment) continue;
     const token = words.at(-1)!;
     const fault = faultOf(words, token);
-    if (fault !== undefined) throw new TypeError(`${flag} line ${at + 1} ${fault}`);
+    if (fault !== undefined) throw new TypeError(`${flag} line ${number} ${fault}`);
     const access = words.length === 2 ? 'read' : 'write';
     const earlier = known.get(token);
     if (earlier && earlier.access !== access)
       throw new TypeError(
-        `${flag} line ${at + 1} has the token of line ${earlier.line} with another permission; remove one of them`,
+        `${flag} line ${number} has the token of line ${earlier.line} with another permission; remove one of them`,
       );
-    known.set(token, { access, line: at + 1 });
+    known.set(token, { access, line: number });
     tokens.push({ token, access });
   }
   if (tokens.length === 0) throw new TypeError(`${flag} holds no token; a line is TOKEN or read TOKEN`);

@@ -1,16 +1,12 @@
-import { isUtf8 } from 'node:buffer';
-import { createReadStream } from 'node:fs';
 import { basename, extname } from 'node:path';
-import { buffer } from 'node:stream/consumers';
+import { decodeText, readSmallFile } from '@dcache/base/text-file';
+import type { Dotenv } from './dotenv.js';
 import type { SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
 import { hasInvisibleEdge, invisibleCharacterIn } from './invisible-characters.js';
 import { settingNamed, settings } from './settings.js';
 import type { Setting } from './table.js';
 import type { Written } from './values.js';
-
-/** Maximum size of a configuration file, in bytes. All settings together need less. */
-const maxFileBytes = 1_048_576;
 
 /** The marks of `numbersAsTyped` begin here, far from the usual values of settings. */
 const firstMark = 7_000_000_000_000;
@@ -33,7 +29,7 @@ const parsers: Readonly<Record<string, Parser>> = {
   '.yml': parseYaml,
   '.hcl': async (text, path) => (await import('@cdktn/hcl2json')).parse(path, text).catch(explainHcl),
   '.ini': async (text) => checkedIni(text, (await import('ini')).default.parse(text)),
-  '.env': async (text) => checkedDotenv(text, (await import('dotenv')).default.parse(text)),
+  '.env': async (text) => checkedDotenv((await import('./dotenv.js')).parseDotenv(text)),
   '.properties': async (text) => checkedProperties(text, await import('properties-file/parser')),
 };
 
@@ -85,12 +81,11 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   if (!parsers[format]) throw new TypeError(`--conf ${path} has an unknown format; it takes ${formats}`);
   let bytes: Buffer;
   try {
-    bytes = await readLimited(path);
+    bytes = readSmallFile(path);
   } catch (error) {
     throw new TypeError(`--conf ${path} cannot be read: ${(error as Error).message}`);
   }
-  // Some old editors end lines with a single carriage return.
-  const text = decodeText(bytes)?.replace(/\r(?!\n)/g, '\n');
+  const text = decodeText(bytes);
   if (text === undefined) throw new TypeError(`--conf ${path} is not a text file in UTF-8`);
   try {
     return await valuesOf(text, format, path);
@@ -171,21 +166,6 @@ function isShared(keys: readonly string[]): boolean {
   return keys.some((key) => !settingOf(key)) && (keys.some(hasPrefix) || !keys.some(settingOf));
 }
 
-/** Reads at most one byte more than is allowed, because a device or a pipe reports no size. */
-async function readLimited(path: string): Promise<Buffer> {
-  const bytes = await buffer(createReadStream(path, { end: maxFileBytes }));
-  if (bytes.length <= maxFileBytes) return bytes;
-  throw new Error(`it has more than ${maxFileBytes} bytes, which is the limit of a configuration file`);
-}
-
-/** Decodes UTF-8 with or without a byte order mark, and UTF-16 with one. Undefined for other encodings. */
-function decodeText(bytes: Buffer): string | undefined {
-  const mark = bytes.subarray(0, 2).toString('hex');
-  if (mark === 'fffe' || mark === 'feff')
-    return new TextDecoder(mark === 'fffe' ? 'utf-16le' : 'utf-16be').decode(bytes);
-  return isUtf8(bytes) ? bytes.toString('utf8').replace(/^\ufeff/, '') : undefined;
-}
-
 function settingOf(key: string): Setting | undefined {
   return settingNamed(
     key
@@ -250,20 +230,14 @@ function checkedIni(text: string, parsed: Record<string, unknown>): Record<strin
   return parsed;
 }
 
-/** The dotenv parser ignores invalid lines. Here they are errors, except those of other programs. A value in quotes can have several lines. */
-function checkedDotenv(text: string, parsed: Record<string, string>): Record<string, string> {
+/** Invalid lines are errors, except those of other programs. */
+function checkedDotenv({ variables: parsed, lines }: Dotenv): Record<string, string> {
   const hasOthers = isShared(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
-  let quote: string | undefined;
-  const lines = text.split(/\r?\n/).map((line) => {
-    if (quote !== undefined) {
-      if (line.includes(quote)) quote = undefined;
-      return '';
-    }
-    const [, key = '', opened] = /^\s*(?:export\s+)?([\w.-]+)\s*=\s*(["'`])(?!.*\2)/.exec(line) ?? [];
-    if (Object.hasOwn(parsed, key) && parsed[key]!.includes('\n')) quote = opened;
-    return hasOthers && !/^\W*(?:export\s+)?DCACHE_/i.test(line) ? '' : line;
-  });
-  checkLines(lines, /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/, 'key=value');
+  checkLines(
+    lines.map(({ text, hasPrefix }) => (hasOthers && !hasPrefix ? '' : text)),
+    /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/,
+    'key=value',
+  );
   return parsed;
 }
 

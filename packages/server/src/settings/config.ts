@@ -3,6 +3,7 @@ import { readConfigFile } from './config-file.js';
 import { dataDirFault, type Effective, resolveSettings, type SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
 import { withoutPlaceholders } from './placeholders.js';
+import { unitWarnings } from './unit-warnings.js';
 
 export interface Configuration {
   readonly action: CommandLine['action'];
@@ -32,7 +33,13 @@ export async function loadConfiguration(
     ...file?.variables,
     ...environment,
   });
-  const all = [...warnings, ...(file?.warnings ?? []), ...literal, dataDirFault(effective) ?? []].flat();
+  const all = [
+    ...warnings,
+    ...(file?.warnings ?? []),
+    ...literal,
+    ...unitWarnings(effective),
+    dataDirFault(effective) ?? [],
+  ].flat();
   return { action, completion, effective, warnings: all };
 }
 

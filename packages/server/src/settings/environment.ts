@@ -4,7 +4,7 @@ import type { Setting } from './table.js';
 import type { Written } from './values.js';
 
 /** The variable for a setting: `DCACHE_RPC_PORT` for `rpc-port`. */
-function variableName(name: string): string {
+export function variableName(name: string): string {
   return `DCACHE_${name.toUpperCase().replaceAll('-', '_')}`;
 }
 
@@ -14,6 +14,7 @@ const otherNames = new Set([
   'DCACHE_CI',
   'DCACHE_TOKEN',
   'DCACHE_SOURCE_PASSWORD',
+  'DCACHE_TARGET_PASSWORD',
   'DCACHE_BACKUP_ACCESS_KEY_ID',
   'DCACHE_BACKUP_SECRET_ACCESS_KEY',
   'DCACHE_BACKUP_SESSION_TOKEN',

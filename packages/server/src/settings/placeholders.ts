@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
+import { fileURLToPath } from 'node:url';
 import type { Effective } from './effective.js';
 
 const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
@@ -19,8 +20,9 @@ export function withoutPlaceholders(
   // Shells set HOSTNAME without exporting it.
   const known = new Map(Object.entries({ HOSTNAME: hostname(), ...variables }));
   const expand = (text: string, { setting, source, place }: Effective): string => {
+    const label = setting.name.startsWith('DCACHE_') ? setting.name : `--${setting.name}`;
     const warn = (why: string): string => {
-      warnings.push(`--${setting.name} (${place}) is taken as it is written: ${why}`);
+      warnings.push(`${label} (${place}) is taken as it is written: ${why}`);
       return text;
     };
     const isPath = setting.placeholder === 'file' || setting.placeholder === 'directory';
@@ -33,15 +35,17 @@ export function withoutPlaceholders(
     const isBlank = isOnlyVariables && names.every((name) => !known.get(name)?.trim());
     if (isBlank && (missing === undefined || setting.isSecret))
       throw new TypeError(
-        `--${setting.name} (${place}) is a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`,
+        `${label} (${place}) is a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`,
       );
     if (missing !== undefined)
       return warn(`${setting.isSecret ? 'a variable in it' : `the variable ${missing}`} is not set`);
     if (!setting.isSecret && /\$[A-Z_]{2}/.test(text))
       return warn('write a variable with braces, in a configuration file');
     let expanded = text.replace(placeholder, (_, name: string, byDefault = '') => known.get(name) || byDefault);
+    if (setting.isSecret && /^\$\{\w+\}$/.test(expanded))
+      throw new TypeError(`${label} (${place}) names a variable whose value is a placeholder too; set that variable`);
     if (isPath) expanded = expanded.replace(/^~(?=$|[/\\])/, () => homedir());
-    return isPath && expanded !== text && existsSync(text)
+    return expanded !== text && (isPath ? existsSync(text) : isExistingUrl(text))
       ? warn(`this path exists; move it to ${expanded}`)
       : expanded;
   };
@@ -54,4 +58,12 @@ export function withoutPlaceholders(
     };
   });
   return { effective: expanded, warnings };
+}
+
+function isExistingUrl(text: string): boolean {
+  try {
+    return existsSync(fileURLToPath(text));
+  } catch {
+    return false;
+  }
 }

@@ -28,7 +28,7 @@ import { held } from './held.js';
 
 /** The operations for operators. Errors are `DcacheError`s. */
 export interface AdminHandler {
-  readonly diagnostics: Pick<Diagnostics, 'status' | 'isReady'>;
+  readonly diagnostics: Pick<Diagnostics, 'status' | 'isReady' | 'backupState'>;
   /** Transfers leadership to the named voter, or to the best one. Resolves with the name of the new leader. */
   transferLeadership(to: string | undefined): Promise<string>;
   /**
@@ -91,7 +91,10 @@ export function adminCalls(
     );
   };
   return {
-    status: unary(async () => grpcStatus(admin.diagnostics.status(), version), logger),
+    status: unary(async () => {
+      const backup = await admin.diagnostics.backupState?.();
+      return grpcStatus({ ...admin.diagnostics.status(), ...(backup && { backup }) }, version);
+    }, logger),
     transferLeadership: unary(
       async (request: Request<Admin['transferLeadership']>) =>
         grpcTransferred(await admin.transferLeadership(request.to || undefined)),

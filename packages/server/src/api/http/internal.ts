@@ -1,4 +1,5 @@
 import type { ServerInfo } from '@dcache/protocol';
+import type { KeyGroups } from '../../observe/key-groups.js';
 import type { Overview } from '../../observe/overview.js';
 import type { RequestHistory } from '../../observe/request-history.js';
 import type { ServerStatus } from '../../observe/status.js';
@@ -22,6 +23,10 @@ export interface Diagnostics {
   status(): ServerStatus;
   servers(): readonly ServerInfo[];
   overview(): Overview;
+  /** A follower reads the object store for it. */
+  backupState?(): Promise<ServerStatus['backup']>;
+  /** Undefined if the node does not hold the data itself. */
+  keyGroups?(): Promise<KeyGroups | undefined>;
   /** The text in the Prometheus format, and its media type. */
   metrics(): Promise<{ readonly text: string; readonly type: string }>;
 }
@@ -72,6 +77,8 @@ export async function answerInternal(
       return { status: 200, body: diagnostics.status() };
     case '/-/overview':
       return { status: 200, body: { ...diagnostics.overview(), servesRedis } };
+    case '/-/memory':
+      return { status: 200, body: (await diagnostics.keyGroups?.()) ?? null };
     case '/-/history':
       return { status: 200, body: { samples: history.samples } };
     case '/-/metrics': {

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dcache/v1/admin.proto.
  */
 export const file_dcache_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChVkY2FjaGUvdjEvYWRtaW4ucHJvdG8SCWRjYWNoZS52MSIPCg1TdGF0dXNSZXF1ZXN0IvgCCg5TdGF0dXNSZXNwb25zZRIKCgJpZBgBIAEoCRIPCgdyYWZ0X2lkGAIgASgEEhAKCHJwY19hZGRyGAMgASgJEg8KB2NsdXN0ZXIYBCABKAkSDAoEcm9sZRgFIAEoCRIMCgR0ZXJtGAYgASgEEg4KBmxlYWRlchgHIAEoCRINCgVyZWFkeRgIIAEoCBIUCgxjb21taXRfaW5kZXgYCSABKAQSFQoNYXBwbGllZF9pbmRleBgKIAEoBBIQCghyZXZpc2lvbhgLIAEoBBIQCghzdGFtcF9tcxgMIAEoBBIPCgdlbnRyaWVzGA0gASgEEhIKCmxpdmVfYnl0ZXMYDiABKAQSEgoKc3RhdGVfaGFzaBgPIAEoCRIiCgdtZW1iZXJzGBAgAygLMhEuZGNhY2hlLnYxLk1lbWJlchIPCgd2ZXJzaW9uGBEgASgJEhEKCWRpc2tfZnVsbBgSIAEoCBIZChF1bmVuY3J5cHRlZF9wZWVycxgUIAMoCSJcCgZNZW1iZXISCgoCaWQYASABKAkSEAoIcnBjX2FkZHIYAiABKAkSDgoGbGVhZGVyGAMgASgIEhMKC3ZvdGVfc3RhdHVzGAQgASgJEg8KB3JhZnRfaWQYBSABKAQiJwoZVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBIKCgJ0bxgBIAEoCSIsChpUcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRIOCgZsZWFkZXIYASABKAkiGgoMTGVhdmVSZXF1ZXN0EgoKAmlkGAEgASgJIg8KDUxlYXZlUmVzcG9uc2UiQgoTU25hcHNob3RTYXZlUmVxdWVzdBIrCgtjb25zaXN0ZW5jeRgBIAEoDjIWLmRjYWNoZS52MS5Db25zaXN0ZW5jeSKeAQoNU25hcHNob3RDaHVuaxIMCgRkYXRhGAEgASgMEg8KB2VudHJpZXMYAiABKAQSEgoKbGl2ZV9ieXRlcxgDIAEoBBIKCgJpZBgEIAEoCRIPCgdjbHVzdGVyGAUgASgJEhUKDWFwcGxpZWRfaW5kZXgYBiABKAQSFAoMYXBwbGllZF90ZXJtGAcgASgEEhAKCHN0YW1wX21zGAggASgEIjcKFlNuYXBzaG90UmVzdG9yZVJlcXVlc3QSDAoEZGF0YRgBIAEoDBIPCgdyZXBsYWNlGAIgASgIIl4KF1NuYXBzaG90UmVzdG9yZVJlc3BvbnNlEhAKCHJlc3RvcmVkGAEgASgEEg8KB2V4cGlyZWQYAiABKAQSDwoHc2tpcHBlZBgDIAEoBBIPCgdldmljdGVkGAQgASgEMo0DCgVBZG1pbhI9CgZTdGF0dXMSGC5kY2FjaGUudjEuU3RhdHVzUmVxdWVzdBoZLmRjYWNoZS52MS5TdGF0dXNSZXNwb25zZRJhChJUcmFuc2ZlckxlYWRlcnNoaXASJC5kY2FjaGUudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBolLmRjYWNoZS52MS5UcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRI6CgVMZWF2ZRIXLmRjYWNoZS52MS5MZWF2ZVJlcXVlc3QaGC5kY2FjaGUudjEuTGVhdmVSZXNwb25zZRJKCgxTbmFwc2hvdFNhdmUSHi5kY2FjaGUudjEuU25hcHNob3RTYXZlUmVxdWVzdBoYLmRjYWNoZS52MS5TbmFwc2hvdENodW5rMAESWgoPU25hcHNob3RSZXN0b3JlEiEuZGNhY2hlLnYxLlNuYXBzaG90UmVzdG9yZVJlcXVlc3QaIi5kY2FjaGUudjEuU25hcHNob3RSZXN0b3JlUmVzcG9uc2UoAWIGcHJvdG8z", [file_dcache_v1_cache]);
+  fileDesc("ChVkY2FjaGUvdjEvYWRtaW4ucHJvdG8SCWRjYWNoZS52MSIPCg1TdGF0dXNSZXF1ZXN0IrMDCg5TdGF0dXNSZXNwb25zZRIKCgJpZBgBIAEoCRIPCgdyYWZ0X2lkGAIgASgEEhAKCHJwY19hZGRyGAMgASgJEg8KB2NsdXN0ZXIYBCABKAkSDAoEcm9sZRgFIAEoCRIMCgR0ZXJtGAYgASgEEg4KBmxlYWRlchgHIAEoCRINCgVyZWFkeRgIIAEoCBIUCgxjb21taXRfaW5kZXgYCSABKAQSFQoNYXBwbGllZF9pbmRleBgKIAEoBBIQCghyZXZpc2lvbhgLIAEoBBIQCghzdGFtcF9tcxgMIAEoBBIPCgdlbnRyaWVzGA0gASgEEhIKCmxpdmVfYnl0ZXMYDiABKAQSEgoKc3RhdGVfaGFzaBgPIAEoCRIiCgdtZW1iZXJzGBAgAygLMhEuZGNhY2hlLnYxLk1lbWJlchIPCgd2ZXJzaW9uGBEgASgJEhEKCWRpc2tfZnVsbBgSIAEoCBIZChF1bmVuY3J5cHRlZF9wZWVycxgUIAMoCRIRCgltYXhfYnl0ZXMYFSABKAQSJgoGYmFja3VwGBYgASgLMhYuZGNhY2hlLnYxLkJhY2t1cFN0YXRlIiwKC0JhY2t1cFN0YXRlEg4KBmxhZ19tcxgBIAEoAxINCgVlcnJvchgCIAEoCSJcCgZNZW1iZXISCgoCaWQYASABKAkSEAoIcnBjX2FkZHIYAiABKAkSDgoGbGVhZGVyGAMgASgIEhMKC3ZvdGVfc3RhdHVzGAQgASgJEg8KB3JhZnRfaWQYBSABKAQiJwoZVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBIKCgJ0bxgBIAEoCSIsChpUcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRIOCgZsZWFkZXIYASABKAkiGgoMTGVhdmVSZXF1ZXN0EgoKAmlkGAEgASgJIg8KDUxlYXZlUmVzcG9uc2UiQgoTU25hcHNob3RTYXZlUmVxdWVzdBIrCgtjb25zaXN0ZW5jeRgBIAEoDjIWLmRjYWNoZS52MS5Db25zaXN0ZW5jeSKeAQoNU25hcHNob3RDaHVuaxIMCgRkYXRhGAEgASgMEg8KB2VudHJpZXMYAiABKAQSEgoKbGl2ZV9ieXRlcxgDIAEoBBIKCgJpZBgEIAEoCRIPCgdjbHVzdGVyGAUgASgJEhUKDWFwcGxpZWRfaW5kZXgYBiABKAQSFAoMYXBwbGllZF90ZXJtGAcgASgEEhAKCHN0YW1wX21zGAggASgEIjcKFlNuYXBzaG90UmVzdG9yZVJlcXVlc3QSDAoEZGF0YRgBIAEoDBIPCgdyZXBsYWNlGAIgASgIIl4KF1NuYXBzaG90UmVzdG9yZVJlc3BvbnNlEhAKCHJlc3RvcmVkGAEgASgEEg8KB2V4cGlyZWQYAiABKAQSDwoHc2tpcHBlZBgDIAEoBBIPCgdldmljdGVkGAQgASgEMo0DCgVBZG1pbhI9CgZTdGF0dXMSGC5kY2FjaGUudjEuU3RhdHVzUmVxdWVzdBoZLmRjYWNoZS52MS5TdGF0dXNSZXNwb25zZRJhChJUcmFuc2ZlckxlYWRlcnNoaXASJC5kY2FjaGUudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBolLmRjYWNoZS52MS5UcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRI6CgVMZWF2ZRIXLmRjYWNoZS52MS5MZWF2ZVJlcXVlc3QaGC5kY2FjaGUudjEuTGVhdmVSZXNwb25zZRJKCgxTbmFwc2hvdFNhdmUSHi5kY2FjaGUudjEuU25hcHNob3RTYXZlUmVxdWVzdBoYLmRjYWNoZS52MS5TbmFwc2hvdENodW5rMAESWgoPU25hcHNob3RSZXN0b3JlEiEuZGNhY2hlLnYxLlNuYXBzaG90UmVzdG9yZVJlcXVlc3QaIi5kY2FjaGUudjEuU25hcHNob3RSZXN0b3JlUmVzcG9uc2UoAWIGcHJvdG8z", [file_dcache_v1_cache]);
 
 /**
  * @generated from message dcache.v1.StatusRequest
@@ -149,6 +149,20 @@ export type StatusResponse = Message<"dcache.v1.StatusResponse"> & {
    * @generated from field: repeated string unencrypted_peers = 20;
    */
   unencryptedPeers: string[];
+
+  /**
+   * The limit for live_bytes. Missing before version 0.7.0.
+   *
+   * @generated from field: uint64 max_bytes = 21;
+   */
+  maxBytes: bigint;
+
+  /**
+   * Missing without a continuous backup.
+   *
+   * @generated from field: dcache.v1.BackupState backup = 22;
+   */
+  backup?: BackupState | undefined;
 };
 
 /**
@@ -157,6 +171,32 @@ export type StatusResponse = Message<"dcache.v1.StatusResponse"> & {
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
   messageDesc(file_dcache_v1_admin, 1);
+
+/**
+ * @generated from message dcache.v1.BackupState
+ */
+export type BackupState = Message<"dcache.v1.BackupState"> & {
+  /**
+   * The time for which writes have waited for their upload, in milliseconds. -1 if the node cannot tell.
+   *
+   * @generated from field: int64 lag_ms = 1;
+   */
+  lagMs: bigint;
+
+  /**
+   * Why the backup fails. Missing while it works.
+   *
+   * @generated from field: string error = 2;
+   */
+  error: string;
+};
+
+/**
+ * Describes the message dcache.v1.BackupState.
+ * Use `create(BackupStateSchema)` to create a new message.
+ */
+export const BackupStateSchema: GenMessage<BackupState> = /*@__PURE__*/
+  messageDesc(file_dcache_v1_admin, 2);
 
 /**
  * @generated from message dcache.v1.Member
@@ -198,7 +238,7 @@ export type Member = Message<"dcache.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 2);
+  messageDesc(file_dcache_v1_admin, 3);
 
 /**
  * @generated from message dcache.v1.TransferLeadershipRequest
@@ -217,7 +257,7 @@ export type TransferLeadershipRequest = Message<"dcache.v1.TransferLeadershipReq
  * Use `create(TransferLeadershipRequestSchema)` to create a new message.
  */
 export const TransferLeadershipRequestSchema: GenMessage<TransferLeadershipRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 3);
+  messageDesc(file_dcache_v1_admin, 4);
 
 /**
  * @generated from message dcache.v1.TransferLeadershipResponse
@@ -236,7 +276,7 @@ export type TransferLeadershipResponse = Message<"dcache.v1.TransferLeadershipRe
  * Use `create(TransferLeadershipResponseSchema)` to create a new message.
  */
 export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 4);
+  messageDesc(file_dcache_v1_admin, 5);
 
 /**
  * @generated from message dcache.v1.LeaveRequest
@@ -256,7 +296,7 @@ export type LeaveRequest = Message<"dcache.v1.LeaveRequest"> & {
  * Use `create(LeaveRequestSchema)` to create a new message.
  */
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 5);
+  messageDesc(file_dcache_v1_admin, 6);
 
 /**
  * @generated from message dcache.v1.LeaveResponse
@@ -269,7 +309,7 @@ export type LeaveResponse = Message<"dcache.v1.LeaveResponse"> & {
  * Use `create(LeaveResponseSchema)` to create a new message.
  */
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 6);
+  messageDesc(file_dcache_v1_admin, 7);
 
 /**
  * @generated from message dcache.v1.SnapshotSaveRequest
@@ -289,7 +329,7 @@ export type SnapshotSaveRequest = Message<"dcache.v1.SnapshotSaveRequest"> & {
  * Use `create(SnapshotSaveRequestSchema)` to create a new message.
  */
 export const SnapshotSaveRequestSchema: GenMessage<SnapshotSaveRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 7);
+  messageDesc(file_dcache_v1_admin, 8);
 
 /**
  * @generated from message dcache.v1.SnapshotChunk
@@ -350,7 +390,7 @@ export type SnapshotChunk = Message<"dcache.v1.SnapshotChunk"> & {
  * Use `create(SnapshotChunkSchema)` to create a new message.
  */
 export const SnapshotChunkSchema: GenMessage<SnapshotChunk> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 8);
+  messageDesc(file_dcache_v1_admin, 9);
 
 /**
  * @generated from message dcache.v1.SnapshotRestoreRequest
@@ -376,7 +416,7 @@ export type SnapshotRestoreRequest = Message<"dcache.v1.SnapshotRestoreRequest">
  * Use `create(SnapshotRestoreRequestSchema)` to create a new message.
  */
 export const SnapshotRestoreRequestSchema: GenMessage<SnapshotRestoreRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 9);
+  messageDesc(file_dcache_v1_admin, 10);
 
 /**
  * @generated from message dcache.v1.SnapshotRestoreResponse
@@ -416,7 +456,7 @@ export type SnapshotRestoreResponse = Message<"dcache.v1.SnapshotRestoreResponse
  * Use `create(SnapshotRestoreResponseSchema)` to create a new message.
  */
 export const SnapshotRestoreResponseSchema: GenMessage<SnapshotRestoreResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 10);
+  messageDesc(file_dcache_v1_admin, 11);
 
 /**
  * @generated from service dcache.v1.Admin

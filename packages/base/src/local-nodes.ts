@@ -1,0 +1,87 @@
+/** How `dcache-client` finds the embedded nodes of its machine: each has a private file in a temporary directory. */
+import { createHmac, randomBytes } from 'node:crypto';
+import { lstat, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Owner, readOwnerFile } from './data-directory.js';
+
+export interface LocalNodeEntry extends Required<Pick<Owner, 'pid' | 'address' | 'questions'>> {
+  readonly cwd: string;
+  readonly dataDir: string | undefined;
+  readonly backup: string | undefined;
+  /** `proofOf` each secret. */
+  readonly proofs: readonly string[];
+}
+
+const prefix = 'dcache-nodes-';
+const maxEntryBytes = 65_536;
+/** The last one is writable in containers with a read-only file system. */
+const parents = (): string[] => [...new Set([tmpdir(), ...(process.platform === 'win32' ? [] : ['/tmp', '/dev/shm'])])];
+
+/** Shows that the author of an entry has the secret, so that a client may send the secret to that address. */
+export function proofOf(secret: string, { address, questions }: Pick<LocalNodeEntry, 'address' | 'questions'>): string {
+  return createHmac('sha256', secret).update(`local node ${address} ${questions.key}`).digest('hex');
+}
+
+/** Returns the path of the entry, which the caller removes. Undefined if no temporary directory is writable. */
+export async function registerNode(entry: LocalNodeEntry): Promise<string | undefined> {
+  for (const parent of parents())
+    try {
+      const directory = join(parent, `${prefix}${process.getuid?.() ?? 'user'}`);
+      await mkdir(directory, { mode: 0o700 }).catch(() => {});
+      if (!(await isOwnDirectory(directory))) continue;
+      for (const name of await readdir(directory))
+        if (!isRunning(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true });
+      const path = join(directory, `${entry.pid}-${randomBytes(4).toString('hex')}`);
+      await writeFile(path, JSON.stringify(entry), { flag: 'wx', mode: 0o600 });
+      return path;
+    } catch {
+      // The next directory may be writable.
+    }
+  return undefined;
+}
+
+/** The entries of running processes. Any user can create an entry, so those of other users must prove `secret`. */
+export async function registeredNodes(secret: string | undefined): Promise<LocalNodeEntry[]> {
+  const found: LocalNodeEntry[] = [];
+  for (const parent of parents())
+    for (const directory of await pathsIn(parent, prefix)) {
+      const isOwn = await isOwnDirectory(directory);
+      for (const path of await pathsIn(directory, '')) {
+        const entry = await readEntry(path);
+        if (entry && isRunning(entry.pid) && (isOwn || hasSecret(entry, secret))) found.push(entry);
+      }
+    }
+  return found;
+}
+
+export function hasSecret(entry: LocalNodeEntry, secret: string | undefined): boolean {
+  return secret !== undefined && entry.proofs.includes(proofOf(secret, entry));
+}
+
+export function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
+  }
+}
+
+async function readEntry(path: string): Promise<LocalNodeEntry | undefined> {
+  const stats = await lstat(path).catch(() => undefined);
+  if (!stats?.isFile() || stats.size > maxEntryBytes) return undefined;
+  const entry = (await readOwnerFile(path)) as Partial<LocalNodeEntry> | undefined;
+  return typeof entry?.questions?.key === 'string' && Array.isArray(entry.proofs)
+    ? (entry as LocalNodeEntry)
+    : undefined;
+}
+
+async function pathsIn(directory: string, start: string): Promise<string[]> {
+  const names = await readdir(directory).catch(() => []);
+  return names.filter((name) => name.startsWith(start)).map((name) => join(directory, name));
+}
+
+async function isOwnDirectory(path: string): Promise<boolean> {
+  const stats = await lstat(path).catch(() => undefined);
+  return stats?.isDirectory() === true && stats.uid === (process.getuid?.() ?? stats.uid);
+}

@@ -1,0 +1,90 @@
+/** Reads the files that people write: settings, secrets and certificates. It needs Node.js, so the index lacks it. */
+import { isUtf8 } from 'node:buffer';
+import { closeSync, openSync, readSync } from 'node:fs';
+import { secretText, tokenMistake } from './index.js';
+
+const chunkBytes = 65_536;
+/** A file of tokens or certificate authorities can be larger than any configuration file. */
+const maxTextBytes = 16 * 1_048_576;
+
+/** Stops at the limit, because a device or a pipe reports no size. */
+export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
+  const descriptor = openSync(path, 'r');
+  try {
+    const chunk = Buffer.allocUnsafe(chunkBytes);
+    const parts: Buffer[] = [];
+    for (let bytes = 0; bytes <= maxBytes; ) {
+      const count = readSync(descriptor, chunk);
+      if (count === 0) return Buffer.concat(parts);
+      parts.push(Buffer.from(chunk.subarray(0, count)));
+      bytes += count;
+    }
+    throw new Error(`it has more than ${maxBytes} bytes, which is the limit of a configuration file`);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Decodes UTF-8, and UTF-16 with a byte order mark. Undefined for other encodings. */
+export function decodeText(bytes: Buffer): string | undefined {
+  const isUtf16 = bytes.length % 2 === 0 && ['fffe', 'feff'].includes(bytes.toString('hex', 0, 2));
+  return isUtf16 || (isUtf8(bytes) && !bytes.includes(0)) ? withLineFeeds(secretText(bytes, '')) : undefined;
+}
+
+/** Also accepts comments in an 8-bit encoding. Throws a `TypeError` that begins with `name`. */
+export function readTextFile(path: string, name: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readSmallFile(path, maxTextBytes);
+  } catch (error) {
+    throw new TypeError(`${name} cannot be read: ${(error as Error).message}`, { cause: error });
+  }
+  return withLineFeeds(secretText(bytes, name));
+}
+
+/** Some old editors end lines with a single carriage return. */
+const withLineFeeds = (text: string): string => text.replace(/\r(?!\n)/g, '\n');
+
+export interface WordLine {
+  /** The first line has the number 1. */
+  readonly number: number;
+  readonly words: readonly string[];
+  readonly isComment: boolean;
+}
+
+/** The lines of a file of tokens or secrets, without the empty ones. */
+export function wordLines(text: string): WordLine[] {
+  return text.split('\n').flatMap((line, index) => {
+    const words = line.match(/\S+/g);
+    return words ? { number: index + 1, words, isComment: words[0].startsWith('#') } : [];
+  });
+}
+
+/**
+ * The secrets of an embedded node in a file. Earlier versions took every word for a secret, so a file whose only word
+ * looks like a comment keeps it. Throws a `TypeError`. No message contains a secret.
+ */
+export function readSecretFile(path: string, name: string, warn: (text: string) => void): string[] {
+  const lines = wordLines(readTextFile(path, name));
+  const hasOnlySecrets = lines.every(({ words }) => words.every(isSecret));
+  const isSingle = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
+  const secrets = lines.flatMap(({ number, words }) => {
+    const place = `${name} line ${number}`;
+    const comment = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
+    if (comment >= 0 && isSingle) warn(`${place} looks like a comment, but is the secret, because there is no other`);
+    else if (comment >= 0 && hasOnlySecrets)
+      warn(`${place} has a comment, which is no longer a password; remove it, or move a real secret to DCACHE_SECRET`);
+    const kept = comment < 0 || isSingle ? words : words.slice(0, comment);
+    for (const word of kept) {
+      if (!isSecret(word)) throw new TypeError(`${place} is no secret; it takes 16 or more visible ASCII characters`);
+      const mistake = tokenMistake(word);
+      if (mistake) warn(`${place} is used as it is written, but ${mistake}`);
+    }
+    return kept;
+  });
+  // The node would otherwise start without a password.
+  if (secrets.length === 0) throw new TypeError(`${name} is empty, or has only comments; it takes a secret`);
+  return secrets;
+}
+
+const isSecret = (word: string): boolean => /^[!-~]{16,}$/.test(word);

@@ -1,0 +1,102 @@
+import { isUtf8 } from 'node:buffer';
+import { inspect } from 'node:util';
+import { nullArray, ServerError, type ServerReply } from '@dcache/protocol';
+import { type Action, ExitCode } from '../command-line.js';
+import { ClientError } from '../errors.js';
+import { formatValue } from '../format.js';
+import { type ClusterSettings, clusterAccess } from '../import/run-import.js';
+import { LostError, pagesOf, Wire } from '../import/wire.js';
+import { reportError } from './error-report.js';
+import { json } from './output.js';
+import { printEntry } from './run.js';
+import { printKeys } from './run-keys.js';
+
+/** These commands have further replies until the user ends the program. */
+const streaming = /^([ps]?subscribe|monitor)$/i;
+/** These commands have their own time limit, so --timeout does not apply. */
+const blocking = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
+
+/** Runs `redis`, and the commands that take `--db`, because gRPC reaches only database 0. */
+export async function runRedis(action: Action, database: number, settings: ClusterSettings): Promise<ExitCode> {
+  if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
+    throw new TypeError(
+      `--db does not apply here; it takes get or scan without --consistency, or redis, as in --db ${database} redis DEL key`,
+    );
+  const wire = await openWire(settings);
+  const close = (): void => wire.close();
+  settings.signal.addEventListener('abort', close);
+  try {
+    if (database !== 0) await wire.call('SELECT', String(database));
+    if (action.kind === 'redis') return await send(wire, action.words, settings);
+    if (action.kind === 'scan') return await printKeys(keysOf(wire, action.prefix), action, settings);
+    const value = await wire.call('GET', action.key);
+    return await printEntry(action.key, value instanceof Uint8Array ? { value } : undefined, settings);
+  } finally {
+    close();
+  }
+}
+
+async function openWire(settings: ClusterSettings): Promise<Wire> {
+  const failures: string[] = [];
+  for (const address of settings.addresses)
+    try {
+      return await Wire.open(address, clusterAccess(settings), settings.signal);
+    } catch (error) {
+      if (!(error instanceof LostError)) throw error;
+      failures.push(error.message);
+    }
+  throw new LostError(
+    `${failures.join('; ')}; --addr must be the --redis-port of a node, or its --rpc-port with --resp`,
+  );
+}
+
+async function* keysOf(wire: Wire, prefix: string): AsyncGenerator<{ readonly key: Uint8Array }> {
+  const pattern = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
+  for await (const page of pagesOf((args) => wire.call(...args, 'MATCH', pattern))) yield* page.map((key) => ({ key }));
+}
+
+/** The command is never repeated, because it may be a write. */
+function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: ClusterSettings): Promise<ExitCode> {
+  const isStreaming = streaming.test(words[0]!);
+  if (!isStreaming && !blocking.test(words[0]!))
+    setTimeout(
+      () => wire.close(`no reply within --timeout, ${timeoutMs} ms`),
+      Math.min(timeoutMs, 2 ** 31 - 1),
+    ).unref();
+  return new Promise((resolve, reject) => {
+    wire.onClose = (error) =>
+      reject(isStreaming ? error : new ClientError('unknown-outcome', `${error.message}; the command may have run`));
+    wire.takeMessage = (reply) => {
+      if (reply instanceof ServerError) {
+        const { message } = reply;
+        reportError(isJson, formatValue(Buffer.from(message)).text.trimEnd(), { code: 'redis', message });
+        resolve(message.startsWith('UNKNOWN ') ? ExitCode.unknownOutcome : ExitCode.error);
+        return true;
+      }
+      if (isJson) json(toJson(reply));
+      else process.stdout.write(Buffer.concat(linesOf(reply)));
+      if (!isStreaming) resolve(ExitCode.ok);
+      return true;
+    };
+    wire.tell(...words);
+  });
+}
+
+/** One line for each item. A file or a pipe receives the bytes unchanged. */
+function linesOf(reply: ServerReply): Uint8Array[] {
+  if (Array.isArray(reply)) return reply.flatMap(linesOf);
+  const { isTTY } = process.stdout;
+  const bytes = reply instanceof Uint8Array ? reply : Buffer.from(String(toJson(reply) ?? (isTTY ? '(nil)' : '')));
+  return isTTY ? [Buffer.from(formatValue(bytes).text)] : [bytes, Buffer.from('\n')];
+}
+
+function toJson(reply: ServerReply): unknown {
+  if (reply === null || reply === nullArray) return null;
+  if (Array.isArray(reply)) return reply.map(toJson);
+  if (reply instanceof Uint8Array)
+    return isUtf8(reply) ? Buffer.from(reply).toString() : { base64: Buffer.from(reply).toString('base64') };
+  if (reply instanceof ServerError) return reply.message;
+  // Many JSON parsers lose bits of large integers.
+  if (typeof reply === 'bigint') return String(reply);
+  return typeof reply === 'object' ? inspect(reply) : reply;
+}

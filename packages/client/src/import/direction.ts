@@ -1,0 +1,29 @@
+/** An export is an import whose source is dcache, and whose target is Redis. These are the words that differ. */
+export interface Direction {
+  readonly verb: 'import' | 'export';
+  readonly target: string;
+  /** The program that the target runs. */
+  readonly product: string;
+  readonly memoryAdvice: string;
+  readonly accessAdvice: string;
+  readonly addressAdvice: string;
+}
+
+export const directions: Readonly<Record<Direction['verb'], Direction>> = {
+  import: {
+    verb: 'import',
+    target: 'the cluster',
+    product: 'dcache',
+    memoryAdvice: '--dry-run tells how much memory it needs',
+    accessAdvice: 'give a token that may write',
+    addressAdvice: 'import speaks Redis, so --addr must be the --redis-port of a node, or its --rpc-port with --resp',
+  },
+  export: {
+    verb: 'export',
+    target: 'the target',
+    product: 'Redis',
+    memoryAdvice: 'give the target more memory, and repeat the export with --replace',
+    accessAdvice: 'give a user that may write all keys',
+    addressAdvice: 'check the URL of the target',
+  },
+};

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { parseRunLine } from './command-line.js';
+
+const directory = mkdtempSync(join(tmpdir(), 'dcache-files-'));
+after(() => rmSync(directory, { recursive: true }));
+const secret = '0123456789abcdef0123';
+
+function parse(flag: string, content: string | Buffer, environment = {}) {
+  const file = join(directory, 'file');
+  writeFileSync(file, content);
+  const line = parseRunLine([flag, file, 'x'], environment);
+  return { ...line.options, loaded: line.loaded, warnings: line.warnings.join('\n') };
+}
+
+test('--dotenv loads only the variables of dcache, in any usual encoding, and replaces placeholders', () => {
+  const text = `\ufeffOWN=${secret}\r\nnot a variable\r\nDCACHE_SECRET=\${OWN} \${OLD:-}\r\nDCACHE_DATA_DIR=~/\${APP}\r\n`;
+  for (const content of [text, Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
+    const line = parse('--dotenv', content, { APP: 'shop' });
+    assert.deepEqual([line.secret, line.dataDir, line.warnings], [[secret], `${homedir()}/shop`, '']);
+    assert.deepEqual(Object.keys(line.loaded), ['DCACHE_SECRET', 'DCACHE_DATA_DIR']);
+  }
+});
+
+test('the name of a variable never becomes the secret', () => {
+  for (const flag of ['--dotenv', '--env-file'])
+    for (const value of [`\${A_FORGOTTEN_VARIABLE}`, `${secret} \${A_FORGOTTEN_VARIABLE}`, `\${DCACHE_SECRET}`])
+      assert.throws(() => parse(flag, `\nDCACHE_SECRET=${value}`), /DCACHE_SECRET \(.* line 2\)/);
+});
+
+test('--env-file exports other variables unchanged, and keeps a secret and directories that are in use', () => {
+  const literal = join(directory, `\${A}`);
+  mkdirSync(literal);
+  const text = `B=\${A}\nDCACHE_SECRET=${secret}\${A}\nDCACHE_DATA_DIR=${literal}\nDCACHE_BACKUP=file://${literal}`;
+  const line = parse('--env-file', text, { A: 'a' });
+  assert.deepEqual(
+    [line.loaded['B'], line.secret, line.dataDir, line.backup],
+    [`\${A}`, [`${secret}\${A}`], literal, `file://${literal}`],
+  );
+  assert.match(line.warnings, /line 2.*\n.*line 3.*\n.*line 4/);
+  assert.match(parse('--env-file', `DCACHE_SECRET=\${A}`, { A: secret }).warnings, /line 1.*took it literally/);
+});
+
+test('a doubtful line is an error of --dotenv and a warning of --env-file', () => {
+  for (const line of [`DCACHE_SECRET ${secret}`, 'DCACHE_PORT=2', 'DCACHE_DATA_DIR=\u200b/data']) {
+    assert.throws(() => parse('--dotenv', `DCACHE_PORT=1\n${line}`), /line 2/);
+    assert.match(parse('--env-file', `DCACHE_PORT=1\n${line}`).warnings, /line 2/);
+  }
+});
+
+test('a comment in a secret file is no password, unless it is the only word', () => {
+  for (const comment of [`#old-${secret}`, `# old: old-${secret}`, `;old-${secret}`, '='.repeat(20)])
+    for (const text of [`${comment}\r${secret}`, `${secret} ${comment}`])
+      assert.deepEqual(parse('--secret-file', Buffer.from(`\ufeff${text}`, 'utf16le')).secret, [secret]);
+  assert.match(parse('--secret-file', `${secret}\n#${secret}`).warnings, /line 2 has a comment/);
+  assert.deepEqual(parse('--secret-file', `#${secret}\n`).secret, [`#${secret}`]);
+  assert.throws(() => parse('--secret-file', '# to do'), /only comments/);
+});
+
+test('a bare number that was probably meant in seconds causes a warning', () => {
+  assert.match(parse('--dotenv', 'DCACHE_BACKUP_RETENTION=604800').warnings, /no unit.*604800s/);
+  assert.equal(
+    parse('--dotenv', 'DCACHE_BACKUP_RETENTION=7 days\nDCACHE_DRAIN=0\nDCACHE_BACKUP_INTERVAL=2000').warnings,
+    '',
+  );
+});

@@ -1,0 +1,43 @@
+import { button, element } from './dom.js';
+import { bytes, indented, readable, shown, toBytes } from './format.js';
+
+/** Of a larger value, only the beginning is read until the user asks for all. In bytes. */
+export const shownBytes = 16_384;
+/** A larger value would freeze the browser, so it is offered as a file. */
+const maxRenderedBytes = 2 * 1_048_576;
+const cellBytes = 400;
+
+/** Shows the beginning of a string that has `length` bytes. `readWhole` resolves with all of it. */
+export function stringView(start, length, type, readWhole) {
+  const isWhole = length <= start.length;
+  const about = [type, bytes(length)].filter(Boolean);
+  if (!isWhole) about.push(`the first ${bytes(start.length)} are shown`);
+  const text = readable(start, isWhole);
+  const json = isWhole ? indented(text) : undefined;
+  if (json !== undefined) about.push('JSON, formatted');
+  const view = element('div', '', element('p', 'quiet', about.join(' · ')), element('pre', '', json ?? text));
+  if (!isWhole) view.append(wholeButton(view, length, type, readWhole));
+  return [view];
+}
+
+/** An item of a collection. A long one, and JSON, can be expanded. */
+export function cell(binary) {
+  const isLong = binary.length > cellBytes;
+  if (!isLong && !indented(binary)?.includes('\n')) return shown(binary);
+  const view = element('span', '', shown(binary, cellBytes), ' ');
+  view.append(wholeButton(view, binary.length, '', async () => binary, isLong ? undefined : 'Format'));
+  return view;
+}
+
+function wholeButton(view, length, type, readWhole, label = 'Show all') {
+  const show = (whole) =>
+    whole.length > maxRenderedBytes ? download(whole) : view.replaceChildren(...stringView(whole, whole.length, type));
+  const fail = (error) => view.append(element('p', 'quiet', error.message));
+  return button(length > maxRenderedBytes ? 'Download' : label, () => void readWhole().then(show).catch(fail), 'link');
+}
+
+function download(binary) {
+  const href = URL.createObjectURL(new Blob([toBytes(binary)], { type: 'application/octet-stream' }));
+  Object.assign(element('a'), { href, download: 'value' }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

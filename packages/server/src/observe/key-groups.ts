@@ -1,0 +1,133 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import { fromLatin1 } from '@dcache/base';
+import { databaseOf, isLibrariesKey, keyWithoutDatabase } from '@dcache/protocol/commands';
+import type { Store } from '@dcache/store';
+
+/** The size of the sample. Other requests get a turn after each page. */
+const maxSampledKeys = 50_000;
+/** If the sample misses much of the memory, this many keys are searched for the large ones. */
+const maxSearchedKeys = 2_000_000;
+const pageKeys = 500;
+const maxGroups = 30;
+const maxPrefixBytes = 128;
+/** A longer prefix gets its own group from this share of the bytes or the keys. */
+const minShare = 0.02;
+const prefixPattern = /^([^:/|]*[:/|]+)([^:/|]+[:/|]+)?([^:/|]+[:/|]+)?/;
+
+export type GroupedStore = Pick<Store, 'scanFrom' | 'sizeOf' | 'stats'>;
+
+export interface KeyGroup {
+  readonly database: number;
+  /** One character for each byte. Empty for the keys without a common prefix. */
+  readonly prefix: string;
+  keys: number;
+  bytes: number;
+}
+
+/** What fills the memory. Each key counts in one group: that of its longest listed prefix. */
+export interface KeyGroups {
+  /** The largest groups first. For a sample, the numbers are estimates for all keys. */
+  readonly groups: readonly KeyGroup[];
+  readonly isSample: boolean;
+  readonly sampledKeys: number;
+  readonly keys: number;
+  readonly bytes: number;
+  /** Bytes that the sample does not explain, such as those of large keys that were not found. */
+  readonly unexplainedBytes: number;
+}
+
+interface Tally extends KeyGroup {
+  readonly parent: Tally | undefined;
+  /** The part of `keys` and `bytes` from keys that are too large to be typical, and so are not extrapolated. */
+  largeKeys: number;
+  largeBytes: number;
+}
+
+/** A scan is in the order of hashes, which makes its beginning a random sample. A snapshot can replace the store. */
+export async function groupKeys(storeNow: () => GroupedStore, maxKeys: number = maxSampledKeys): Promise<KeyGroups> {
+  const { entries, liveBytes } = storeNow().stats();
+  const tallies = new Map<string, Tally>();
+  // Extrapolated, one such key would stand for a hundredth of the memory.
+  const largeBytes = (liveBytes * Math.min(1, maxKeys / entries)) / 100;
+  let sampledKeys = 0;
+  let foundBytes = 0;
+  let typicalBytes = 0;
+  let cursor = 0;
+  const readPage = async (isSampling: boolean): Promise<void> => {
+    const store = storeNow();
+    const page = store.scanFrom(cursor, pageKeys);
+    for (const { key } of page.entries) {
+      const bytes = store.sizeOf(key);
+      const isLarge = bytes > largeBytes;
+      if (isLibrariesKey(key) || !(isSampling || isLarge)) continue;
+      add(tallies, key, bytes, isLarge);
+      if (isLarge) foundBytes += bytes;
+      else typicalBytes += bytes;
+      if (isSampling) sampledKeys++;
+    }
+    cursor = page.next;
+    await turn();
+  };
+  do await readPage(true);
+  while (cursor !== 0 && sampledKeys < maxKeys);
+
+  const isSample = cursor !== 0;
+  const keys = isSample ? entries : sampledKeys;
+  const missedBytes = (): number => Math.round(liveBytes - foundBytes - (typicalBytes * keys) / sampledKeys);
+  const isUnexplained = (): boolean => isSample && missedBytes() > liveBytes / 20;
+  for (let searched = 0; cursor !== 0 && searched < maxSearchedKeys && isUnexplained(); searched += pageKeys)
+    await readPage(false);
+  const groups = largestGroups([...tallies.values()], keys / sampledKeys, keys, liveBytes);
+  const unexplainedBytes = isUnexplained() ? missedBytes() : 0;
+  return { groups, isSample, sampledKeys, keys, bytes: liveBytes, unexplainedBytes };
+}
+
+/** Counts a key in its database, and in each of its prefixes. A name without a separator ends at its first digit. */
+function add(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarge: boolean): void {
+  const database = databaseOf(key);
+  const name = fromLatin1(keyWithoutDatabase(key).subarray(0, maxPrefixBytes));
+  const parts = prefixPattern.exec(name)?.slice(1) ?? /^[a-z]+[-_.]|^\D+/i.exec(name) ?? [];
+  let parent: Tally | undefined;
+  for (const part of ['', ...parts.filter(Boolean)]) {
+    const prefix: string = (parent?.prefix ?? '') + part;
+    const id = `${database} ${prefix}`;
+    const tally: Tally = tallies.get(id) ?? {
+      database,
+      prefix,
+      parent,
+      keys: 0,
+      bytes: 0,
+      largeKeys: 0,
+      largeBytes: 0,
+    };
+    if (tally.keys++ === 0) tallies.set(id, tally);
+    tally.bytes += bytes;
+    if (isLarge) {
+      tally.largeKeys++;
+      tally.largeBytes += bytes;
+    }
+    parent = tally;
+  }
+}
+
+/** In `tallies`, each prefix precedes its longer ones. */
+function largestGroups(tallies: readonly Tally[], scale: number, allKeys: number, allBytes: number): KeyGroup[] {
+  const keysOf = ({ keys, largeKeys }: Tally): number => Math.round((keys - largeKeys) * scale + largeKeys);
+  const bytesOf = ({ bytes, largeBytes }: Tally): number => Math.round((bytes - largeBytes) * scale + largeBytes);
+  const isWorthListing = (tally: Tally): boolean => {
+    const share = Math.max(bytesOf(tally) / allBytes, keysOf(tally) / allKeys);
+    return tally.parent?.parent ? tally.keys > 1 && share >= minShare : share >= minShare / 20;
+  };
+  const databases = tallies.filter(({ parent }) => !parent);
+  const prefixes = tallies
+    .filter((tally) => tally.parent && isWorthListing(tally))
+    .sort((a, b) => bytesOf(b) - bytesOf(a));
+  const listed = [...databases, ...prefixes.slice(0, maxGroups)];
+  for (const tally of listed)
+    for (const field of ['keys', 'bytes', 'largeKeys', 'largeBytes'] as const)
+      if (tally.parent) tally.parent[field] -= tally[field];
+  return listed
+    .filter(({ keys }) => keys > 0)
+    .map((tally) => ({ database: tally.database, prefix: tally.prefix, keys: keysOf(tally), bytes: bytesOf(tally) }))
+    .sort((a, b) => b.bytes - a.bytes);
+}

@@ -1,0 +1,92 @@
+/** `dcache-client` and Prometheus beside embedded nodes that have no data directory and no fixed port. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { silentLogger } from '@dcache/base';
+import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
+import { Redis } from 'ioredis';
+import { clientBin, run } from '../support/harness.js';
+
+function application(t: TestContext) {
+  const cwd = mkdtempSync(join(tmpdir(), 'dcache-local-'));
+  const secret = randomBytes(16).toString('hex');
+  const nodes: EmbeddedRedis[] = [];
+  t.after(async () => {
+    for (const node of nodes.reverse()) await node.stop();
+    rmSync(cwd, { recursive: true });
+  });
+  return {
+    secret,
+    backup: pathToFileURL(join(cwd, 'backup')).href,
+    async start(options: EmbeddedOptions): Promise<EmbeddedRedis> {
+      nodes.push(await embedRedis({ secret, drainMs: 0, logger: silentLogger, ...options }));
+      return nodes.at(-1)!;
+    },
+    async client(line: string, env = {}): Promise<string> {
+      const { code, stdout, stderr } = await run(process.execPath, [clientBin, ...line.split(' ')], {
+        cwd,
+        env: { DCACHE_SECRET: secret, ...env },
+      });
+      return `${code} ${stdout}${stderr}`;
+    },
+  };
+}
+
+test('the client finds the node of its secret, and never guesses between two', async (t) => {
+  const { start, client, backup } = application(t);
+  const options = { backup, discovery: 'backup', advertise: '127.0.0.1', maxBytes: '64Mi' } as const;
+  await start(options);
+  const learner = await start(options);
+  for (const flags of ['', `--addr 127.0.0.1:${learner.port} `])
+    assert.match(await client(`${flags}status`), /^0 .*memory: .* of 64.0 MiB \(0%\)\nbackup lag: [\d.]+ s/s);
+  assert.match(await client('backup-list'), /^0 .*latest/s);
+  assert.equal((await fetch((await client('ui')).slice(2))).status, 200);
+  assert.match(await client('ui', { DCACHE_SECRET: 'of-another-application' }), /^5 .*found no embedded node/);
+  await start({});
+  assert.match(await client('scan'), /^1 .*several embedded nodes.*--addr/);
+  assert.match(await client('scan user:*', { DCACHE_BACKUP: backup }), /^0 .*did you mean 'user:'/);
+});
+
+test('the client sends Redis commands, in any database', async (t) => {
+  const { start, client } = application(t);
+  await start({});
+  assert.equal(await client('--db 2 redis ZADD a[1] -inf --json -1 ä'), '0 2\n');
+  assert.equal(await client('redis --json --db 2 ZRANGE a[1] 0 -1'), '0 ["--json","ä"]\n');
+  assert.equal(await client('scan a[ --db 2'), '0 a[1]\n');
+  assert.match(await client('--db 2 get missing'), /^3 /);
+  assert.match(await client('--db 2 redis GET a[1]'), /^1 dcache-client: WRONGTYPE/);
+  assert.match(await client('--db 2 delete-prefix a'), /^2 .*--db does not apply/);
+});
+
+test('the metrics token reads only the metrics, which count each kind of refused write', async (t) => {
+  const { start, secret } = application(t);
+  await assert.rejects(start({ metricsToken: secret }), /metricsToken.*must differ/);
+  const metricsToken = 'the-token-of-prometheus';
+  const { port, url } = await start({ http: true, metricsToken, maxBytes: '1mb' });
+  const get = (path: string) =>
+    fetch(`http://127.0.0.1:${port}${path}`, { headers: { authorization: `Bearer ${metricsToken}` } });
+  for (const path of ['/key', '/-/keys', '/-/memory', '/-/overview', '/-/watch', '/-/redis/get/key'])
+    assert.equal((await get(path)).status, 403, path);
+  const redis = new Redis(url).on('error', () => {});
+  t.after(() => redis.disconnect());
+  await assert.rejects(redis.auth(metricsToken), /WRONGPASS/);
+  const value = 'x'.repeat(100_000);
+  await assert.rejects(async () => {
+    for (let key = 0; key < 20; key++) await redis.set(`${key}`, value);
+  }, /OOM/);
+  const refusals = async () =>
+    Number(/refused_total\{reason="memory"\} (\d+)/.exec(await (await get('/-/metrics')).text())![1]);
+  assert.equal(await refusals(), 1);
+  await assert.rejects(redis.eval('redis.call("SET", "k", ARGV[1])', 0, value), /OOM/);
+  assert.equal(await refusals(), 2);
+  await redis
+    .multi()
+    .set('k', value)
+    .exec()
+    .catch(() => {});
+  assert.equal(await refusals(), 3);
+});
