@@ -26,6 +26,7 @@ const files = {
   'production.test.mjs': textOf('test/programs/production.test.mjs'),
   'production.md': textOf('docs/production.md'),
   'shop.mjs': textOf('examples/production/server.mjs'),
+  'task.mjs': textOf('examples/production/task.mjs'),
   'tutorial.md': textOf('docs/tutorial.md'),
   'README.md': textOf('README.md'),
   ...freePortFiles,
