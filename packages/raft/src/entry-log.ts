@@ -5,7 +5,7 @@ import { ArchivedEntry, EntryArchive } from './entry-archive.js';
 import { LogWindow } from './log-window.js';
 
 /** Approximate overhead of an entry in bytes, for limits. */
-const entryOverheadBytes = 64;
+export const entryOverheadBytes = 64;
 
 /** The size of an entry with regard to the limits of a log. */
 export function entryWeight(entry: Entry): number {

@@ -270,3 +270,24 @@ test('a durable follower keeps its old state until the new one is completely on 
   sameMaps(cluster, 1, 2);
   await retry(() => leader.changeMembership({ type: 'promote', id: 2 }));
 });
+
+test('a node needs only one snapshot, although more than trailingBytes are written during its transfer', async () => {
+  await using cluster = new TestCluster({ ...small, trailingBytes: 100_000 });
+  const leader = await cluster.found(1);
+  await fill(leader, 40);
+  let hasBegun = false;
+  let isHeld = true;
+  cluster.network.filter = (_from, _to, what) => {
+    if (!('sequence' in what) || what.type !== 'data') return true;
+    hasBegun = true;
+    return !isHeld;
+  };
+  const node = await cluster.start(2);
+  await leader.changeMembership({ type: 'add-learner', id: 2 });
+  await until('the transfer has begun', () => hasBegun);
+  for (let i = 0; i < 16; i++) await leader.propose(utf8(`large=${'v'.repeat(10_000)}`));
+  await leader.propose(utf8('last=1'));
+  isHeld = false;
+  await until('the learner has everything', () => cluster.map(2).values.has('last'));
+  assert.equal(node.stats().snapshotsInstalled, 1);
+});

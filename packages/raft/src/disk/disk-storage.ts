@@ -74,6 +74,8 @@ export class DiskStorage implements LogStorage {
   /** The index of the last membership change that was appended. */
   #changeIndex = 0;
   #temporaryCount = 0;
+  #snapshotBytes = 0;
+  #reclaimableBytes = 0;
 
   private constructor(
     options: DiskStorageOptions & { readonly fileSystem: FileSystem },
@@ -195,6 +197,16 @@ export class DiskStorage implements LogStorage {
     return this.#segments.room;
   }
 
+  /** The disk space of the log and its snapshots. */
+  get fileBytes(): number {
+    return this.#segments.fileBytes + this.#snapshotBytes + this.#reclaimableBytes;
+  }
+
+  /** The part of `fileBytes` that a second snapshot takes, from its first byte until the older one is removed. */
+  get reclaimableBytes(): number {
+    return this.#reclaimableBytes;
+  }
+
   get sizeBytes(): number {
     return this.#entries.sizeBytes;
   }
@@ -274,8 +286,15 @@ export class DiskStorage implements LogStorage {
 
   writeSnapshot(metadata: SnapshotMetadata): Promise<SnapshotFile> {
     const temporary = `snapshot-${++this.#temporaryCount}.tmp`;
-    return createSnapshotFile(this.#fileSystem, this.#directory, temporary, metadata, (path) =>
-      this.#adoptSnapshot(path, metadata),
+    return createSnapshotFile(
+      this.#fileSystem,
+      this.#directory,
+      temporary,
+      metadata,
+      (path, fileBytes) => this.#adoptSnapshot(path, metadata, fileBytes),
+      (bytes) => {
+        this.#reclaimableBytes += bytes;
+      },
     );
   }
 
@@ -299,13 +318,14 @@ export class DiskStorage implements LogStorage {
   /**
    * The file `temporary` is complete and synced. It becomes the current snapshot, unless there is a newer one by now.
    */
-  async #adoptSnapshot(temporary: string, metadata: SnapshotMetadata): Promise<void> {
+  async #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
     const old = this.#snapshot;
     if (old !== undefined && old.index >= metadata.index) return this.#fileSystem.remove(temporary);
     await this.#fileSystem.rename(temporary, this.#pathOf(metadata));
     await this.#fileSystem.syncDirectory(this.#directory);
     this.#snapshot = metadata;
     if (old !== undefined) await this.#fileSystem.remove(this.#pathOf(old));
+    this.#snapshotBytes = fileBytes;
   }
 
   async #reset(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
@@ -354,7 +374,8 @@ export class DiskStorage implements LogStorage {
         `${this.#directory}: the log begins at ${this.firstIndex()}, and there is no snapshot`,
       );
     }
-    const { metadata } = await openSnapshotFile(this.#fileSystem, `${this.#directory}/${newest}`, true);
+    const { metadata, fileBytes } = await openSnapshotFile(this.#fileSystem, `${this.#directory}/${newest}`, true);
+    this.#snapshotBytes = fileBytes;
     await this.#segments.removeLeftovers(metadata.index >= this.firstIndex() - 1);
     if (metadata.index < this.firstIndex() - 1) {
       const why = `the log begins at ${this.firstIndex()}, after the snapshot of ${metadata.index}`;

@@ -77,6 +77,7 @@ export class SegmentStore {
   readonly #waiting: Set<() => void> = new Set();
   /** Number of writes that failed on a full disk and have not succeeded yet. */
   #starved = 0;
+  #removingBytes = 0;
   #removing: Promise<void> = Promise.resolve();
 
   constructor(options: SegmentStoreOptions) {
@@ -87,6 +88,12 @@ export class SegmentStore {
   /** Whether there is no space for the next segment. */
   get isFull(): boolean {
     return this.#starved > 0;
+  }
+
+  /** The size of all files, with the spare one and those that are being removed. */
+  get fileBytes(): number {
+    const spareBytes = this.#spare && !this.isFull ? this.#options.segmentBytes : 0;
+    return this.#segments.reduce((sum, { size }) => sum + size, spareBytes + this.#removingBytes);
   }
 
   /** The current segment, or undefined before the first. */
@@ -223,14 +230,18 @@ export class SegmentStore {
   removeUpTo(index: number): void {
     const { fileSystem, logger } = this.#options;
     while (this.#segments.length > 1 && this.#segments[1]!.hasFrame && this.#segments[0]!.maxIndex <= index) {
-      const { file, path } = this.#segments.shift()!;
+      const { file, path, size } = this.#segments.shift()!;
+      this.#removingBytes += size;
       this.#removing = this.#removing
         .then(async () => {
           await file.close();
           await fileSystem.remove(path);
         })
         // A file that remains only costs space, and is removed after the next start.
-        .catch((error: unknown) => logger.warn({ path, err: error }, notRemoved));
+        .catch((error: unknown) => logger.warn({ path, err: error }, notRemoved))
+        .finally(() => {
+          this.#removingBytes -= size;
+        });
     }
   }
 

@@ -4,6 +4,7 @@ import { RaftError, wordsOf } from '../errors.js';
 import type { StateMachine } from '../state-machine.js';
 import type { LogStorage } from '../storage.js';
 import type { Transport } from '../transport.js';
+import type { CatchUp } from './catch-up.js';
 import { inSlices } from './slices.js';
 import type { SnapshotAck, SnapshotPiece } from './snapshot-frame.js';
 import { SnapshotReceiver } from './snapshot-receiver.js';
@@ -18,6 +19,7 @@ export interface SnapshotExchangeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly defer: (run: () => void) => void;
+  readonly catchUp?: CatchUp;
   readonly firstTransfer: number;
   readonly chunkBytes: number;
   readonly window: number;
@@ -118,8 +120,9 @@ export class SnapshotExchange {
       this.#options.report(to, false);
       return;
     }
-    const { clock, defer, chunkBytes, window, timeoutMs, resendMs, transport } = this.#options;
+    const { clock, defer, chunkBytes, window, timeoutMs, resendMs, transport, catchUp } = this.#options;
     const metadata = this.#options.state();
+    catchUp?.onTransfer(to, metadata.index, clock.monotonicMs());
     const sender = new SnapshotSender({
       to,
       transfer: this.#nextTransfer++,
@@ -136,6 +139,7 @@ export class SnapshotExchange {
       send: (piece) => transport.sendSnapshotPiece(to, piece),
       onEnd: (ok, stateBytes) => {
         this.#senders.delete(to);
+        catchUp?.onTransferEnd(to, ok, clock.monotonicMs());
         if (ok) this.#options.onSent(to, metadata, stateBytes);
         else if (stateBytes > 0) this.#options.logger.warn({ to, index: metadata.index }, 'a snapshot did not arrive');
         // Most likely, the node is receiving a snapshot from another node.
@@ -156,6 +160,7 @@ export class SnapshotExchange {
       return;
     }
     if (ack.status === 'refused') this.#refusedMs.set(from, this.#options.clock.monotonicMs());
+    this.#options.catchUp?.onAck(from, this.#options.clock.monotonicMs());
     this.#senders.get(from)?.onAck(ack);
   }
 
