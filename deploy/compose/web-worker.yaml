@@ -1,4 +1,5 @@
-# An application as web and worker, without a Redis server: docs/run.md. application.Dockerfile builds its image.
+# An application as web and worker, without a Redis server: docs/run.md.
+# examples/production/Dockerfile builds its image.
 #
 #   export SECRET="$(openssl rand -hex 24)"
 #   docker compose -f deploy/compose/web-worker.yaml up
@@ -17,13 +18,16 @@ services:
       - node
       - server.js
     environment:
+      # The image expects a backup, and this instance has a volume instead.
+      DCACHE_DISCOVERY: ''
       # OTHER_SECRET is also accepted, during a rotation.
       DCACHE_SECRET: ${SECRET:?set it to 16 or more letters and digits} ${OTHER_SECRET:-}
     # Not 6379: only the worker needs Redis.
     ports: ['3000:3000']
     volumes: ['data:/data']
     healthcheck:
-      test: [CMD, node_modules/.bin/dcache-client, --data-dir=/data, status]
+      # The application starts when Redis is ready, and is stopped if Redis fails.
+      test: [CMD, node, -e, "net.connect(3000, 'localhost', process.exit)"]
       interval: 10s
       start_period: 60s
     init: true
@@ -39,6 +43,8 @@ services:
     environment:
       DCACHE_SECRET: ${SECRET} ${OTHER_SECRET:-}
       REDIS_URL: rediss://:${SECRET}@web:6379
+    # The health check of the image is for the web server.
+    healthcheck: { disable: true }
     # Compose starts it when Redis is ready, and stops it first, so that it can finish its jobs.
     depends_on: { web: { condition: service_healthy } }
     init: true

@@ -1,5 +1,5 @@
 # An application as three web pods that hold the data, and workers that are plain clients: docs/run.md. Build an image with
-# ../compose/application.Dockerfile, name it below, and create the secret:
+# examples/production/Dockerfile, name it below, and create the secret:
 #
 #   kubectl create secret generic web --from-literal=secret="$(openssl rand -hex 24)" --from-literal=other=
 #
@@ -82,6 +82,8 @@ spec:
               valueFrom: { secretKeyRef: { name: web, key: secret } }
             - name: OTHER_SECRET
               valueFrom: { secretKeyRef: { name: web, key: other } }
+            # The image expects a backup, and these pods find each other by DNS.
+            - { name: DCACHE_DISCOVERY, value: '' }
             - { name: DCACHE_SECRET, value: '$(SECRET) $(OTHER_SECRET)' }
           # The application starts when its node serves. Workers reach Redis only through ready pods, so do not
           # let this probe depend on a database or another service.

@@ -101,7 +101,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'One write in a hundred to the log of {{ $labels.instance }} takes {{ $value | humanizeDuration }}.'
-          runbook: docs/operations.md#sizing
+          runbook: docs/sizing.md#memory
       - alert: DcacheFollowerLags
         expr: raft_follower_lag_entries > 10000
         for: 1m
@@ -122,7 +122,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} refuses requests: more arrive than the cluster can process.'
-          runbook: docs/operations.md#sizing
+          runbook: docs/sizing.md#memory
       - alert: DcacheEvictsCollections
         expr: max by (job) (increase(store_evicted_collections_total[15m])) > 0
         labels: { severity: warning }
@@ -138,4 +138,4 @@ groups:
         labels: { severity: info }
         annotations:
           summary: 'The cache {{ $labels.job }} evicts entries, and half of the reads miss.'
-          runbook: docs/operations.md#sizing
+          runbook: docs/sizing.md#memory

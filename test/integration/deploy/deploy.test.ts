@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -90,7 +90,7 @@ test('the Dockerfile has several stages, runs as an unprivileged user, and has a
     }
 });
 
-test('the health check of the image detects whether the server responds', async () => {
+test('the health check of the image detects whether the server responds', async (t) => {
   const text = DockerfileParser.parse(read('Dockerfile')).getHEALTHCHECKs()[0]!.getRawArgumentsContent()!;
   const [, script = ''] = JSON.parse(text.slice(text.indexOf('['))) as string[];
   const check = async (port: number, ...flags: string[]): Promise<number | null> =>
@@ -104,6 +104,16 @@ test('the health check of the image detects whether the server responds', async 
       await eventually(`a node with ${protocol} is live`, async () => (await check(port, protocol)) === 0);
       if (protocol !== '--http') continue;
       await eventually('the flags of the node count', async () => (await check(unused, ...flags)) === 0);
+      // A copy without any other module of the server.
+      const copy = mkdtempSync(join(tmpdir(), 'dcache-check-'));
+      t.after(() => rmSync(copy, { recursive: true }));
+      for (const file of ['package.json', 'bin/healthcheck.js', 'dist/observe/liveness.js'])
+        cpSync(join(root, 'packages/server', file), join(copy, file));
+      writeFileSync(join(copy, 'dcache.toml'), `# rpc-port = ${unused}\nrpc-port = ${port}\n`);
+      for (const args of [flags, ['--conf', join(copy, 'dcache.toml')]]) {
+        const { code, stderr } = await run(process.execPath, [join(copy, 'bin/healthcheck.js'), ...args]);
+        assert.equal(code, 0, stderr);
+      }
       assert.equal(await check(unused, protocol), 1, 'nobody there');
       node.kill('SIGSTOP');
       assert.equal(await check(port, protocol), 1, 'a stuck node');

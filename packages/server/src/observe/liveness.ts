@@ -1,10 +1,10 @@
-import { connect } from 'node:net';
-import { networkInterfaces } from 'node:os';
-import { parseAddress } from '@dcache/base';
-import { loadConfiguration } from '../settings/config.js';
+/** The health check of the image. It runs every few seconds, so it imports nothing as long as the node is where it seems to be. */
+
+const { readFileSync } = process.getBuiltinModule('node:fs');
+const { connect } = process.getBuiltinModule('node:net');
 
 /** A node that needs longer counts as stuck, in milliseconds. */
-const patienceMs = 2_500;
+const timeoutMs = 2_500;
 
 /**
  * Whether the node that was started with these arguments and this environment serves its port. The check opens a connection and ends
@@ -12,26 +12,68 @@ const patienceMs = 2_500;
  * with all protocols, TLS and tokens, and it appears in no log.
  */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
+  const given = (name: string): string | undefined => plainSetting(name, args, environment);
+  const inFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(textOf(given('conf')))?.[1];
+  const likelyPort = Number(given('rpc-port') ?? given('stream-port') ?? inFile ?? 9200);
+  // --serf-addr can bind any address of the container.
+  const interfaces = Object.values(process.getBuiltinModule('node:os').networkInterfaces());
+  const hosts = interfaces.flatMap((all = []) => all.map(({ address }) => address));
+  if (await closesAny(hosts, likelyPort)) return true;
+
+  const { loadConfiguration } = await import('../settings/config.js');
+  const { parseAddress } = await import('@dcache/base');
   // The first process can be a script with other arguments.
   const { effective } = await loadConfiguration(args, environment, '').catch(() =>
     loadConfiguration([], environment, ''),
   );
-  const given = (name: string): string =>
+  const written = (name: string): string =>
     String(effective.find(({ setting }) => setting.name === name)?.written).trim();
-  // --serf-addr can bind any address of the container, also in arguments that are not known here.
-  const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
-  const hosts = new Set([parseAddress(given('serf-addr'))?.host ?? '127.0.0.1', ...addresses]);
-  return Promise.any([...hosts].map((host) => closes(host, Number(given('rpc-port'))))).then(
+  const port = Number(written('rpc-port'));
+  const all = [parseAddress(written('serf-addr'))?.host ?? '127.0.0.1', ...hosts];
+  return closesAny(
+    all.filter((host) => port !== likelyPort || !hosts.includes(host)),
+    port,
+  );
+}
+
+/** The same for `dcache run`, whose node has a port in its data directory. False if these arguments do not lead to it. */
+export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
+  try {
+    const { port, key } = JSON.parse(textOf(`${plainSetting('data-dir', args, environment)}/dcache.owner`)).questions;
+    await closes('127.0.0.1', port, `${key} status\n`);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** The value of a flag or its environment variable, if it has the usual form. */
+function plainSetting(name: string, args: readonly string[], environment: NodeJS.ProcessEnv): string | undefined {
+  const words = args.flatMap((word) => (word.startsWith('--') ? word.split(/=(.*)/s, 2) : word));
+  const at = words.lastIndexOf(`--${name}`, words.indexOf('--'));
+  return at >= 0 ? words[at + 1] : environment[`DCACHE_${name.toUpperCase().replaceAll('-', '_')}`] || undefined;
+}
+
+function textOf(path: string | undefined): string {
+  try {
+    return path ? readFileSync(path, 'latin1').replaceAll('\0', '') : '';
+  } catch {
+    return '';
+  }
+}
+
+function closesAny(hosts: readonly string[], port: number): Promise<boolean> {
+  return Promise.any(hosts.map((host) => closes(host, port))).then(
     () => true,
     () => false,
   );
 }
 
-function closes(host: string, port: number): Promise<void> {
+function closes(host: string, port: number, request = ''): Promise<void> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ host, port, timeout: patienceMs });
+    const socket = connect({ host, port, timeout: timeoutMs });
     socket.on('end', resolve).on('error', reject);
     socket.on('timeout', () => socket.destroy(new Error('the node does not close the connection')));
-    socket.end().resume();
+    socket.end(request).resume();
   });
 }
