@@ -46,6 +46,7 @@ const computing = [
   'raft/disk/crash-states.long.test.ts',
   'serf/test/simulation/pool.long.test.ts',
   'sim/bcache/story.long.test.ts',
+  'sim/capacity/run.long.test.ts',
   'sim/cache/run.long.test.ts',
   'sim/nodes/all-faults.long.test.ts',
   'sim/nodes/deployment.long.test.ts',

@@ -66,7 +66,7 @@ const entries = {
 const folderOrders = {
   redis: 'node syntax shared command execution types rdb scripts admin connection rest'.split(' '),
   server:
-    'settings security log peers messages members lease watch near group backup observe page api admin io engine solo node cli embedding'.split(
+    'settings security log peers messages members lease watch near group capacity backup observe page api admin io engine solo node cli embedding'.split(
       ' ',
     ),
 };

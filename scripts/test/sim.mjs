@@ -11,6 +11,7 @@
 //   --losses KIND   with --driver: clusters in memory lose their majority, by `restarts` or by an `exodus`
 //   --pipelines     with --driver: short runs with many faults, in which callers share Redis connections
 //   --deployments   generate deployments of an application with an embedded cluster: starts, stops, signals and kills
+//   --capacity      generate changes of options during deployments, and small volumes
 //   --backups       generate histories of an application with a backup: failed deployments, pauses, copied folders, a slow storage
 //   --stalls        with --driver: disks hang for longer than each timeout, and the leader stays
 //   --html FILE     write a page that plays the run of a single seed
@@ -31,6 +32,7 @@ const {
   simulate,
   simulateDeployment,
   simulateDriver,
+  simulateCapacity,
   simulateFailover,
   stallRuns,
 } = await import('../../packages/sim/dist/index.js').catch((error) => {
@@ -40,7 +42,7 @@ const {
 });
 
 const usage =
-  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls]] [--deployments] [--backups] [--mutation NAME] [--html FILE]\n' +
+  'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls]] [--deployments] [--backups] [--capacity] [--mutation NAME] [--html FILE]\n' +
   `mutations: ${mutations.join(', ')}; with --driver: ${driverMutations.join(', ')}`;
 
 const lossKinds = { restarts: lossFaults, exodus: ['exodus'] };
@@ -58,6 +60,7 @@ function readOptions() {
       losses: { type: 'string' },
       pipelines: { type: 'boolean', default: false },
       deployments: { type: 'boolean', default: false },
+      capacity: { type: 'boolean', default: false },
       backups: { type: 'boolean', default: false },
       stalls: { type: 'boolean', default: false },
       html: { type: 'string' },
@@ -78,7 +81,7 @@ function readOptions() {
     throw new TypeError(`--losses takes restarts or exodus, and needs --driver; got ${values.losses}`);
   for (const flag of ['pipelines', 'stalls'])
     if (values[flag] && !values.driver) throw new TypeError(`--${flag} needs --driver`);
-  for (const flag of ['deployments', 'backups'])
+  for (const flag of ['deployments', 'backups', 'capacity'])
     if (values[flag] && (values.driver || values.mutation || values.html))
       throw new TypeError(`--${flag} excludes --driver, --mutation and --html`);
   const known = values.driver ? driverMutations : mutations;
@@ -95,11 +98,12 @@ try {
   process.exit(2);
 }
 
-const { seeds, from, mutation, driver, size, losses, pipelines, stalls, deployments, backups } = options;
+const { seeds, from, mutation, driver, size, losses, pipelines, stalls, deployments, backups, capacity } = options;
 const ofPipelines = pipelines ? pipelineRuns : {};
 const ofLosses = losses === undefined ? {} : { isDurable: false, faults: lossKinds[losses] };
 const runDriver = (given) => simulateDriver({ ...given, ...ofLosses, ...ofPipelines, ...(stalls && stallRuns) });
-const run = backups ? simulateFailover : deployments ? simulateDeployment : driver ? runDriver : simulate;
+const story = (capacity && simulateCapacity) || (backups && simulateFailover) || (deployments && simulateDeployment);
+const run = story || (driver ? runDriver : simulate);
 const totals = { operations: 0, elections: 0, committed: 0, crashes: 0, changes: 0, delivered: 0, dropped: 0 };
 /** How often each fault and each event happened. */
 const counts = new Map();
@@ -133,7 +137,7 @@ for (let seed = from; seed < from + seeds; seed++) {
   writeFileSync(file, `${again.trace.join('\n')}\n`);
   console.error(`seed ${seed} breaks ${check} at ${atMs.toFixed(3)} ms: ${message}`);
   console.error(
-    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${deployments ? ' --deployments' : ''}${backups ? ' --backups' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${stalls ? ' --stalls' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
+    `  replay: npm run sim -- --from ${seed} --seeds 1${driver ? ' --driver' : ''}${deployments ? ' --deployments' : ''}${backups ? ' --backups' : ''}${capacity ? ' --capacity' : ''}${size ? ` --size ${size}` : ''}${losses ? ` --losses ${losses}` : ''}${pipelines ? ' --pipelines' : ''}${stalls ? ' --stalls' : ''}${mutation ? ` --mutation ${mutation}` : ''}; trace: ${file}\n`,
   );
 }
 const seconds = (performance.now() - started) / 1000;

@@ -68,8 +68,8 @@ export class SharedFolder {
   }
 
   /** The id of the node. It belongs to the folder, because host names and addresses of containers change. */
-  async id(prefix: string): Promise<string> {
-    return (await storedName(this.path)) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
+  id(prefix: string): string {
+    return storedName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
   }
 
   /** Call it with the lock, which has removed the files of earlier owners. */

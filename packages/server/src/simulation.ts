@@ -1,5 +1,8 @@
 /** Parts of a node without sockets, for the simulation in this repository. They can change in any version. */
 
+// A node imports this on demand, and virtual time would run on while the file is read.
+import '@dcache/redis/thread';
+
 export { Archive, BackupError, type Content, type ObjectStorage, rebuild } from '@dcache/backup';
 export { crc64, ReplyReader } from '@dcache/protocol/commands';
 export {
@@ -30,6 +33,7 @@ export type { Links } from './group/group-options.js';
 export { handlePeerFrame } from './group/peer-frames.js';
 export { LeaseView } from './lease/lease-view.js';
 export type { LocalLog } from './log/local-log.js';
+export { Volume } from './log/volume.js';
 export { ClusterWatch } from './members/cluster-watch.js';
 export { memberTags } from './members/member-tags.js';
 export { datedClusterId } from './members/seniority.js';

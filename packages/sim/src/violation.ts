@@ -22,6 +22,8 @@ export type Check =
   | 'near'
   | 'expiry'
   | 'log-time'
+  | 'settings'
+  | 'volume'
   | 'liveness'
   | 'exception';
 

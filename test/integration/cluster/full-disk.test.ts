@@ -45,7 +45,7 @@ describe('full disks', { skip }, () => {
       mkdirSync(path);
       mountDisk(path, largeBytes);
       disks.push(path);
-      return ['--resp', '--grpc', '--in-memory=false', '--data-dir', join(path, 'data')];
+      return ['--resp', '--grpc', '--eviction', 'none', '--in-memory=false', '--data-dir', join(path, 'data')];
     });
     // The founder is the first leader. Its disk shrinks after the start, at which it would choose smaller files.
     mountDisk(disks[0]!, smallBytes, 'remount');
@@ -195,7 +195,7 @@ async function startOnSmallDisk(t: TestContext, more: readonly string[]) {
 }
 
 test('a single node refuses growth while a snapshot fits, and deletes even on a full volume', { skip }, async (t) => {
-  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
+  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb', '--eviction', 'none']);
   const value = 'x'.repeat(50_000);
   await assert.rejects(async () => {
     for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
@@ -219,4 +219,15 @@ test('the warning about the memory limit names the volume if that has lowered th
   const maxBytes = Number(/maxmemory:(\d+)/.exec(await client.info('memory'))![1]);
   for (let id = 0; id < 42; id++) await client.setrange(`blob:${id}`, Math.floor(maxBytes / 50), 'x');
   await eventually('it warns', () => /the memory limit is.*enlarge the volume/.test(node.output));
+});
+
+test('a cache whose limit exceeds its volume evicts, also after other files have grown', { skip }, async (t) => {
+  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
+  await eventually('it warns', () => /instead of 1024 MiB, because the volume/.test(node.output));
+  const value = 'x'.repeat(smallBytes / 400);
+  for (let id = 0; id < 600; id++) {
+    if (id === 100) await appendFile(join(path, 'other'), Buffer.alloc(smallBytes / 8));
+    await client.set(`page:${id}`, value);
+  }
+  assert.equal(await client.get('page:599'), value);
 });

@@ -7,12 +7,17 @@ export function say(text: string): void {
   console.error(`dcache: ${withoutSecrets(text)}`);
 }
 
-export function startupLine({ host, dataDir, backup, backupKey = '' }: EmbeddedOptions, redis: EmbeddedRedis): string {
+export function startupLine(
+  { host, dataDir, backup, backupKey = '' }: EmbeddedOptions,
+  redis: EmbeddedRedis,
+  maxBytes: number | undefined,
+): string {
   const isEncrypted = !/^(none\b|$)/.test(String(backupKey));
   return [
     `Redis at ${formatAddress(host || redis.host, redis.port)}`,
     dataDir ? `data in ${resolve(dataDir)}` : `data ${backup ? '' : 'only '}in memory`,
     redis.password === undefined ? 'no password' : 'password required',
     backup ? `${isEncrypted ? 'encrypted ' : ''}backup to ${backup.split('?')[0]}` : 'no backup',
+    ...(maxBytes ? [`memory limit ${Number((maxBytes / 1_048_576).toFixed(1))} MiB`] : []),
   ].join(', ');
 }

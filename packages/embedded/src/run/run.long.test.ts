@@ -45,7 +45,10 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
       one.out,
       `input 127.0.0.1 ${port} ${secret} redis://:${encodeURIComponent(secret)}@127.0.0.1:${port}/1\n`,
     );
-    assert.equal(one.err, `dcache: Redis at 127.0.0.1:${port}, data only in memory, password required, no backup\n`);
+    assert.equal(
+      one.err.replace(/\d+ MiB/, 'N MiB'),
+      `dcache: Redis at 127.0.0.1:${port}, data only in memory, password required, no backup, memory limit N MiB\n`,
+    );
   });
 
   test('a signal reaches the command once, whether it is sent to the group or to the wrapper', async (t) => {

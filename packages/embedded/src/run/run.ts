@@ -57,13 +57,17 @@ async function runWithNode(line: RunLine): Promise<Ending> {
     if (!signal.aborted) throw error;
   });
   if (!redis) return signal.reason as NodeJS.Signals;
-  if (!line.isQuiet) say(startupLine(options, redis));
 
   const failure = new AbortController();
   redis.on('error', (error) => {
     say(`stops ${command[0]}, because its Redis has failed: ${error.message}`);
     failure.abort();
   });
+  if (!line.isQuiet) say(startupLine(options, redis, (await redis.status()).maxBytes));
+  if (signal.aborted || failure.signal.aborted) {
+    await redis.stop();
+    return signal.aborted ? (signal.reason as NodeJS.Signals) : ownFault;
+  }
   const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
   // Only now, so that no signal finds the process without a listener.
   for (const one of endingSignals) process.off(one, interrupt);

@@ -1,4 +1,4 @@
-/** The settings of CONFIG SET are replicated state, so they reach later nodes, and survive restarts and a start from a backup. (ADR 170) */
+/** The settings of CONFIG SET are replicated state, so they reach later nodes, and survive restarts and a start from a backup. (docs/design/capacity.md#settings) */
 
 import { checkReply, librariesKey, ReplyType, RespError } from '@dcache/protocol/commands';
 import { replaceLibraries } from '@dcache/state';

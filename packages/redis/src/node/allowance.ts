@@ -18,7 +18,7 @@ const heapCheckBytes = 1_048_576;
  *
  * The limit is `maxReadBytes`. Each large collection that the request names raises it once, because a request may read all
  * of its items. Repeating a key, a field or a pattern does not raise it. Whatever its limit, a request ends when the
- * heap is nearly full (ADR 171).
+ * heap is nearly full (docs/design/capacity.md#memory).
  */
 export class Allowance implements Meter {
   readonly #reserve: ((bytes: number) => void) | undefined;

@@ -10,7 +10,7 @@ import { textOf } from '../syntax/arguments.js';
  *   function      name:text | hasDescription:u8 | description:text | flags:u8, one bit for each of `functionFlags`
  *   setting       name:text | value:text
  *
- * Versions up to 0.4.0 ignore what follows the libraries, so they can read a log, a snapshot or a backup with settings. (ADR 170)
+ * Versions up to 0.4.0 ignore what follows the libraries, so they can read a log, a snapshot or a backup with settings. (docs/design/capacity.md#settings)
  */
 
 const format = 1;

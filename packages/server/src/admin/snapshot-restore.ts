@@ -19,7 +19,7 @@ import {
   withSession,
 } from '@dcache/protocol/commands';
 import { hasExpired, type ScanEntry, type Store } from '@dcache/store';
-import { recordName } from '../settings/latest-change.js';
+import { recordName } from '../capacity/option-record.js';
 import { restoreCollection, type SavedCollection } from './restore-collection.js';
 
 /** The cluster that a snapshot is restored into. */

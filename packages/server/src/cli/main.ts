@@ -66,8 +66,10 @@ export async function main(args: readonly string[], context: ServerContext = {})
     process.on('SIGHUP', () => server.reload());
     await server.start();
     tuneGarbageCollector();
-    if (isForPeople && logger.isLevelEnabled('info'))
-      output.write(startMessage(options, server.rpcAddr, version, server.status().cluster, server.redisPorts));
+    if (isForPeople && logger.isLevelEnabled('info')) {
+      const { cluster, maxBytes } = server.status();
+      output.write(startMessage(options, server.rpcAddr, version, cluster, server.redisPorts, maxBytes));
+    }
   } catch (error) {
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;

@@ -1,4 +1,5 @@
 import { type Address, formatAddress, isUnspecified, parseAddress } from '@dcache/base';
+import { formatMib } from '../capacity/fill-warning.js';
 import { parseEngine } from '../settings/engine-address.js';
 import type { ServerOptions } from '../settings/options.js';
 import { type RedisPorts, redisPorts } from '../settings/redis-ports.js';
@@ -16,6 +17,7 @@ export function startMessage(
   version: string,
   cluster: string | undefined,
   ports: RedisPorts = {},
+  maxBytes?: number,
 ): string {
   const {
     id,
@@ -48,6 +50,7 @@ export function startMessage(
   else {
     lines.push(['join', `dcache --join ${joinAt} …`]);
     lines.push(['data', inMemory ? 'in memory' : String(dataDir)]);
+    if (maxBytes) lines.push(['limit', formatMib(maxBytes)]);
   }
   const text = lines.map(([what, where]) => `  ${what.padEnd(7)} ${where}\n`).join('');
   const waits = !engine && !bootstrap && join.length === 0 && cluster === undefined;

@@ -2,9 +2,9 @@
 
 export { ClientTls } from '../api/client-tls.js';
 export { isFromThisMachine } from '../api/plain-clients.js';
-export { storedName } from '../log/local-log.js';
 export { SupersededError } from '../members/seniority.js';
 export { Server } from '../node/server.js';
 export { idAt, type WrittenOptions } from '../settings/program-options.js';
 export { settingNamed } from '../settings/settings.js';
+export { storedName } from '../settings/stored-name.js';
 export { parseSetting } from '../settings/values.js';

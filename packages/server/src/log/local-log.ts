@@ -1,4 +1,3 @@
-import { statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type Clock, fromUtf8, hostLimits, type Logger, settingAdvice, settingName, utf8 } from '@dcache/base';
 import {
@@ -13,9 +12,10 @@ import {
   replaceFile,
 } from '@dcache/raft';
 import type { RespDisk } from '@dcache/redis';
+import { nameFile, parseNameFile } from '../settings/stored-name.js';
 import { newRaftId } from './cluster-id.js';
 import { withoutSyncs } from './unsynced-files.js';
-import { largeVolumeBytes, measureVolume, segmentBytesFor } from './volume.js';
+import { availableBytesOf, segmentBytesFor, Volume } from './volume.js';
 
 export interface LocalLogOptions {
   readonly inMemory: boolean;
@@ -31,7 +31,6 @@ export interface LocalLogOptions {
   readonly fileSystem?: FileSystem;
 }
 
-const nameFile = 'dcache.json';
 const nameFormat = 1;
 
 /**
@@ -43,8 +42,8 @@ export class LocalLog implements RespDisk {
   readonly raftId: number;
   /** The directory. Empty for a log in memory. */
   readonly dataDir: string;
-  /** The size of a new log file, and that of the volume at the start, if it is known. */
-  sizes: { readonly segmentBytes: number; readonly volumeBytes: number } | undefined;
+  /** Undefined for a log in memory. */
+  volume: Volume | undefined;
   readonly #disk: DiskStorage | undefined;
   readonly #hasSyncs: boolean;
   #cluster: string | undefined;
@@ -71,8 +70,8 @@ export class LocalLog implements RespDisk {
         cause: error,
       });
     }
-    const volume = options.fileSystem ? undefined : await measureVolume(dataDir, largeVolumeBytes);
-    const segmentBytes = segmentBytesFor(volume?.usableBytes);
+    const readAvailable = options.fileSystem ? async () => undefined : availableBytesOf(dataDir);
+    const segmentBytes = segmentBytesFor(await readAvailable());
     const cacheBytes = hostLimits().tables.logCacheBytes;
     try {
       const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
@@ -85,7 +84,8 @@ export class LocalLog implements RespDisk {
         logger,
       });
       const log = new LocalLog(disk, disk.nodeId, disk, dataDir, fsync !== 'no');
-      log.sizes = volume && { segmentBytes, volumeBytes: volume.totalBytes };
+      log.volume = new Volume(disk, segmentBytes, readAvailable);
+      await log.volume.measure();
       return log;
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
@@ -140,13 +140,11 @@ export class LocalLog implements RespDisk {
 }
 
 /** The log allocates a file at the start, and another one before the first is full. */
-async function describeFullDisk(folder: string, neededBytes: number): Promise<string> {
+async function describeFullDisk(directory: string, neededBytes: number): Promise<string> {
   const inMiB = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
-  const free = await statfs(folder).then(
-    ({ bavail, bsize }) => `only ${inMiB(bavail * bsize)} are free`,
-    () => 'there is less',
-  );
-  return `${folder}: the disk is full. The log needs ${inMiB(neededBytes)} to start, and ${free}; delete other files there, or choose another directory`;
+  const availableBytes = await availableBytesOf(directory)();
+  const free = availableBytes === undefined ? 'there is less' : `only ${inMiB(availableBytes)} are free`;
+  return `${directory}: the disk is full. The log needs ${inMiB(neededBytes)} to start, and ${free}; delete other files there, or choose another directory`;
 }
 
 /**
@@ -161,7 +159,7 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
     await replaceFile(fileSystem, dataDir, nameFile, utf8(`${JSON.stringify({ format: nameFormat, name })}\n`));
     return;
   }
-  const { format, name: found } = parseName(fromUtf8(bytes));
+  const { format, name: found } = parseNameFile(fromUtf8(bytes));
   if (typeof format === 'number' && format > nameFormat)
     throw new Error(
       `${path} is of format ${format}; this version reads format ${nameFormat}, so a newer version wrote it: start that version`,
@@ -174,20 +172,4 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
         settingAdvice('id', (id) => `${id} ${found} or `) +
         `another ${settingName('data-dir')}`,
     );
-}
-
-/** The name of the node to which the directory belongs. Undefined if it has none yet. */
-export async function storedName(dataDir: string): Promise<string | undefined> {
-  const bytes = await readSmallFile(nodeFileSystem, dataDir, nameFile);
-  const { name } = bytes === undefined ? {} : parseName(fromUtf8(bytes));
-  return typeof name === 'string' ? name : undefined;
-}
-
-/** The content of the file, whatever it is. Empty if it cannot be parsed. */
-function parseName(text: string): { readonly format?: unknown; readonly name?: unknown } {
-  try {
-    return Object(JSON.parse(text)) as { format?: unknown; name?: unknown };
-  } catch {
-    return {};
-  }
 }

@@ -1,14 +1,17 @@
-import { type Command, CommandType, commandBytes, DcacheError } from '@dcache/protocol/commands';
+import { equalBytes } from '@dcache/base';
+import { type Command, CommandType, commandBytes, DcacheError, librariesKey } from '@dcache/protocol/commands';
 import { type CacheStateMachine, mayGrow } from '@dcache/state';
 
 /** A script that begins with a removal may exceed the limit by this much, so that workers can finish and trim jobs. */
 const slackBytes = 1_048_576;
 
-/** Refuses growth on the leader while the next snapshot still fits, so that deleting always works (ADR 174). */
+/** Refuses growth on the leader while the next snapshot still fits, so that deleting always works. */
 export class VolumeGate {
   /** The largest state for which a majority of the voters has disk space. */
   maxBytes: number = Number.POSITIVE_INFINITY;
   refusals = 0;
+  /** Whether a client has tried to add data since the last `update`. */
+  hasDemand = false;
   readonly #state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>;
   /** The growth that has passed since the last applied write, as that of one batch. */
   #passedBytes = 0;
@@ -21,6 +24,7 @@ export class VolumeGate {
   /** Call it periodically. */
   update(maxBytes: number): void {
     this.maxBytes = maxBytes;
+    this.hasDemand = false;
     this.#passedBytes = 0;
   }
 
@@ -30,7 +34,8 @@ export class VolumeGate {
     if (revision !== this.#revision) this.#passedBytes = 0;
     this.#revision = revision;
     const growth = this.#growthOf(command);
-    if (growth <= 0) return;
+    if (growth <= 0 || isStoredSetting(command)) return;
+    this.hasDemand = true;
     const hasSlack =
       command.type === CommandType.transaction &&
       command.atomic &&
@@ -58,4 +63,10 @@ export class VolumeGate {
     if (command.type === CommandType.delete) return -this.#state.store.sizeOf(command.key);
     return mayGrow(command) ? commandBytes(command) : 0;
   }
+}
+
+/** The stored settings must be able to lower the memory limit. */
+function isStoredSetting(command: Command): boolean {
+  if (command.type !== CommandType.transaction || !command.atomic?.mayExceed) return false;
+  return command.writes.every((write) => write.type === CommandType.set && equalBytes(write.key, librariesKey));
 }

@@ -1,53 +1,79 @@
-/** How the volume of the data directory is divided among two snapshots and the log (ADR 174). */
+/** Measures the volume of a data directory. `capacity/volume-plan.ts` divides it. */
 
-import { readdir, stat, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { statfs } from 'node:fs/promises';
 import { hostLimits } from '@dcache/base';
-import { defaultSegmentBytes } from '@dcache/raft';
+import type { DiskStorage } from '@dcache/raft';
 
 const mib = 1_048_576;
 
-export interface Volume {
-  readonly totalBytes: number;
-  /** The free space, and that of a snapshot which is being written. */
+export interface VolumeSpace {
+  /** The space for the next snapshot: what is free, and what the storage can reclaim. */
   readonly freeBytes: number;
-  /** The free space, and that of all files of the log. */
+  /** The size of the volume for this node: what other files leave. */
   readonly usableBytes: number;
 }
 
-/** Undefined if the file system does not tell. With more than `ampleBytes` free, the files are not counted. */
-export async function measureVolume(dataDir: string, ampleBytes: number): Promise<Volume | undefined> {
-  const stats = await statfs(dataDir).catch(() => undefined);
-  if (!stats?.blocks) return undefined;
-  let freeBytes = stats.bavail * stats.bsize;
-  let usableBytes = freeBytes;
-  const directory = join(dataDir, 'raft');
-  const names = freeBytes > ampleBytes ? [] : await readdir(directory).catch(() => []);
-  const count = async (name: string): Promise<void> => {
-    const { size } = await stat(join(directory, name));
-    usableBytes += size;
-    if (/^snapshot-.*\.tmp$/.test(name)) freeBytes += size;
+/** Resolves with the unused bytes of a file system, or with undefined if it does not tell. */
+type ReadAvailable = () => Promise<number | undefined>;
+type Storage = Pick<DiskStorage, 'fileBytes' | 'reclaimableBytes'>;
+
+export class Volume {
+  /** The size of a new log file. */
+  readonly segmentBytes: number;
+  /** The result of the last `measure`. */
+  space: VolumeSpace | undefined;
+  readonly #storage: Storage;
+  readonly #readAvailable: ReadAvailable;
+  #previous: VolumeSpace | undefined;
+
+  constructor(storage: Storage, segmentBytes: number, readAvailable: ReadAvailable) {
+    this.#storage = storage;
+    this.segmentBytes = segmentBytes;
+    this.#readAvailable = readAvailable;
+  }
+
+  /** Files grow and vanish during a measurement, and some file systems free space late. So a shortage counts only if it is seen twice. */
+  async measure(): Promise<void> {
+    const { fileBytes, reclaimableBytes } = this.#storage;
+    const availableBytes = await this.#readAvailable();
+    if (availableBytes === undefined) return;
+    const freeBytes = availableBytes + Math.max(reclaimableBytes, this.#storage.reclaimableBytes);
+    const usableBytes = availableBytes + Math.max(fileBytes, this.#storage.fileBytes);
+    this.space = {
+      freeBytes: Math.max(freeBytes, this.#previous?.freeBytes ?? 0),
+      usableBytes: Math.max(usableBytes, this.#previous?.usableBytes ?? 0),
+    };
+    this.#previous = { freeBytes, usableBytes };
+  }
+}
+
+/** The size of a log file, given the unused space at the start. */
+export function segmentBytesFor(availableBytes: number = Number.POSITIVE_INFINITY): number {
+  return mib * Math.max(1, Math.floor(Math.min(availableBytes / 64, hostLimits().buffers.segmentBytes) / mib));
+}
+
+export function availableBytesOf(directory: string): ReadAvailable {
+  let blockBytes: number | undefined;
+  return async () => {
+    const stats = await statfs(directory).catch(() => undefined);
+    if (!stats?.blocks) return undefined;
+    blockBytes ??= await blockBytesOf(directory, stats);
+    return stats.bavail * blockBytes;
   };
-  // The log can remove a file meanwhile.
-  await Promise.allSettled(names.map(count));
-  return { totalBytes: stats.blocks * stats.bsize, freeBytes, usableBytes };
 }
 
-/** With this much space, log files have their full size. */
-export const largeVolumeBytes: number = 64 * defaultSegmentBytes;
-
-/** The size of a log file. Recovery reads a whole file, so it also follows the memory. */
-export function segmentBytesFor(usableBytes: number = largeVolumeBytes): number {
-  return mib * Math.max(1, Math.floor(Math.min(usableBytes / 64, hostLimits().buffers.segmentBytes) / mib));
-}
-
-/** The largest state for which the old snapshot, the new one and the log fit. */
-export function maxDataBytes(usableBytes: number, segmentBytes: number): number {
-  const logBytes = Math.min(10 * segmentBytes, Math.max(3 * segmentBytes, usableBytes / 4));
-  return Math.max(0, Math.floor((usableBytes - logBytes) / 2));
-}
-
-/** The space for entries. The oldest file, the current one and the spare one can be nearly without live entries. */
-export function maxLogBytes(usableBytes: number, segmentBytes: number, dataBytes: number): number {
-  return Math.max(3 * segmentBytes, usableBytes - 2 * dataBytes - 3 * segmentBytes);
+/**
+ * Linux counts blocks in units of `frsize`, which most versions of Node.js do not report. `bsize` is the same on local
+ * file systems, but 256 times as much on virtiofs.
+ */
+export async function blockBytesOf(
+  directory: string,
+  { bsize, frsize }: { readonly bsize: number; readonly frsize?: number },
+): Promise<number> {
+  if (frsize || bsize <= 4_096 || process.platform !== 'linux') return frsize || bsize;
+  const { execFile } = process.getBuiltinModule('node:child_process');
+  const output = new Promise<string>((resolve) => {
+    execFile('stat', ['-f', '-c', '%S', '--', directory], { timeout: 2_000 }, (_, text) => resolve(text));
+  });
+  return Number(await output.catch(() => '')) || bsize;
 }

@@ -13,7 +13,6 @@ import type { WaitingClients } from '../api/waiting-clients.js';
 import type { Restart } from '../backup/failover-state.js';
 import type { Group } from '../group/group.js';
 import { peersOf } from '../group/peer-links.js';
-import { applyMaxBytes } from '../members/max-bytes.js';
 import { SupersededError } from '../members/seniority.js';
 import { waitUntilSpared } from '../members/stop-wait.js';
 import { readinessOf, reportOf } from '../observe/group-report.js';
@@ -24,7 +23,6 @@ import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
 import { NodeDiagnostics } from './diagnostics.js';
 import { Lifecycle } from './lifecycle.js';
-import { LimitsUpkeep } from './limits-upkeep.js';
 import type { NodeContext } from './node-context.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import { takeDown } from './shutdown.js';
@@ -51,7 +49,7 @@ export class ServerNode {
   leavesForGood = false;
   readonly #basis: NodeContext;
   readonly #readiness: ReadinessReporter;
-  readonly #limits: LimitsUpkeep;
+  readonly #isCaughtUp: () => boolean;
   readonly #onFatal: (error: Error) => void;
   #serfRpc: AgentRpc | undefined;
   /** The part of the start that waits for other nodes. Never rejects. */
@@ -100,17 +98,16 @@ export class ServerNode {
       },
     });
     this.member = member;
-    const { localNode, group, backup } = member;
+    const { localNode, group, backup, capacity } = member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
     const isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
     const canServe = (): boolean => group.hasLeader && member.isAvailable;
-    const limits = new LimitsUpkeep(basis, member, isCaughtUp);
-    this.#limits = limits;
+    this.#isCaughtUp = isCaughtUp;
     // Clients that wait for a failover are served when this is true, so all conditions of readiness belong here.
     const isReady = (): boolean => {
-      if (!limits.hasTried) limits.run();
-      return isCaughtUp() && (limits.hasTried || !settings.followsOptions);
+      if (!capacity.hasTried) capacity.poll();
+      return isCaughtUp() && (capacity.hasTried || !settings.followsOptions);
     };
     const diagnostics = new NodeDiagnostics(basis, context, {
       isReady: () => member.isAvailable && isReady(),
@@ -228,15 +225,15 @@ export class ServerNode {
     const { member, lifecycle } = this;
     const { localNode, group } = member;
     const founds = await member.enter(() => lifecycle.checkStarting());
-    this.#limits.start(founds);
-    if (this.#basis.settings.applyMaxBytes)
-      void applyMaxBytes(this.#basis, group, localNode, {
-        isReady: () => this.diagnostics.isReady,
-        isOver: () => lifecycle.isLeaving,
-      });
+    member.capacity.start(this.#isCaughtUp);
     const { id, serfAddress } = this.#basis.settings;
     this.#basis.logger.info(
-      { id, rpc: localNode.rpcAddr, serf: formatAddress(serfAddress.host, serfAddress.port) },
+      {
+        id,
+        rpc: localNode.rpcAddr,
+        serf: formatAddress(serfAddress.host, serfAddress.port),
+        maxBytes: group.stateMachine.store.stats().maxBytes,
+      },
       founds ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
     );
   }

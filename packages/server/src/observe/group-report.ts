@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, timeoutScale } from '@dcache/base';
 import { canBeFull } from '@dcache/store';
 import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
@@ -11,6 +11,8 @@ import { isReady } from './status.js';
  * reach a voter that this node does not.
  */
 const deadVoterMs = 15_000;
+/** A follower that needs longer for a read has not caught up, in milliseconds. */
+const maxReadMs = 2_000 * timeoutScale;
 
 /**
  * Returns a function that tells whether the node is ready. It remembers whether the node was ready before. A replacement becomes
@@ -19,11 +21,34 @@ const deadVoterMs = 15_000;
 export function readinessOf(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
   let sinceMs: number | undefined;
+  const hasRead = readProbeOf(group, clock);
   return () => {
     if (!isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter)) return false;
+    if (!wasReady && !group.log.isLeader && !hasRead()) return false;
     sinceMs ??= clock.monotonicMs();
     wasReady ||= clock.monotonicMs() - sinceMs >= deadVoterMs || !hasDeadVoter(group.membership.standing);
     return wasReady;
+  };
+}
+
+/**
+ * Returns a function that starts a linearizable read, and tells whether one has succeeded in time. A follower learns the
+ * commit index only as far as its own log reaches, so its status cannot show how far it lags.
+ */
+function readProbeOf({ log }: Group, clock: Clock): () => boolean {
+  let state: 'idle' | 'reading' | 'passed' = 'idle';
+  const read = async (): Promise<void> => {
+    state = 'reading';
+    const startMs = clock.monotonicMs();
+    const hasRead = await log.readBarrier().then(
+      () => true,
+      () => false,
+    );
+    state = hasRead && clock.monotonicMs() - startMs <= maxReadMs ? 'passed' : 'idle';
+  };
+  return () => {
+    if (state === 'idle') void read();
+    return state === 'passed';
   };
 }
 

@@ -124,7 +124,7 @@ test('a --data-dir or --fsync without effect is reported, unless --in-memory was
   for (const args of [[], ['--data-dir', '/d', '--in-memory=false'], ['--data-dir', '/d', '--in-memory']])
     assert.equal(await fault(args), undefined, args.join(' '));
   assert.equal(await fault(['--data-dir', '/d'], { DCACHE_IN_MEMORY: 'false' }), undefined);
-  assert.equal(await fault([], { DCACHE_DATA_DIR: '/d' }), undefined, 'an image may say where it would be');
+  assert.match((await fault([], { DCACHE_DATA_DIR: '/d' }))!, /DCACHE_DATA_DIR.*--in-memory=false/);
 });
 
 test('the default depends on whether the log is on disk', async () => {

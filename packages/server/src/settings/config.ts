@@ -1,6 +1,6 @@
 import { type CommandLine, parseCommandLine } from './command-line.js';
 import { readConfigFile } from './config-file.js';
-import { dataDirFault, type Effective, resolveSettings, type SourceValues } from './effective.js';
+import { dataDirFault, type Effective, resolveSettings, type SourceValues, withStoredName } from './effective.js';
 import { readEnvironment } from './environment.js';
 import { withoutPlaceholders } from './placeholders.js';
 import { unitWarnings } from './unit-warnings.js';
@@ -40,7 +40,7 @@ export async function loadConfiguration(
     ...unitWarnings(effective),
     dataDirFault(effective) ?? [],
   ].flat();
-  return { action, completion, effective, warnings: all };
+  return { action, completion, effective: withStoredName(effective), warnings: all };
 }
 
 /**

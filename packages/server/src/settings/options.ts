@@ -1,7 +1,6 @@
 import { type Address, hostLimits, isUnspecified, parseAddress, settingName, show } from '@dcache/base';
 import type { ReadLevel } from '@dcache/protocol/commands';
 import type { EvictionPolicy } from '@dcache/store';
-import { fitToContainer } from './container-memory.js';
 import { parseEngine } from './engine-address.js';
 import { redisPorts, servesRedis } from './redis-ports.js';
 import { defaultOf, optionName, serverSettings } from './settings.js';
@@ -252,7 +251,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     zone: zone(filled.zone),
     join: filled.join.map((text) => address('join', text)),
     advertise: advertised(options.advertise),
-    maxBytes: options.maxBytes ?? fitToContainer(filled.maxBytes),
+    maxBytes: options.maxBytes ?? hostLimits().defaultDataBytes,
     clientMemory: options.clientMemory ?? hostLimits().queues.clientBytes,
     watchBytes: options.watchBytes ?? hostLimits().buffers.watchBytes,
     asked: {

@@ -2,7 +2,8 @@ import { hostname } from 'node:os';
 import { isLoopback, parseAddress, settingName, show } from '@dcache/base';
 import type { ServerOptions } from './options.js';
 import { optionName, settingNamed, settings } from './settings.js';
-import { defaultAddr } from './table.js';
+import { storedName } from './stored-name.js';
+import { defaultAddr, defaultDataDir } from './table.js';
 import { parseSetting } from './values.js';
 
 /** `ServerOptions`, in which numbers and lists may also be text as in the configuration: `'64mb'`, `'30s'`, `'a:9000,b:9000'`. */
@@ -25,7 +26,10 @@ export function fromProgram(written: WrittenOptions): ServerOptions {
       );
   }
   const options = parsed as ServerOptions;
-  return options.id === undefined && mayShareHost(options) ? { ...options, id: idAt(options.addr!) } : options;
+  if (options.id !== undefined) return options;
+  const id = options.inMemory === false ? storedName(options.dataDir ?? defaultDataDir) : undefined;
+  if (id !== undefined) return { ...options, id };
+  return mayShareHost(options) ? { ...options, id: idAt(options.addr!) } : options;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { type Clock, SeededRandom } from '@dcache/base';
 import { DiskStorage, MemoryStorage, SimulatedDisk } from '@dcache/raft';
-import type { LocalLog } from 'dcache/simulation';
+import { type LocalLog, Volume } from 'dcache/simulation';
 
 const directory = '/data';
 
@@ -31,7 +31,14 @@ export class Folder {
     const options = { directory, nodeId: raftId, segmentBytes: 65_536, clock, fsync, random: new SeededRandom(raftId) };
     const disk = this.disk && (await DiskStorage.open({ ...options, fileSystem: this.disk.mount() }));
     const storage = disk ?? new MemoryStorage();
+    const device = this.disk;
+    const isSmall = disk && device && Number.isFinite(device.capacityBytes);
+    const volume = isSmall
+      ? new Volume(disk, options.segmentBytes, async () => Math.max(0, device.capacityBytes - device.usedBytes))
+      : undefined;
+    if (volume) await volume.measure();
     const log = {
+      volume,
       storage,
       raftId,
       dataDir: '',

@@ -30,6 +30,11 @@ export interface World {
   crashed(instance: Instance, error: Error): void;
 }
 
+export interface StoredSettings {
+  readonly maxBytes?: number;
+  readonly eviction?: 'sieve' | 'fifo';
+}
+
 export interface InstanceOptions {
   /** Only instances on the same side reach each other. Default 0. */
   readonly side?: number;
@@ -42,6 +47,8 @@ export interface InstanceOptions {
   readonly expect?: number;
   readonly wallAheadMs?: number;
   readonly folder?: Folder;
+  /** The options that become stored settings. With them, the instance keeps its limits as an embedded node does. */
+  readonly settings?: StoredSettings;
 }
 
 /** An instance of an application. It runs the `ClusterNode` of the server, and starts, stops and replaces it as `Server` does. */
@@ -54,6 +61,8 @@ export class Instance implements BucketUser {
   reach: Reach = 'good';
   recordMs = 0;
   folder: Folder;
+  /** A change takes effect at the next start. */
+  settings: StoredSettings | undefined;
   /** Undefined while no process runs. */
   process: VirtualProcess | undefined;
   node: ClusterNode | undefined;
@@ -73,6 +82,7 @@ export class Instance implements BucketUser {
     this.host = options.host ?? `10.0.${this.id >> 8}.${this.id & 255}`;
     this.gossipsAcross = options.gossipsAcross ?? false;
     this.isAlone = options.isAlone ?? false;
+    this.settings = options.settings;
     this.side = options.side ?? 0;
     this.folder = options.folder ?? new Folder(world.newId(), world.isDurable);
   }
@@ -153,10 +163,15 @@ export class Instance implements BucketUser {
       backupTakeoverMs: takeoverMs,
       ...(usesDiscovery && { removeFailedAfterMs: 10_000 }),
       backupMaxAgeMs: world.maxAgeMs,
+      ...this.settings,
     };
     const agent = new PoolAgent(name, host, process);
     const node = new ClusterNode({
-      ...basisOf(settings, { clock, logger: this.#logger() }),
+      ...basisOf(settings, {
+        clock,
+        logger: this.#logger(),
+        ...(this.settings && { followsOptions: true, defaultEviction: 'none' }),
+      }),
       // Without the guard, so that an exception ends the run.
       clock,
       simulated: { serf: agent as never, log },
@@ -193,6 +208,7 @@ export class Instance implements BucketUser {
     const founds = await node.enter(() => {});
     if (process.isEnded) return;
     hasEntered = true;
+    if (this.settings) node.capacity.start(this.#isReady);
     if (founds) world.founded(this);
     if (usesDiscovery && !founds) world.count('discovered');
     if (restart) world.count(founds ? 'resumed' : 'joined its successor');

@@ -16,17 +16,27 @@ const servesMs = 10_000 + 4 * takeoverMs;
  * Generates the history of an application with a backup, and checks the three promises of ADR 160: somebody serves, only one history goes
  * on, and no write is lost silently. Sockets, gossip, disks and the storage are simulated. The promise does not reject.
  */
-export async function simulateFailover(options: {
+export function simulateFailover(options: SiteRunOptions): Promise<DeploymentResult> {
+  return simulateSite(options, live);
+}
+
+export interface SiteRunOptions {
   readonly seed: number;
   readonly traceLines?: number;
-}): Promise<DeploymentResult> {
+}
+
+/** Runs a story on a new site, until its end or the first violation. */
+export async function simulateSite(
+  options: SiteRunOptions,
+  story: (site: Site) => Promise<void>,
+): Promise<DeploymentResult> {
   const { seed, traceLines = 0 } = options;
   const [scheduler, trace] = [new Scheduler(new SeededRandom(seed)), new TraceLog(traceLines)];
   const site = new Site(scheduler, trace);
   const fail = (error: Error): void =>
     error instanceof Violation ? site.fail(error.check, error.message) : site.fail('exception', String(error.stack));
   let isOver = false;
-  live(site).then(() => (isOver = true), fail);
+  story(site).then(() => (isOver = true), fail);
   try {
     do await settle();
     while (!isOver && !site.violation && scheduler.step(Number.POSITIVE_INFINITY));

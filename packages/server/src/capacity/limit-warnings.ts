@@ -1,16 +1,12 @@
-import { type Logger, settingName } from '@dcache/base';
+import { currentHost, type Host, type Logger, limitsFor, settingName } from '@dcache/base';
 import type { Bounds } from '@dcache/state';
-import { containerWarning } from '../settings/container-memory.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 type Options = Pick<ResolvedOptions, 'id' | 'asked'> &
   Partial<Pick<ResolvedOptions, 'applyMaxBytes' | 'followsOptions'>>;
 
-/**
- * Warns if this node was started with other limits than the cluster has. The limits are replicated state, because all
- * nodes must evict the same entries. So only those of the founder have an effect.
- */
-export class FoundingBounds {
+/** Warns if the limits of the cluster do not fit the host or the flags of this node. All nodes must evict the same entries. */
+export class LimitWarnings {
   readonly #options: Options;
   readonly #logger: Logger;
   #said = '';
@@ -22,19 +18,26 @@ export class FoundingBounds {
   }
 
   /** Warns once for each limit that this node has no memory for. The limit may come from a larger machine, or from a backup. */
-  checkContainer(maxBytes: number): void {
-    const warning = maxBytes === this.#checkedBytes ? undefined : containerWarning(maxBytes);
+  checkHost(maxBytes: number, host: Host = currentHost()): void {
+    if (maxBytes === this.#checkedBytes) return;
     this.#checkedBytes = maxBytes;
-    if (warning) this.#logger.warn({ id: this.#options.id }, warning);
+    const { maxDataBytes, defaultDataBytes } = limitsFor(host);
+    if (maxBytes <= maxDataBytes) return;
+    const inMib = (bytes: number): number => Math.round(bytes / 1_048_576);
+    this.#logger.warn(
+      { id: this.#options.id },
+      `the keys may take ${inMib(maxBytes)} MiB (${settingName('max-bytes')}), but the machine or container has ` +
+        `${inMib(host.memoryBytes)} MiB of memory, so the system may kill this process; give it more, or send ` +
+        `CONFIG SET maxmemory ${inMib(defaultDataBytes)}mb`,
+    );
   }
 
   /**
    * Called with the limits from the log or a snapshot. Logs a warning if this node was given others, once for the same
    * limits.
    */
-  are({ maxBytes, eviction }: Bounds): void {
+  checkFlags({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;
-    this.checkContainer(maxBytes);
     if (this.#options.followsOptions) return;
     const others: [flag: string, founded: string | number, own: string | number | undefined][] = [
       [settingName('max-bytes'), maxBytes, applyMaxBytes ? undefined : asked.maxBytes],

@@ -6,7 +6,7 @@ import { type Bounds, CacheStateMachine } from '@dcache/state';
 import { freePort, until } from '@dcache/testing';
 import { Server } from '../node/server.js';
 import type { ServerOptions } from '../settings/options.js';
-import { FoundingBounds } from './founding-bounds.js';
+import { LimitWarnings } from './limit-warnings.js';
 
 const founded = { maxBytes: 64 * 2 ** 20, eviction: 'none' } as const;
 
@@ -17,8 +17,8 @@ function said(
 ): string[] {
   const lines: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, line: string) => void lines.push(line) };
-  const checked = new FoundingBounds({ id: 'n1', asked: { maxBytes, eviction } }, logger);
-  for (const one of bounds) checked.are(one);
+  const checked = new LimitWarnings({ id: 'n1', asked: { maxBytes, eviction } }, logger);
+  for (const one of bounds) checked.checkFlags(one);
   return lines;
 }
 
@@ -81,4 +81,12 @@ test('a joining node reports the limits of the cluster, and the founder reports 
   } finally {
     for (const server of servers.reverse()) await server.stop();
   }
+});
+
+test('a node warns once of a limit that its host cannot hold beside the process', () => {
+  const lines: string[] = [];
+  const logger = { ...silentLogger, warn: (_: object, line: string) => void lines.push(line) };
+  const warnings = new LimitWarnings({ id: 'n1', asked: { maxBytes: undefined, eviction: undefined } }, logger);
+  for (const mib of [64, 160, 160]) warnings.checkHost(mib * 2 ** 20, { memoryBytes: 2 ** 28, heapBytes: 2 ** 27 });
+  assert.match(lines.join('\n'), /^the keys may take 160 MiB .* has 256 MiB .* maxmemory 48mb$/);
 });

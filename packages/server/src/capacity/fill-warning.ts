@@ -16,7 +16,7 @@ export interface FillWarningOptions {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
-const inMib = (bytes: number): string => `${Number((bytes / 1_048_576).toFixed(1))} MiB`;
+export const formatMib = (bytes: number): string => `${Number((bytes / 1_048_576).toFixed(1))} MiB`;
 
 /** Warns when the data approaches a limit, and at the first refused write. */
 export class FillWarning {
@@ -44,7 +44,7 @@ export class FillWarning {
     next.near = next[kind] = nowMs + reminderMs;
     const prefixes = largestPrefixes();
     const sentences = [
-      `writes ${kind === 'near' ? 'will soon be' : 'are'} refused: the keys take ${inMib(usedBytes)}, and ${limit} is ${inMib(maxBytes)}`,
+      `writes ${kind === 'near' ? 'will soon be' : 'are'} refused: the keys take ${formatMib(usedBytes)}, and ${limit} is ${formatMib(maxBytes)}`,
       prefixes && `The largest: ${prefixes}`,
       `Delete keys or let them expire (BullMQ: removeOnComplete, removeOnFail and queue.clean), or ${remedy}`,
     ];

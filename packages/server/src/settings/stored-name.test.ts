@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { loadConfiguration } from './config.js';
+import { toOptions } from './effective.js';
+import { fromProgram } from './program-options.js';
+
+test('without an id, a node with a log on disk takes the name in its data directory', async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'dcache-name-'));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const idOf = async (...args: string[]) =>
+    toOptions((await loadConfiguration(args, { DCACHE_DATA_DIR: dataDir }, '')).effective).id;
+  assert.equal(await idOf('--in-memory=false'), hostname());
+  writeFileSync(join(dataDir, 'dcache.json'), '{"format":1,"name":"3f2a9c"}');
+  assert.equal(await idOf('--in-memory=false'), '3f2a9c');
+  assert.equal(await idOf('--in-memory=false', '--id', 'given'), 'given');
+  assert.equal(await idOf(), hostname());
+  assert.equal(fromProgram({ dataDir, inMemory: false }).id, '3f2a9c');
+});
