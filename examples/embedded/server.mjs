@@ -79,8 +79,6 @@ for (const signal of ['SIGINT', 'SIGTERM'])
   process.once(signal, async () => {
     await worker.close();
     await io.close();
-    // The adapter does not wait for its UNSUBSCRIBE. After quit(), a disconnection would make that an unhandled rejection.
-    await subscriber.ping().catch(report);
     await Promise.all([mails.close(), client.quit(), subscriber.quit(), sessions.close()]);
     await redis.stop();
   });

@@ -32,6 +32,7 @@ const files = {
   ...freePortFiles,
   'check.mjs': textOf('test/programs/platform/check.mjs'),
   'platform.mjs': textOf('test/programs/platform/platform.mjs'),
+  'long-scenarios.mjs': textOf('test/programs/platform/long-scenarios.mjs'),
   'application.mjs': textOf('test/programs/platform/application.mjs'),
   'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
   'script.mjs': `import { embedRedis } from 'dcache/embedded';

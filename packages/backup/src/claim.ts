@@ -19,6 +19,8 @@ export interface Claim {
   readonly begin: (head: Head | undefined) => Promise<Addition>;
   /** Called when the new writer begins to wait for this cluster. */
   readonly onWait?: (cluster: string) => void;
+  /** Whether a writer that has not released the backup in time may be replaced. Default: yes. */
+  readonly mayReplace?: (head: Head) => boolean;
   /** Default: that of the machine, with timers that keep the process alive. */
   readonly clock?: Pick<Clock, 'after' | 'monotonicMs'>;
 }
@@ -52,11 +54,12 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
       if (head && !head.isReleased) onWait?.(head.cluster);
     }
     const nowMs = clock.monotonicMs();
-    if (!head || head.isReleased || silentMs >= takeoverMs || nowMs - asked.atMs >= maxWaits * takeoverMs) {
+    const isLate = silentMs >= takeoverMs || nowMs - asked.atMs >= maxWaits * takeoverMs;
+    if (!head || head.isReleased || (isLate && options.mayReplace?.(head) !== false)) {
       const own = await appendFirst(archive, head, await begin(head));
       if (own) return own;
     } else {
-      await pause(clock, pollMs);
+      await pause(clock, isLate ? maxStepMs : pollMs);
       const reads = [archive.requester(), archive.signal('heartbeat'), archive.has(head.sequence + 1)] as const;
       const [requester, heard, hasNext] = await Promise.all(reads);
       // The writer deletes a request that it takes for abandoned, and a standby that has resumed overwrites one.

@@ -1,9 +1,12 @@
 /** What all programs that use a data directory agree on. It needs Node.js, so the index does not export it. */
+import { exportPort, importPort, networkId, socketName } from './directory-bridge.js';
 import { lchown, readFile, stat } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { parseAddress } from './index.js';
+
+export { networkId, relay } from './directory-bridge.js';
 
 /** The process that hosts the embedded node of a data directory. (ADR 187) */
 export interface Owner {
@@ -20,6 +23,8 @@ export interface Owner {
   readonly hasSocketLock?: boolean;
   /** The options that apply to the whole node, as text. Missing up to version 0.5.0. */
   readonly options?: Readonly<Record<string, string>>;
+  /** Its `networkId`. Missing up to version 0.6.0. */
+  readonly network?: string | undefined;
 }
 
 /** The loopback port on which the owner answers. Only those who can read its directory know the key. */
@@ -47,7 +52,26 @@ export async function readOwnerFile(path: string): Promise<Owner | undefined> {
 /** The last process that has hosted the node. Undefined if it has shut down cleanly. */
 export async function ownerOf(directory: string): Promise<Owner | undefined> {
   const found = await Promise.all(ownerFiles.map((name) => readOwnerFile(join(directory, name))));
-  return found.find(Boolean);
+  const owner = found.find(Boolean);
+  if (!owner?.questions || !isInOtherContainer(owner)) return owner;
+  const [clients, port] = await Promise.all([importPort(directory, 'clients'), importPort(directory, 'questions')]);
+  return { ...owner, address: `127.0.0.1:${clients}`, questions: { ...owner.questions, port } };
+}
+
+/** Whether the owner has another loopback interface. `ownerOf` then returns ports that lead there. */
+export function isInOtherContainer({ network }: Owner): boolean {
+  return network !== undefined && network !== (networkId() ?? network);
+}
+
+/** Lets other containers with this directory reach the owner, until the returned function is called. */
+export async function shareWithContainers(directory: string, { address, questions }: Owner): Promise<() => void> {
+  if (networkId() === undefined) return () => {};
+  const ports = [['clients', parseAddress(address)!.port], ['questions', questions!.port]] as const;
+  const servers = await Promise.all(ports.map(([name, port]) => exportPort(directory, name, port)));
+  await Promise.all(ports.map(([name]) => inheritOwnership(join(directory, socketName(name)))));
+  return () => {
+    for (const server of servers) server?.close();
+  };
 }
 
 /** Sends one line. Rejects if the owner has ended, or does not answer within 5 seconds. */

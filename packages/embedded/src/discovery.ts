@@ -1,4 +1,3 @@
-import { networkInterfaces } from 'node:os';
 import { ArgumentError, settingName, show } from '@dcache/base';
 import type { EmbeddedOptions } from './options.js';
 
@@ -16,14 +15,4 @@ export function discoveryOf({ discovery, backup, expect }: EmbeddedOptions, hasS
       `${name} excludes ${settingName('expect')}, because the backup decides which instance bootstraps; remove it`,
     );
   return discovery;
-}
-
-/** The default of `listen` with discovery. A free port, so that instances on one machine never collide. */
-export function defaultListen(advertise: string | undefined): string {
-  if (advertise) return /:.*:/.test(advertise) ? '[::]:0' : '0.0.0.0:0';
-  const external = Object.values(networkInterfaces())
-    .flatMap((addresses) => addresses ?? [])
-    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
-  if (external.length === 0) return '127.0.0.1:0';
-  return external.some(({ family }) => family === 'IPv4') ? '0.0.0.0:0' : '[::]:0';
 }

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { type Address, isUnspecified, type Logger, parseAddress, settingName } from '@dcache/base';
-import type { Owner } from '@dcache/base/data-directory';
+import { isInOtherContainer, type Owner, relay } from '@dcache/base/data-directory';
 import { differingOptions } from './node-options.js';
 import { askOwner } from './questions.js';
 import type { ResolvedOptions } from './resolved-options.js';
@@ -68,6 +68,8 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
     );
   if (config.http && owner.options && (await askOwner(owner.questions)('http').catch(() => undefined)) === undefined)
     return false;
+  // This process opens its fixed port itself, also with TLS.
+  if (isInOtherContainer(owner)) return true;
   if (config.tlsNames.length > 0) {
     if (!owner.options)
       throw new Error(`${uses} with an earlier version, which lacks ${settingName('tls-names')}; stop it first`);
@@ -78,11 +80,4 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
   const fault = await askOwner(owner.questions)(`open ${port} ${host ?? ''}`).catch(() => undefined);
   if (fault) throw new Error(fault);
   return fault !== undefined;
-}
-
-function relay(client: Socket, node: Socket): void {
-  client.pipe(node).pipe(client);
-  node.on('error', () => client.destroy());
-  node.once('close', () => client.destroySoon());
-  client.once('close', () => node.destroy());
 }

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseAddress, settingName } from '@dcache/base';
-import { inheritOwnership, type Owner, ownerFiles, ownerOf, readOwnerFile } from '@dcache/base/data-directory';
+import { inheritOwnership, networkId, shareWithContainers, type Owner, ownerFiles, ownerOf, readOwnerFile } from '@dcache/base/data-directory';
 import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from 'dcache/embedding/worker';
@@ -31,6 +31,7 @@ export class SharedFolder {
   readonly isTemporary: boolean;
   /** Whether its data is never used after the machine has stopped. Valid after `lock`. */
   isForOneBoot = false;
+  #stopSharing: (() => void) | undefined;
   #hasOldSibling = false;
 
   private constructor(path: string, isTemporary: boolean) {
@@ -74,15 +75,18 @@ export class SharedFolder {
 
   /** Call it with the lock, which has removed the files of earlier owners. */
   async announce(owner: Owner): Promise<void> {
+    this.#stopSharing = await shareWithContainers(this.path, owner);
     const files = ownerFiles.slice(this.#hasOldSibling ? 0 : 1).map((name) => join(this.path, name));
     const draft = 'dcache.owner.part';
     await rm(join(this.path, draft), { force: true });
-    await this.#create(draft, JSON.stringify({ ...owner, hasSocketLock: true }));
+    await this.#create(draft, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
     await nodeFileSystem.rename(join(this.path, draft), files.find((file) => !existsSync(file)) ?? files.at(-1)!);
   }
 
   /** Leaves files of the user that have the same names. */
   async withdraw(): Promise<void> {
+    this.#stopSharing?.();
+    this.#stopSharing = undefined;
     for (const file of ownerFiles.map((name) => join(this.path, name)))
       if (await readOwnerFile(file)) await rm(file, { force: true, maxRetries: 5 });
   }

@@ -24,7 +24,7 @@ export { RespConnection } from './connection/connection.js';
 export { RespApi, type RespApiOptions, respServerOf } from './connection/resp-api.js';
 export { commands, definitions } from './connection/table.js';
 export { runCommand } from './execution/run-step.js';
-export type { Availability, RespBackup } from './node/backup.js';
+export type { Availability, RespBackup, RespOutage } from './node/backup.js';
 export type { LibrariesListener, RespCache, RespData, StoreReadOptions, Transact } from './node/cache.js';
 export type { RespDisk } from './node/disk.js';
 export type { JobLink, RelayLinks, RespRelay, RespStream, SendResults, StreamListener } from './node/peers.js';

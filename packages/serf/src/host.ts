@@ -1,6 +1,7 @@
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
+import { announcedAddress } from './announced-address.js';
 import { formatAddress, formatEndpoint, parseAddress } from './core/address.js';
 import type { Endpoint } from './core/message.js';
 import { SerfError } from './errors.js';
@@ -41,11 +42,14 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
 
 /**
  * The addresses on which to listen for a host. The first one is announced. A loopback name such as `localhost` gives
- * one of each family, because clients use either. Any other name gives only its first address.
+ * one of each family, because clients use either. Any other name gives only its first address. On a machine that has
+ * only IPv6, `0.0.0.0` includes the announced address.
  */
 export async function listenAddresses(host: string): Promise<readonly string[]> {
   const found = (await resolveEndpoints(host.includes(':') ? `[${host}]` : host, 0)).map(({ addr }) => addr);
   const [first, ...others] = found.map(formatAddress);
+  const announced = first === '0.0.0.0' ? announcedAddress('IPv4') : undefined;
+  if (announced?.includes(':')) return [first!, announced];
   if (!found.every(isLoopback)) return [first!];
   // The hosts file may contain an address of a disabled family.
   const isHere = (address: string): boolean =>
@@ -77,12 +81,10 @@ export function isUnspecified(addr: Uint8Array): boolean {
   return addr.every((byte) => byte === 0);
 }
 
-/** An address of this machine that other machines can reach. */
-export function interfaceAddress(): Uint8Array {
-  const addresses = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  const outside = addresses.filter((address) => !address.internal);
-  const chosen = outside.find((address) => address.family === 'IPv4') ?? outside[0];
-  const addr = chosen === undefined ? undefined : parseAddress(chosen.address.split('%')[0]!);
+/** The address to announce for a socket that is bound to this unspecified address. */
+export function interfaceAddress(bound: Uint8Array): Uint8Array {
+  const chosen = announcedAddress(bound.length === 4 ? 'IPv4' : undefined);
+  const addr = chosen === undefined ? undefined : parseAddress(chosen);
   if (addr === undefined)
     throw new SerfError('address', 'no interface has an address to announce; set advertise to host:port');
   return addr;

@@ -20,6 +20,8 @@
  * and `core/lifeguard.ts` (failure detection), `wire/packet.ts` (the encoding), `driver.ts` and `node.ts` (the
  * asynchronous parts).
  */
+
+export { announcedAddress } from './announced-address.js';
 export type { ConflictReport } from './conflict.js';
 export { lan, local, type Timing, wan } from './core/config.js';
 export type { MessageCodec } from './core/context.js';

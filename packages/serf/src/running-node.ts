@@ -99,7 +99,7 @@ async function announcedEndpoint({ bind, advertise }: ResolvedOptions, port: num
   const from = advertise ?? bind;
   const [first] = await resolveEndpoints(`${bracketed(from.host)}:${advertise?.port || port}`, port);
   if (first === undefined) throw new SerfError('address', `${from.host} has no address`);
-  return isUnspecified(first.addr) ? { addr: interfaceAddress(), port: first.port } : first;
+  return isUnspecified(first.addr) ? { addr: interfaceAddress(first.addr), port: first.port } : first;
 }
 
 function bracketed(host: string): string {

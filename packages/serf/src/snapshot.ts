@@ -116,7 +116,7 @@ export class Snapshot {
         this.#logger.info({ name, address }, 'rejoined the pool of the last run');
         return;
       } catch (error) {
-        this.#logger.warn(
+        this.#logger.info(
           { name, address, error: (error as Error).message },
           'a member of the last run does not answer',
         );

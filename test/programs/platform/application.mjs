@@ -1,4 +1,6 @@
-// An application with sessions and BullMQ jobs, whose clients have their default settings. See check.mjs.
+// An application with sessions, BullMQ jobs, locks and Socket.IO, whose clients have their default settings. See check.mjs.
+import { createAdapter } from '@socket.io/redis-adapter';
+import { Server } from 'socket.io';
 import { appendFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -32,12 +34,18 @@ const connection = new Redis(url, { maxRetriesPerRequest: null }).on('error', ig
 const queue = new Queue('q', { connection }).on('error', ignore);
 const worker = new Worker('q', work, { connection, concurrency: 10 }).on('error', ignore);
 
+// The adapter awaits none of its commands, so an error reply ends the process.
+const adapterClients = [1, 2].map(() => connection.duplicate().on('error', ignore));
+const io = new Server({ adapter: createAdapter(...adapterClients) });
+
 const routes = {
   health: () => call('PING'),
   async visit(n) {
+    io.emit('visit', n);
     await call('SET', `session:${n}`, n, 'EX', '3600');
     await queue.add('job', { n });
-    return n;
+    // Ten requests in a row compete for each lock, which is never released.
+    return { hasLock: (await call('SET', `lock:${Math.floor(n / 10)}`, n, 'NX')) === 'OK' };
   },
   /** Adds a megabyte in 1,000 keys. */
   fill: (n) => call('MSET', ...Array.from({ length: 1_000 }, (_, at) => [`data:${n}:${at}`, 'x'.repeat(1_000)]).flat()),

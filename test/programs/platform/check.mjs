@@ -3,6 +3,8 @@
 //   npm run interop:platform -- [--disks] [--client ioredis|redis|redis6] [--megabytes 200] [--handover] [SCENARIO...]
 //
 // --handover runs without discovery. --untimed boots at once and checks no duration, for a busy machine.
+// The scenarios `chaos` and `deployments` take --rounds, and `chaos` also --seed.
+import { longScenarios } from './long-scenarios.mjs';
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 import { Platform } from './platform.mjs';
@@ -22,7 +24,7 @@ const startAll = (platform, ...volumes) => Promise.all(volumes.map((volume) => p
 
 /** Each begins with one instance that gets the traffic. */
 const scenarios = {
-  deployment: replace,
+  deployment: (platform, old) => replace(platform, old),
   async 'crash-loop'(platform) {
     for (let round = 0; round < 3; round++) await runToEnd(platform, 1);
   },
@@ -68,33 +70,40 @@ const { values, positionals } = parseArgs({
     untimed: { type: 'boolean' },
     client: { type: 'string', default: 'ioredis' },
     megabytes: { type: 'string', default: '0' },
+    seed: { type: 'string', default: '1' },
+    rounds: { type: 'string', default: '20' },
   },
 });
+
+const all = { ...scenarios, ...longScenarios };
 
 async function play(name, platform) {
   const first = await platform.start();
   await first.healthy();
   for (let n = 0; n < Number(values.megabytes); n++) await first.get(`fill/${n}`);
   await platform.route(first);
-  await scenarios[name](platform, first);
-  const { requests, errors, longestMs, keys, lost, twice } = await platform.result();
+  const checkMore = await all[name](platform, first, values);
+  const { requests, errors, longestMs, keys, lost, twice, ended, doubleLocks } = await platform.result();
   console.log(
     `${name}: ${errors.length} of ${requests} requests fail, longest wait ${(longestMs / 1_000).toFixed(1)} s, ` +
-      `${lost} writes lost, ${twice} jobs run twice`,
+      `${lost} writes lost, ${twice} jobs run twice, ${doubleLocks} locks with two holders, ${ended} processes ended`,
   );
-  // Commands that were on their way to a killed leader have an unknown outcome.
+  assert.equal(ended, 0, 'an application has ended');
+  assert.equal(doubleLocks, 0, 'a lock had two holders');
   // node-redis resends nothing, and version 6 gives a queued command up after 5 s.
-  const failoverErrors = values.client === 'ioredis' ? 20 : 80;
-  const limits = name === 'old-killed' ? { errors: failoverErrors, waitMs: 15_000 } : { errors: 0, waitMs: 2_000 };
+  const failoverErrors = values.client === 'ioredis' ? 0 : 80;
+  const limits = {
+'old-killed': { errors: failoverErrors, waitMs: 15_000 }, chaos: { errors: failoverErrors * values.rounds, waitMs: 40_000 } }[name] ?? { errors: 0, waitMs: 2_000 };
   assert.ok(errors.length <= limits.errors, [...new Set(errors)].join('\n'));
   assert.ok(values.untimed || longestMs <= limits.waitMs, 'a request has waited too long');
   assert.ok(lost === 0 && keys >= 1_000 * Number(values.megabytes), 'acknowledged writes are lost');
   // The jobs of a killed worker run again on Redis too.
-  assert.ok(twice === 0 || name.endsWith('killed'), 'jobs have run twice');
+  assert.ok(twice === 0 || name.endsWith('killed') || name === 'chaos', 'jobs have run twice');
+  if (name in longScenarios) checkMore?.();
 }
 
 for (const name of positionals.length > 0 ? positionals : Object.keys(scenarios)) {
-  assert.ok(name in scenarios, `the scenarios are ${Object.keys(scenarios).join(', ')}`);
+  assert.ok(name in all, `the scenarios are ${Object.keys(all).join(', ')}`);
   const platform = new Platform({ ...values, bootMs: values.untimed ? 0 : 4_000 });
   const abort = () => platform.close().finally(() => process.exit(2));
   process.once('SIGTERM', abort).once('SIGINT', abort);

@@ -19,6 +19,10 @@ async function until(what, holds) {
 /** One container: `dcache run` and the application. */
 class Instance {
   pending = new Set();
+  /** Whether its end is intended. */
+  mayEnd = false;
+  /** Its own requests then fail with any Redis. */
+  isKilled = false;
   #child;
   #port;
 
@@ -40,12 +44,23 @@ class Instance {
   }
 
   async stop() {
+    this.mayEnd = true;
     this.#child.kill('SIGTERM');
     await until('an instance has exited', () => !this.#isRunning);
   }
 
+  signal(name) {
+    if (this.#isRunning) process.kill(-this.#child.pid, name);
+  }
+
+  get hasCrashed() {
+    return !this.#isRunning && !this.mayEnd;
+  }
+
   kill() {
-    if (this.#isRunning) process.kill(-this.#child.pid, 'SIGKILL');
+    this.mayEnd = !this.hasCrashed;
+    this.isKilled = true;
+    this.signal('SIGKILL');
     return this.exitCode;
   }
 
@@ -65,6 +80,7 @@ export class Platform {
   #visits = [];
   #acknowledged = [];
   #errors = [];
+  #locks = [];
   #longestMs = 0;
   #traffic;
 
@@ -81,7 +97,8 @@ export class Platform {
     if (disks) flags.push('--data-dir', join(this.#directory, `data-${volume}`));
     const settings = JSON.stringify({ port, ledger: this.#ledger, client, bootMs, exitCode });
     const command = [process.execPath, 'application.mjs', settings];
-    this.#instances.push(new Instance([bin, 'run', ...flags, '--', ...command], port, this.log));
+    this.#instances.push(new Instance([bin, 'run', '--quiet', ...flags, '--', ...command], port, this.log));
+    this.#instances.at(-1).mayEnd = exitCode !== undefined;
     return this.#instances.at(-1);
   }
 
@@ -116,7 +133,9 @@ export class Platform {
       const twice = runs.length - new Set(runs).size;
       // A job that is just finishing is both active and in the ledger.
       if ((lost > 0 && tries < 30) || (twice > 0 && tries < 5)) continue;
-      return { requests: this.#visits.length, errors: this.#errors, longestMs: this.#longestMs, keys, lost, twice };
+      const doubleLocks = this.#locks.length - new Set(this.#locks).size;
+      const ended = this.#instances.filter(({ hasCrashed }) => hasCrashed).length;
+      return { doubleLocks, ended, requests: this.#visits.length, errors: this.#errors, longestMs: this.#longestMs, keys, lost, twice };
     }
   }
 
@@ -130,13 +149,14 @@ export class Platform {
     const n = this.#visits.length;
     const target = this.#targets[n % this.#targets.length];
     const startMs = Date.now();
-    const succeed = () => {
+    const succeed = ({ hasLock }) => {
+      if (hasLock) this.#locks.push(Math.floor(n / 10));
       this.#acknowledged.push(n);
       this.#longestMs = Math.max(this.#longestMs, Date.now() - startMs);
     };
     const visit = target
       .get(`visit/${n}`)
-      .then(succeed, (error) => this.#errors.push(error.message))
+      .then(succeed, (error) => target.isKilled || this.#errors.push(error.message))
       .finally(() => target.pending.delete(visit));
     target.pending.add(visit);
     this.#visits.push(visit);

@@ -8,6 +8,7 @@ import { UnknownCommandError } from '../shared/unknown-commands.js';
 import { textOf } from '../syntax/arguments.js';
 import { keysIn } from '../syntax/key-places.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
+import { isEmbeddedStandby } from './outage-rules.js';
 
 /** Limit for the keys of a command, and for the arguments of a session command, which are handled in one turn. (ADR 139) */
 const maxCount = 200_000;
@@ -35,10 +36,11 @@ export function needsCluster(command: RespCommand): boolean {
   return needsData(command) || isPublish(command) || command.name === 'exec' || command.name === 'watch';
 }
 
-const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name === 'spublish';
+export const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name === 'spublish';
 
 /** For a node that is cut off. If it merely has no leader, other commands wait for one, or read at the level local. */
-function checkAvailable(command: RespCommand, { server }: RespClient): void {
+function checkAvailable(command: RespCommand, { server, transaction }: RespClient): void {
+  if (isPublish(command) && !transaction && isEmbeddedStandby(server)) return;
   const { reason } = server.isolation.availability;
   if (command.name === 'ping') throw reason === undefined ? cutOffError() : new RespError(`CLUSTERDOWN ${reason}`);
   // A message that needs no leader would silently miss the subscribers of the other nodes.

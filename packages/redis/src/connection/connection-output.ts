@@ -3,6 +3,7 @@ import { endWith, hostLimits, SocketWriter } from '@dcache/base';
 import { RespReplyWriter } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import type { ConnectionMemory } from './connection-memory.js';
+import { closesInsteadOf } from './outage-rules.js';
 import { ReplyQueue } from './reply-queue.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
@@ -22,7 +23,11 @@ export class ConnectionOutput {
   readonly #memory: ConnectionMemory;
 
   constructor(socket: Socket, server: RespServer, memory: ConnectionMemory) {
-    this.replies = new ReplyQueue(this.writer, (error) => server.accounting.repliedError(error));
+    this.replies = new ReplyQueue(this.writer, (error) => {
+      if (closesInsteadOf(error, server)) return false;
+      server.accounting.repliedError(error);
+      return true;
+    });
     this.sender = new SocketWriter(socket);
     this.#socket = socket;
     this.#server = server;
@@ -48,7 +53,7 @@ export class ConnectionOutput {
 
   /** Whether another message may be added. A publisher cannot wait for a slow client, so that client is disconnected instead. */
   admitsMessage(client: number, address: string): boolean {
-    if (this.#socket.destroyed) return false;
+    if (this.#socket.destroyed || this.replies.isAbandoned) return false;
     const unreadBytes = this.unreadBytes + this.replies.pushedBytes;
     if (unreadBytes <= maxPushedBytes && !this.#memory.unread.isOverdrawn) return true;
     this.#server.logger.warn({ client, address, unreadBytes }, 'disconnected a client that does not read its messages');
@@ -65,7 +70,7 @@ export class ConnectionOutput {
 
   /** Ends the socket, unless a reply is missing. Further input is read and dropped, because a reset would discard the last replies. */
   end(hasInputEnded: boolean): void {
-    if (this.replies.length > 0 || this.#socket.writableEnded) return;
+    if ((this.replies.length > 0 && !this.replies.isAbandoned) || this.#socket.writableEnded) return;
     this.sender.flush(Number.POSITIVE_INFINITY);
     if (hasInputEnded) this.#socket.end();
     else endWith(this.#socket, '', maxDroppedBytes);

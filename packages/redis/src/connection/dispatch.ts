@@ -6,9 +6,10 @@ import { lacksLeader, overtaking } from '../execution/unavailable.js';
 import { sizeOfMessage } from '../shared/message-batch.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { tellMonitors } from '../types/databases.js';
-import { checked } from './admission.js';
+import { checked, isPublish } from './admission.js';
 import { fromEngine } from './engine-replies.js';
 import type { Refusal } from './failed-pipeline.js';
+import { isEmbeddedStandby } from './outage-rules.js';
 import { isWriting } from './run-rules.js';
 import { addToTransaction, refusedIn } from './transaction-queue.js';
 import { isShared, transactionStep } from './transactions.js';
@@ -56,6 +57,7 @@ export function dispatch(
   let stored: Arguments;
   try {
     known = checked(command, args, client);
+    if (isEmbeddedStandby(server) && isPublish(known)) return 0;
     stored = prefixed ?? withStoredKeys(known, args, database);
     if (refusal !== 'none' && isRefused(known, args, client, refusal)) throw overtaking();
   } catch (error) {

@@ -27,7 +27,7 @@ const firstReplyBytes = 131_072;
 /** The replies of one connection that wait for a reply before them. They are written in the order of the commands. */
 export class ReplyQueue {
   readonly #writer: RespReplyWriter;
-  readonly #onError: (error: RespError) => void;
+  readonly #onError: (error: RespError) => boolean;
   readonly #slots: Slot[] = [];
   /** The messages that wait for replies before them, in bytes. */
   pushedBytes = 0;
@@ -35,9 +35,11 @@ export class ReplyQueue {
   replyBytes: number = firstReplyBytes;
   /** The same without an assumption about the first reply. 0 before it. */
   lastBytes = 0;
+  /** No further reply is written. */
+  isAbandoned = false;
 
-  /** Calls `onError` for each error that is written. */
-  constructor(writer: RespReplyWriter, onError: (error: RespError) => void) {
+  /** Calls `onError` before each error is written. If that returns false, the queue is abandoned. */
+  constructor(writer: RespReplyWriter, onError: (error: RespError) => boolean) {
     this.#writer = writer;
     this.#onError = onError;
   }
@@ -99,8 +101,11 @@ export class ReplyQueue {
       const { reply, isSilent, room, pushedBytes = 0 } = this.#slots[count++]!;
       this.pushedBytes -= pushedBytes;
       room?.release();
-      if ((isSilent && !isMessage(reply)) || reply === noReply) continue;
-      if (reply instanceof RespError) this.#onError(reply);
+      if (this.isAbandoned || (isSilent && !isMessage(reply)) || reply === noReply) continue;
+      if (reply instanceof RespError && !this.#onError(reply)) {
+        this.isAbandoned = true;
+        continue;
+      }
       const before = this.#writer.length;
       this.#writer.write(reply);
       const bytes = this.#writer.length - before;

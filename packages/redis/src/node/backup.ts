@@ -2,8 +2,8 @@
 export interface RespBackup {
   /** Whether this node uploads a snapshot. */
   readonly isSaving: boolean;
-  /** Call it when input arrives. If the process was paused, it updates the availability at once. */
-  checkPause(): void;
+  /** Call it when input arrives. If the writer's lease has expired, it updates the availability at once. */
+  checkLease(): void;
   /** Begins to upload all acknowledged writes and a snapshot. Throws a `DcacheError` if the node cannot. */
   save(): void;
   /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */
@@ -20,3 +20,11 @@ export type Availability =
    * Commands fail. With `failing-over`, all clients are disconnected, so that they reconnect and queue their commands.
    */
   | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };
+
+/** The outages of an embedded node, whose clients have no other node to go to. */
+export interface RespOutage {
+  /** Whether the node has lost or changed its leader lately, and expects to serve again. */
+  readonly isPassing: boolean;
+  /** Whether the connection to the last leader has ended, so that no pending command will get its reply. */
+  readonly isLeaderGone: boolean;
+}

@@ -31,6 +31,8 @@ export interface PublisherContext {
 interface Publication {
   readonly messages: readonly Message[];
   readonly bytes: number;
+  /** It waits for the holds up to this number. */
+  readonly lastHold: number;
   readonly resolve: (counts: readonly number[]) => void;
   readonly reject: (error: DcacheError) => void;
 }
@@ -49,6 +51,9 @@ export class Publisher {
   /** Those of the request that is on its way. */
   #sent: readonly Publication[] = [];
   #isScheduled = false;
+  /** The numbers of the open holds, in ascending order. */
+  readonly #holds = new Set<number>();
+  #lastHold = 0;
   /** Set while the effects of a log entry run. */
   #committed: Message[] | undefined;
 
@@ -77,6 +82,25 @@ export class Publisher {
 
   /** Resolves with the number of receivers of each message. Their bytes must not change until then. Rejects with a `DcacheError`. */
   publish(messages: readonly Message[]): Promise<readonly number[]> {
+    return this.#enqueue(messages, this.#lastHold);
+  }
+
+  /** Resolves when an empty request has passed the leader. No hold delays it. Rejects with a `DcacheError`. */
+  roundTrip(): Promise<unknown> {
+    return this.#enqueue([], 0);
+  }
+
+  /** Delays the messages that are published from now on, until the returned function is called. */
+  holdMessages(): () => void {
+    const hold = ++this.#lastHold;
+    this.#holds.add(hold);
+    return () => {
+      this.#holds.delete(hold);
+      this.#schedule();
+    };
+  }
+
+  #enqueue(messages: readonly Message[], lastHold: number): Promise<readonly number[]> {
     const bytes = sizeOfMessages(messages);
     return new Promise((resolve, reject) => {
       if (bytes > 0 && this.#waitingBytes > 4 * this.#context.stream!.backlogBytes)
@@ -84,7 +108,7 @@ export class Publisher {
           'busy',
           `${this.#waitingBytes} bytes of messages wait for the leader; try again in a moment`,
         );
-      this.#waiting.push({ messages, bytes, resolve, reject });
+      this.#waiting.push({ messages, bytes, lastHold, resolve, reject });
       this.#waitingBytes += bytes;
       this.#schedule();
     });
@@ -92,7 +116,7 @@ export class Publisher {
 
   /** Resolves when this node has delivered every message that was published before the call. Rejects with a `DcacheError`. */
   async barrier(): Promise<void> {
-    await this.publish([]);
+    await this.roundTrip();
     await this.#context.order.drained();
   }
 
@@ -159,13 +183,18 @@ export class Publisher {
     this.#isScheduled = false;
     if (this.#gathering.expectsMore(this.#waiting.length)) return this.#schedule();
     const messages: Message[] = [];
-    let count = 0;
+    const [firstHold = Number.POSITIVE_INFINITY] = this.#holds;
+    const sent: Publication[] = [];
     let bytes = 0;
-    for (; count < this.#waiting.length && bytes < maxBatchBytes; count++) {
-      bytes += this.#waiting[count]!.bytes;
-      for (const message of this.#waiting[count]!.messages) messages.push(message);
-    }
-    this.#sent = this.#waiting.splice(0, count);
+    this.#waiting = this.#waiting.filter((publication) => {
+      if (bytes >= maxBatchBytes || publication.lastHold >= firstHold) return true;
+      bytes += publication.bytes;
+      for (const message of publication.messages) messages.push(message);
+      sent.push(publication);
+      return false;
+    });
+    if (sent.length === 0) return;
+    this.#sent = sent;
     this.#waitingBytes -= bytes;
     if (this.usesStream) this.#context.stream!.send(encodeBatch(messages));
     else this.#resolveSent((message) => this.publishDirectly(message));

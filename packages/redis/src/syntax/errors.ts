@@ -11,18 +11,28 @@ export function failureOf(thrown: unknown): RespError {
   throw thrown;
 }
 
+/** The reply to a command that has failed only because its cluster does not serve. No script can produce it. */
+export class OutageError extends RespError {}
+
+const outages: ReadonlySet<ErrorCode> = new Set([
+  'no-leader',
+  'not-leader',
+  'not-ready',
+  'stopping',
+  'unknown-outcome',
+  'session-expired',
+]);
+
 /** Converts anything that a command throws to an error reply. */
 export function toError(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
   const error = toDcacheError(thrown);
-  return new RespError(`${errorTable[error.code].resp} ${error.message}`);
+  const Reply = outages.has(error.code) ? OutageError : RespError;
+  return new Reply(`${errorTable[error.code].resp} ${error.message}`);
 }
 
 /** With these errors, a write has failed because of the cluster, and not because of its arguments or the data. */
-const unavailable: ReadonlySet<ErrorCode> = new Set([
-  ...(['no-leader', 'not-leader', 'not-ready', 'stopping', 'busy', 'overloaded'] as const),
-  ...(['unknown-outcome', 'session-expired', 'disk-full'] as const),
-]);
+const unavailable: ReadonlySet<ErrorCode> = new Set([...outages, 'busy', 'overloaded', 'disk-full']);
 
 export function isUnavailable(error: unknown): boolean {
   return error instanceof DcacheError && unavailable.has(error.code);

@@ -1,10 +1,12 @@
 import type { Availability } from '@dcache/redis';
 import type { BackupContext } from './backup-context.js';
+import { reasons } from './failover-policy.js';
+import type { LeaseState } from './writer-lease.js';
 
 /** Interval of the check while clients wait, in milliseconds. No event tells that a node has become ready. */
 const waitingMs = 50;
 
-type Basis = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock'>;
+type Basis = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
 /** Keeps the result of `availabilityOf` current, and applies it to the gate that the requests of all protocols pass. */
 export class AvailabilityMonitor {
@@ -12,6 +14,7 @@ export class AvailabilityMonitor {
   readonly #basis: Basis;
   readonly #compute: () => Availability;
   readonly #onChange: (availability: Availability) => void;
+  #lease: LeaseState = 'valid';
   #cancelTimer: (() => void) | undefined;
 
   constructor(basis: Basis, compute: () => Availability, onChange: (availability: Availability) => void) {
@@ -25,17 +28,42 @@ export class AvailabilityMonitor {
     this.#update();
   }
 
+  /** Call it when Raft runs. */
+  watchLease(): void {
+    const { lease, tasks, timing, clock } = this.#basis;
+    if (tasks.signal.aborted) return;
+    lease.start();
+    const stop = clock.every(timing.tickMs, () => {
+      lease.tick();
+      this.#update();
+    });
+    tasks.signal.addEventListener('abort', stop);
+  }
+
+  /** Call it before each request. After a pause, the event loop may read sockets before it runs timers. */
+  checkLease(): void {
+    if (this.#lease === 'valid' && this.#basis.lease.hasExpired) this.#update();
+  }
+
   #update(): void {
     const { group, lease, tasks, clock } = this.#basis;
     this.#cancelTimer?.();
     if (tasks.signal.aborted) return;
+    const { state } = lease;
+    if (this.#lease === 'valid' && state !== 'valid') tasks.wake('handover');
+    this.#lease = state;
     const next = this.#compute();
-    const delayMs = next.kind === 'electing' || next.kind === 'failing-over' ? waitingMs : lease.remainingMs;
-    if (delayMs > 0 && Number.isFinite(delayMs)) this.#cancelTimer = clock.after(delayMs + 1, () => this.#update());
+    if (next.kind === 'electing' || next.kind === 'failing-over')
+      this.#cancelTimer = clock.after(waitingMs, () => this.#update());
+    // Other threads read on while this thread is paused. The clocks come first, so that a pause here shortens the time.
+    const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+    const { remainingMs } = lease;
+    group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
+    // A node that is about to become ready may already lead, and must run the jobs of its followers.
+    group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
+    group.requests.hold(state === 'confirming');
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;
     this.current = next;
-    // A node that is about to become ready may already lead, and must run the jobs of its followers.
-    group.suspend(next.kind === 'unavailable' ? next.reason : undefined);
     this.#onChange(next);
   }
 }

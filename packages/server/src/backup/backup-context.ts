@@ -8,6 +8,7 @@ import type { BackupHooks } from './hooks.js';
 import type { Tasks } from './tasks.js';
 import type { Timing } from './timing.js';
 import type { Uploader, UploadingNode } from './uploader.js';
+import type { HostFacts } from './writer-hosts.js';
 import type { WriterLease } from './writer-lease.js';
 
 /** What the components of one `NodeBackup` share. Each picks the part that it needs. */
@@ -21,6 +22,7 @@ export interface BackupContext extends Pick<NodeContext, 'settings' | 'clock' | 
   readonly chain: Chain;
   readonly uploader: Uploader;
   readonly lease: WriterLease;
+  readonly hosts: HostFacts;
   readonly tasks: Tasks;
   readonly changes: Changes;
 }

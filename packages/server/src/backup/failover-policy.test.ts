@@ -7,6 +7,7 @@ import {
   type FailoverFacts,
   graceMs,
   joinMs,
+  obstacleOf,
   type ServiceFacts,
   viewOf,
 } from './failover-policy.js';
@@ -36,6 +37,8 @@ const learner: FailoverFacts = {
   isVolatile: false,
   isUnadmitted: false,
   isPermitted: false,
+  logRank: 'unknown',
+  lacksVolume: false,
 };
 const newcomer = {
   state: { name: 'standby', verdict: undefined },
@@ -54,9 +57,9 @@ function availability(facts: Partial<FailoverFacts>, service: Partial<ServiceFac
   const usual = {
     holdsClients: true,
     wasReady: true,
-    hasLeaseExpired: false,
+    lease: 'valid' as const,
     isStoreFailing: false,
-    isConfirming: false,
+    hasHandedOver: true,
   };
   return availabilityOf({ ...learner, ...facts }, { ...usual, ...service }).kind;
 }
@@ -121,6 +124,30 @@ test('clients wait only while their node expects to serve again', () => {
   assert.equal(availability(replaced), 'unavailable');
   assert.equal(availability({ ...replaced, ...unanswered(takeoverMs - 1) }), 'failing-over');
   assert.equal(availability({ state: { name: 'claiming', verdict: undefined } }, { wasReady: false }), 'failing-over');
-  assert.equal(availability(answered(graceMs), { isConfirming: true }), 'electing');
-  assert.equal(availability({}, { hasLeaseExpired: true }), 'unavailable');
+  assert.equal(availability(answered(graceMs), { lease: 'confirming' }), 'electing');
+  assert.equal(availability({}, { lease: 'expired' }), 'failing-over');
+  assert.equal(availability({}, { lease: 'expired', holdsClients: false }), 'unavailable');
+  assert.equal(availability(replaced, { hasHandedOver: false }), 'failing-over');
+});
+
+test('a newcomer never requests a handover from a writer whose network works, but replaces it after a crash', () => {
+  for (const proof of [{ hosts: { hasNetwork: true, disks: {} } }, { addresses: ['a:1', 'b:1'] }]) {
+    const facts = { ...learner, ...newcomer, ...answered(100 * joinMs), last: { ...last, ...proof } };
+    assert.deepEqual([action(facts), obstacleOf(facts)], ['probe', 'network']);
+    assert.equal(action(facts, { state: learner.state }), 'probe');
+    assert.equal(action(facts, unanswered(takeoverMs)), 'promote');
+  }
+});
+
+test('a newcomer without a volume waits for a crashed writer with a volume, but a learner with the data does not', () => {
+  const crashed = { ...learner, ...unanswered(100 * takeoverMs), lacksVolume: true };
+  assert.deepEqual([action(crashed, newcomer), obstacleOf({ ...crashed, ...newcomer })], ['probe', 'volume']);
+  assert.equal(action(crashed), 'fail-over');
+});
+
+test('of half of the voters with disks, the voter with the newest log fails over', () => {
+  const voter = { ...unanswered(takeoverMs), role: 'voter', voters: 4 } as const;
+  assert.equal(action(voter, { logRank: 'complete' }), 'fail-over');
+  assert.equal(action(voter, { logRank: 'behind' }), 'continue');
+  assert.equal(action(voter, { logRank: 'behind', isVolatile: true }), 'probe');
 });

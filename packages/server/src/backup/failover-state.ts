@@ -44,6 +44,8 @@ export interface Restart {
   readonly isSaved: boolean;
   /** Whether the process has not served yet. Only such a process may request a handover. */
   readonly isNewProcess: boolean;
+  /** As in `HostFacts`. */
+  readonly isNetworkProven: boolean;
 }
 
 /** With discovery, an empty node begins as a standby. */

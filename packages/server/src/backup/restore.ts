@@ -12,13 +12,15 @@ import {
   Replay,
   skippedRevisions,
 } from '@dcache/backup';
-import { settingAdvice, settingName } from '@dcache/base';
+import { settingName } from '@dcache/base';
 import type { BackupContext } from './backup-context.js';
 import type { Verdict } from './failover-state.js';
+import { handoverWarning, missingVolumeWarning } from './start-advice.js';
+import { hasNetwork } from './writer-hosts.js';
 
 type Basis = Pick<
   BackupContext,
-  'machine' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
+  'machine' | 'hosts' | 'node' | 'chain' | 'lease' | 'hooks' | 'settings' | 'timing' | 'clock' | 'logger'
 >;
 
 /** Interval of the progress in the log, in milliseconds. */
@@ -41,6 +43,7 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
   let replay = replayOf(basis);
   const overtaken = (): Error => new BackupError('foreign', `another instance has continued the backup ${url}`);
   let hasWaited = false;
+  let waitsForVolume = false;
   let setsTimeBack = false;
   const options: Claim = {
     cluster,
@@ -50,8 +53,9 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
       // The state is no longer that of a record, so no further record fits it.
       if (setsTimeBack) replay = replayOf(basis);
       await replay.run();
-      // The new writer may be reachable.
-      if (verdict?.kind === 'unreachable' && replay.head?.cluster !== verdict.writer) throw overtaken();
+      // The new writer may be reachable, or another instance has joined the old writer during the download.
+      const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
+      if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable)) throw overtaken();
       if (replay.head || !basis.settings.backupRequired) return replay.head;
       throw new BackupError(
         'not-found',
@@ -59,8 +63,14 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
       );
     },
     onWait: (writer) => {
-      if (!hasWaited) logger.warn({ writer }, handoverWarning(basis, replay.head!));
+      if (!hasWaited) logger.warn({ writer }, handoverWarning(url, replay.head!, hooks.usesDiscovery ?? false));
       hasWaited = true;
+    },
+    mayReplace: (head) => {
+      if (!basis.hosts.lacksVolumeOf(head)) return true;
+      if (!waitsForVolume) logger.warn({}, missingVolumeWarning(url, head));
+      waitsForVolume = true;
+      return false;
     },
     begin: async (head) => {
       setsTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
@@ -100,22 +110,6 @@ export async function startFromBackup(basis: Basis, cluster: string, verdict?: V
   return true;
 }
 
-/** What a handover costs, and how to avoid it. */
-function handoverWarning({ chain, hooks }: Basis, { cluster, addresses }: Head): string {
-  const cost =
-    `requests a handover of ${chain.archive.url} from cluster ${cluster}. If that cluster still runs, ` +
-    'it loses no write, but its clients get errors from now on';
-  const remedy = settingAdvice('discovery', (name) => `${name} set to backup`, settingName('join'));
-  if (!hooks.usesDiscovery)
-    return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/backup.md)`;
-  if (!addresses) return `${cost}. It runs without discovery; later deployments will join this instance instead`;
-  return (
-    `${cost}. It could not be joined at ${addresses.join(', ')}. Give all instances the same secret, check ` +
-    `${settingName('advertise')}, and open the ports of ${settingName('addr')} (TCP and UDP) and ` +
-    `${settingName('rpc-port')} (TCP) between them`
-  );
-}
-
 function replayOf({ chain, machine, clock, logger }: Basis): Replay {
   let saidMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
@@ -144,6 +138,7 @@ async function firstRecord(
     position,
     setsTimeBack,
     addresses: node.addresses(cluster),
+    hosts: node.hosts(),
   };
   if (head && !setsTimeBack) return first;
   const view = machine.snapshot();

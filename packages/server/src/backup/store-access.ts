@@ -2,6 +2,7 @@ import { isFull } from '@dcache/backup';
 import type { PoolMember } from '../members/founder-vote.js';
 import { memberTags } from '../members/member-tags.js';
 import type { BackupContext } from './backup-context.js';
+import type { LeaseState } from './writer-lease.js';
 
 type Basis = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 
@@ -35,10 +36,10 @@ export class StoreAccess {
     void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
   }
 
-  /** Whether a standby may have replaced this cluster without its knowledge. */
-  get hasLeaseExpired(): boolean {
+  /** The lease of the leader. Unless it is valid, a standby may have replaced this cluster without its knowledge. */
+  get leaseState(): LeaseState {
     const { node, lease } = this.#basis;
-    return node.leaderTerm() === undefined ? this.#leaderTag === 'expired' : lease.hasExpired;
+    return node.leaderTerm() === undefined && this.#leaderTag === 'expired' ? 'expired' : lease.state;
   }
 
   get #leaderTag(): string | undefined {

@@ -12,6 +12,12 @@ export interface Timing {
   readonly signalMs: number;
   /** Ends before a standby reaches the failover timeout, also if the speeds of their clocks differ by a tenth. */
   readonly leaseMs: number;
+  /** Between two checks whether the process and its followers run. */
+  readonly tickMs: number;
+  /** Requests wait this long for the object store to renew a lease that has expired. */
+  readonly confirmMs: number;
+  /** A member that has lost its leader has given up on an election and sent its first probe within this time. */
+  readonly probeDueMs: number;
   /** A request to the object store is sent again after this time. */
   readonly stalledMs: number;
   /** A leader without the object store looks for a successor after this time, well before its lease expires. */
@@ -30,6 +36,9 @@ export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: t
     idlePollMs: Math.min(signalMs, 2_500),
     signalMs,
     leaseMs: 0.9 * takeoverMs,
+    tickMs: Math.max(25, Math.min(takeoverMs / 25, 1_000)),
+    confirmMs: 4_000,
+    probeDueMs: 10_000,
     stalledMs: Math.max(250, Math.min(takeoverMs / 10, 1_000)),
     stepDownMs: Math.max(1_000, Math.min(0.4 * takeoverMs, 4_000)),
     takeoverMs,

@@ -16,10 +16,16 @@ export interface Upload {
 
 export type UploaderRole =
   | { readonly kind: 'follower' }
-  /** `id` and `addresses` are what its next record would have as `leader` and `addresses`. */
-  | { readonly kind: 'leader'; readonly term: number; readonly id: string; readonly addresses: Head['addresses'] };
+  /** The fields are those of its next record, where `id` is called `leader`. */
+  | {
+      readonly kind: 'leader';
+      readonly term: number;
+      readonly id: string;
+      readonly addresses: Head['addresses'];
+      readonly hosts?: Head['hosts'];
+    };
 
-type LastRecord = Pick<Head, 'term' | 'leader' | 'position' | 'isReleased' | 'addresses'>;
+type LastRecord = Pick<Head, 'term' | 'leader' | 'position' | 'isReleased' | 'addresses' | 'hosts'>;
 
 export interface UploadView {
   readonly role: UploaderRole;
@@ -76,5 +82,12 @@ function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, i
   if (role.kind === 'leader' && (head.term < role.term || isReleased !== head.isReleased)) return true;
   // After the release, keys still expire. The successor does that itself.
   if (head.isReleased) return head.position.revision !== view.revision;
-  return view.entries === 'some' || (role.kind === 'leader' && role.addresses?.join() !== head.addresses?.join());
+  return view.entries === 'some' || (role.kind === 'leader' && hasMoved(role, head));
+}
+
+type Placement = Pick<Head, 'addresses' | 'hosts'>;
+
+/** Whether the last record no longer describes the members of its writer. */
+export function hasMoved(present: Placement, head: Placement): boolean {
+  return JSON.stringify([present.addresses, present.hosts]) !== JSON.stringify([head.addresses, head.hosts]);
 }

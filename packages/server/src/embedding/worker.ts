@@ -1,5 +1,6 @@
 /** What the worker thread of an embedded node uses: the whole server. */
 
+export { announcedAddress } from '@dcache/serf';
 export { ClientTls } from '../api/client-tls.js';
 export { isFromThisMachine } from '../api/plain-clients.js';
 export { SupersededError } from '../members/seniority.js';

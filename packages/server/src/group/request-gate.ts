@@ -42,6 +42,8 @@ export interface WriteSettings {
 export class RequestGate implements CommandHandler {
   /** Called when the gate closes, for reads that do not pass it. */
   onClose: () => void = () => {};
+  /** Called before each request. It may suspend or hold the gate. */
+  onRequest: () => void = () => {};
   readonly #target: RequestTarget;
   readonly #defaultTtlMs: number;
   readonly #limits: Limits;
@@ -49,6 +51,9 @@ export class RequestGate implements CommandHandler {
   #pendingReads = 0;
   #closedFor: string | undefined;
   #suspendedFor: string | undefined;
+  /** Set while new requests wait. */
+  #held: Promise<void> | undefined;
+  #release: () => void = () => {};
   #state: 'starting' | 'open' | 'closed' = 'starting';
 
   /** `observeRead` is called for each key that a client reads. */
@@ -68,7 +73,17 @@ export class RequestGate implements CommandHandler {
   }
 
   get isAccepting(): boolean {
-    return this.#state === 'open' && this.#suspendedFor === undefined;
+    this.onRequest();
+    return this.#state === 'open' && this.#suspendedFor === undefined && !this.#held;
+  }
+
+  /** Lets new requests wait for a few seconds, until the node knows whether it may still serve. */
+  hold(isHeld: boolean): void {
+    if (isHeld && this.#state === 'open') this.#held ??= new Promise((resolve) => (this.#release = resolve));
+    else {
+      this.#held = undefined;
+      this.#release();
+    }
   }
 
   /** Refuses new requests with this reason, until it is called without one. */
@@ -85,6 +100,7 @@ export class RequestGate implements CommandHandler {
   close(reason = 'this node is stopping; ask another'): void {
     this.#closedFor ??= reason;
     this.#state = 'closed';
+    this.hold(false);
     this.onClose();
   }
 
@@ -99,7 +115,11 @@ export class RequestGate implements CommandHandler {
   check(): void {
     if (this.isAccepting) return;
     if (this.#state === 'closed') throw new DcacheError('stopping', this.#closedFor!);
-    if (this.#state === 'open') throw new DcacheError('not-ready', this.#suspendedFor!);
+    if (this.#state === 'open')
+      throw new DcacheError(
+        'not-ready',
+        this.#suspendedFor ?? 'this node checks whether it was replaced; try again in a moment',
+      );
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }
 
@@ -116,6 +136,7 @@ export class RequestGate implements CommandHandler {
       this.check();
       checkCommand(timed, this.#limits);
     } catch (error) {
+      if (this.#held) return void this.#held.then(() => this.submit(command, receiver, options));
       // The caller may not expect its answer before this returns.
       report(Promise.reject(error), receiver);
       return;
@@ -129,13 +150,15 @@ export class RequestGate implements CommandHandler {
   }
 
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
-    if (!this.isAccepting) return this.#refuse();
+    if (!this.isAccepting) return this.#admission().then(() => this.read(key, options));
     this.#pendingReads++;
     return this.#target.read(key, options).then(this.#found, this.#failed);
   }
 
-  async #refuse(): Promise<never> {
-    return this.check() as never;
+  /** Waits while requests are held. Rejects if they are refused. */
+  async #admission(): Promise<void> {
+    while (this.#held) await this.#held;
+    this.check();
   }
 
   readonly #found = (found: Found | undefined): Found | undefined => {
@@ -161,7 +184,7 @@ export class RequestGate implements CommandHandler {
 
   /** Runs a request that the target does not count, unless requests are refused. */
   protected async counted<Result>(run: () => Promise<Result>): Promise<Result> {
-    this.check();
+    if (!this.isAccepting) await this.#admission();
     this.#pendingReads++;
     try {
       return await run();

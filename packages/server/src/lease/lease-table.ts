@@ -19,6 +19,8 @@ export class LeaseTable implements LeaseReader {
   readonly #counts = countsIn(this.memory);
   #state: 'open' | 'closed' | 'ended' = 'closed';
   #isSuspended = false;
+  #until: LeaseMoment = { monotonicMs: 0, wallMs: 0 };
+  #limit: LeaseMoment = { monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY };
 
   constructor() {
     Atomics.add(this.#counts, Count.barring, 1);
@@ -36,8 +38,8 @@ export class LeaseTable implements LeaseReader {
 
   open(until: LeaseMoment, renewMs: number): void {
     if (this.#state === 'ended') return;
-    this.#times.store(Time.until, until.monotonicMs);
-    this.#times.store(Time.untilWall, until.wallMs);
+    this.#until = until;
+    this.#storeEnd();
     this.#times.store(Time.renew, renewMs);
     if (this.#state === 'closed') Atomics.sub(this.#counts, Count.barring, 1);
     this.#state = 'open';
@@ -51,6 +53,12 @@ export class LeaseTable implements LeaseReader {
     this.#times.store(Time.renew, 0);
   }
 
+  /** Ends every read lease at this time, at which the node's lease on its backup ends. */
+  limit(until: LeaseMoment): void {
+    this.#limit = until;
+    if (this.#state === 'open') this.#storeEnd();
+  }
+
   /** Bars all reads, whatever lease Raft grants meanwhile. */
   suspend(isSuspended: boolean): void {
     Atomics.add(this.#counts, Count.barring, Number(isSuspended) - Number(this.#isSuspended));
@@ -61,6 +69,11 @@ export class LeaseTable implements LeaseReader {
   end(): void {
     this.close();
     this.#state = 'ended';
+  }
+
+  #storeEnd(): void {
+    this.#times.store(Time.until, Math.min(this.#until.monotonicMs, this.#limit.monotonicMs));
+    this.#times.store(Time.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
   }
 
   #placesOf(data: Uint8Array): number[] {

@@ -38,7 +38,7 @@ export interface BackupView {
   readonly isUnresponsive: boolean;
   /** Whether the process starts with discovery, and has not served yet. */
   readonly isDiscovering: boolean;
-  /** Whether such a process has given up joining the writer. */
+  /** Whether such a process has given up joining a writer whose network is not known to work. */
   readonly isUnreachable: boolean;
   /** Whether the cluster of this node has ever been the writer. */
   readonly hasWritten: boolean;

@@ -11,6 +11,8 @@ const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
  * them. They are only hints. The secret decides whom a node talks to, and `decideAction` which cluster it joins.
  */
 export class Discovery {
+  /** The latest error of the present search. */
+  fault: string | undefined;
   readonly #serf: Pick<Serf, 'seek' | 'members' | 'localMember'>;
   #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
 
@@ -40,7 +42,10 @@ export class Discovery {
     if (key === this.#search?.key) return;
     this.stop();
     if (addresses.length === 0) return;
-    const seeker = this.#serf.seek(addresses.slice(0, 2 * maxAddresses), retries);
+    const seeker = this.#serf.seek(addresses.slice(0, 2 * maxAddresses), {
+      ...retries,
+      onFault: (_, fault) => (this.fault = fault),
+    });
     this.#search = { key, seeker };
     void seeker.start();
   }
@@ -48,5 +53,6 @@ export class Discovery {
   stop(): void {
     this.#search?.seeker.stop();
     this.#search = undefined;
+    this.fault = undefined;
   }
 }

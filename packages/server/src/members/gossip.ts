@@ -13,6 +13,8 @@ export interface GossipContext {
   readonly security: Security;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Whether the node contacts the members of its last run even if it has left them. */
+  readonly rejoinAfterLeave: boolean;
   /** Decides whether this node keeps its name against another live node, regardless of the pool. */
   readonly keepsName: (conflict: ConflictReport) => boolean;
   /** Accepts connections of other nodes on the TCP port of gossip. Undefined if they have no use for it. */
@@ -22,7 +24,7 @@ export interface GossipContext {
 /** Creates the Serf of this node without starting it. */
 export function makeGossip(
   options: ResolvedOptions,
-  { security, clock, logger, keepsName, takePeer }: GossipContext,
+  { security, clock, logger, keepsName, takePeer, rejoinAfterLeave }: GossipContext,
 ): Serf {
   const { serfAddress, id, inMemory, dataDir, advertise, keyringFile } = options;
   return new Serf({
@@ -34,7 +36,7 @@ export function makeGossip(
     bind: formatAddress(serfAddress.host, serfAddress.port),
     ...(advertise ? { advertise: formatAddress(advertise.host, advertise.port ?? serfAddress.port) } : {}),
     // A durable node finds its pool again without --join.
-    ...(inMemory ? {} : { snapshotPath: join(dataDir, 'serf.snapshot') }),
+    ...(inMemory ? {} : { snapshotPath: join(dataDir, 'serf.snapshot'), rejoinAfterLeave }),
     ...(security.keyring ? { keyring: security.keyring } : {}),
     ...(keyringFile === undefined ? {} : { keyringFile }),
     keepsName,

@@ -95,6 +95,29 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   return { lost, keepsData: isHalfRunning || (isHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
 }
 
+/**
+ * What the log of this node is worth among the members that answer.
+ *
+ *   complete  it has every acknowledged write, and no majority is left to elect a leader
+ *   behind    another voter has a newer log
+ */
+export type LogRank = 'complete' | 'behind' | 'unknown';
+
+/** Half of the voters overlap every majority, so the newest log among them has every acknowledged write. */
+export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' | 'pending' | 'reports'>): LogRank {
+  const { selfId, own, confState, pending, reports } = view;
+  const sets = [confState, ...pending]
+    .flatMap(({ voters, votersOutgoing }) => [voters, votersOutgoing])
+    .filter(({ length }) => length > 0);
+  const votes = (id: NodeId): boolean => sets.some((voters) => voters.includes(id));
+  if ([...reports].some(([id, report]) => votes(id) && compare(report, own) > 0)) return 'behind';
+  if (!votes(selfId) || [...reports.values()].some(({ hasLeader }) => hasLeader)) return 'unknown';
+  const surplus = sets.map(
+    (voters) => 2 * voters.filter((id) => id === selfId || reports.has(id)).length - voters.length,
+  );
+  return Math.min(...surplus) === 0 ? 'complete' : 'unknown';
+}
+
 /** Whether another process runs under the name of this member. */
 function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean {
   const name = identityOf(id)?.name;

@@ -19,8 +19,6 @@ import {
 
 /** Interval at which lost frames are repeated, in milliseconds. An idle stream has no ticks. */
 const tickMs = 100;
-/** A request that its connection has accepted is repeated after this time, in milliseconds. */
-const resendMs = 1_000;
 /** How long a leader that stops waits for its successor to collect the backlog, in milliseconds. */
 const handOverMs = 1_000;
 
@@ -40,7 +38,8 @@ interface Pending {
   readonly untilMs: number;
   /** Whether a leader may have received it. */
   wasSent: boolean;
-  resendAtMs: number;
+  /** The position with which an open connection has accepted it. Such a connection loses nothing, however slow it is. */
+  sentAt: Position | undefined;
 }
 
 /** The listener of a node that serves no Redis clients. It still numbers, keeps and reports batches. */
@@ -82,6 +81,8 @@ export class MessageStream implements RespStream {
   #isMixed = false;
   #publishingIndex = 0;
   #lastRequest = 0;
+  /** The last term in which a request of this node was numbered. */
+  #numberedTerm = 0;
   #pending: Pending | undefined;
   #cancelTick: (() => void) | undefined;
   #isStopped = false;
@@ -107,7 +108,7 @@ export class MessageStream implements RespStream {
 
   send(body: Uint8Array): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
-    this.#pending = { request: ++this.#lastRequest, body, untilMs, wasSent: false, resendAtMs: 0 };
+    this.#pending = { request: ++this.#lastRequest, body, untilMs, wasSent: false, sentAt: undefined };
     this.#sendPending();
     this.#wake();
   }
@@ -194,6 +195,11 @@ export class MessageStream implements RespStream {
     };
     this.#sequencer.membersChanged(reconnected);
     this.#wake();
+  }
+
+  /** Call it when a connection to a node ends. */
+  linkDown(id: number): void {
+    if (this.#pending && id === this.#source) this.#pending.sentAt = undefined;
   }
 
   /** On a node that has just transferred its leadership: resolves when the new leader continues the stream. */
@@ -287,17 +293,21 @@ export class MessageStream implements RespStream {
     this.#sendPending();
   }
 
-  readonly #deliver = ({ origin, request, body, counts }: Batch): void => {
+  readonly #deliver = ({ position, origin, request, body, counts }: Batch): void => {
     const isOwn = origin === this.#origin && request === this.#pending?.request;
-    if (isOwn) this.#pending = undefined;
+    if (isOwn) {
+      this.#pending = undefined;
+      this.#numberedTerm = position.term;
+    }
     this.listener.deliver(body, isOwn ? counts : undefined);
   };
 
   #sendPending(): void {
     const pending = this.#pending;
+    if (pending) pending.sentAt = undefined;
     // A request to a former leader would only make its outcome unknown.
     if (!pending || this.#source === 0 || this.#options.log.leader() === 0) return;
-    const { links, clock } = this.#options;
+    const { links } = this.#options;
     const { request, body } = pending;
     const position = this.#backlog.delivered;
     const frame = { type: FrameType.request, term: this.#term, position, origin: this.#origin, request, body } as const;
@@ -305,7 +315,7 @@ export class MessageStream implements RespStream {
     // On the connection of the subscriber counts, so that the leader has those first.
     else if (links.sendInOrder(this.#source, ForwardFrame.messages, encodeStreamFrame(frame)) !== 'sent') return;
     pending.wasSent = true;
-    pending.resendAtMs = clock.monotonicMs() + resendMs;
+    pending.sentAt = position;
   }
 
   /** Ends the pending request. One that may be in the stream has an unknown outcome, unless it is empty. */
@@ -336,7 +346,10 @@ export class MessageStream implements RespStream {
     this.#cancelTick = undefined;
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#pending && nowMs >= this.#pending.untilMs) this.#giveUp('unsent');
-    if (this.#pending && nowMs >= this.#pending.resendAtMs) this.#sendPending();
+    const sentAt = this.#pending?.sentAt;
+    // A leader ignores the first request of a node if its backlog no longer has the position of that request.
+    const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.continues(sentAt);
+    if (!sentAt || mayBeIgnored) this.#sendPending();
     if (this.#sequencer?.tick() || this.#pending) this.#wake();
   }
 }

@@ -66,6 +66,7 @@ export class ServerNode {
     const hasThreads = settings.ioThreads > 0;
     let respApi: RespApi | undefined;
     const onAvailability = (availability: Availability): void => {
+      this.member.outage?.update();
       if (!respApi) return;
       respApi.setAvailability(availability);
       if (availability.kind === 'failing-over') owner.waitingClients.hold();
@@ -151,6 +152,7 @@ export class ServerNode {
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
       canServe,
+      outage: member.outage,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       forceQuorum: () => member.forceQuorum(),

@@ -19,6 +19,7 @@ import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from
 import type { RedisPorts } from '../settings/redis-ports.js';
 import { basisOf } from './lifecycle.js';
 import type { NodeContext } from './node-context.js';
+import { maxOutageMs } from './outage.js';
 import { type ServerContext, throwFatal } from './server-context.js';
 import { ServerNode } from './server-node.js';
 
@@ -26,8 +27,6 @@ import { ServerNode } from './server-node.js';
 const readyMs = 20;
 /** Longer than hosts wait between SIGTERM and SIGKILL, in milliseconds. It ends, because an application may go on after a signal. */
 const hurryMs = 600_000;
-/** Clients wait for a failover for twice its timeout, and this long for the restore. In milliseconds. */
-const restoreMs = 40_000;
 
 /**
  * One node of a dcache cluster. `ServerNode` has its components. When a standby is promoted or joins its successor, this object replaces them
@@ -43,6 +42,8 @@ export class Server implements CommandHandler {
   /** Resolves when the present node has started or failed. Undefined from then on. */
   #starting: Promise<unknown> | undefined;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
+  /** Set while the node declines its vote. */
+  #cancelDecline: (() => void) | undefined;
   #isStopping = false;
   #stopped: Promise<void> | undefined;
 
@@ -52,7 +53,7 @@ export class Server implements CommandHandler {
     try {
       this.#basis = checkedBasis(options, context);
       const { clock, settings } = this.#basis;
-      this.#waitingClients = new WaitingClients(clock, 2 * settings.backupTakeoverMs + restoreMs);
+      this.#waitingClients = new WaitingClients(clock, maxOutageMs(settings));
       this.#node = this.#newNode(this.#basis, undefined);
       this.#shown = this.#node;
     } catch (error) {
@@ -84,6 +85,17 @@ export class Server implements CommandHandler {
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
   }
 
+  /** As `hurryBackup`. The node also gives its vote to another member for that time, so that a kill causes no failover. */
+  expectKill(): void {
+    this.hurryBackup();
+    this.#node.member.localNode.declineVote(true);
+    this.#cancelDecline?.();
+    this.#cancelDecline = this.#basis.clock.after(hurryMs, () => {
+      this.#cancelDecline = undefined;
+      this.#node.member.localNode.declineVote(false);
+    });
+  }
+
   /** Call it if `stop` will follow after a wait of the program. The backup then uploads at once and often, and a standby stays one. */
   prepareStop(): void {
     this.#isStopping = true;
@@ -108,6 +120,7 @@ export class Server implements CommandHandler {
   stop(): Promise<void> {
     this.prepareStop();
     this.#waitingClients.close();
+    this.#cancelDecline?.();
     this.#stopped ??= Promise.all([this.#node.lifecycle.stop(), this.#starting]).then(() => {});
     return this.#stopped;
   }
@@ -203,6 +216,7 @@ export class Server implements CommandHandler {
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#basis, settings: kept }, restart);
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
+    this.#node.member.localNode.declineVote(this.#cancelDecline !== undefined);
     await this.#node.lifecycle.start();
     this.#shown = this.#node;
   }

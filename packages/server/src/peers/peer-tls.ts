@@ -23,6 +23,8 @@ export function startTls(
     ...deriveCertificate(keys[0]!, 'peer', [peerName]),
     ca: keys.map((key) => deriveRoot(key, 'peer')),
     minVersion: 'TLSv1.3',
+    // The application may run with `--tls-max-v1.2`.
+    maxVersion: 'TLSv1.3',
     rejectUnauthorized: true,
   } as const;
   let timer: NodeJS.Timeout;

@@ -44,6 +44,8 @@ export interface InstanceOptions {
   readonly gossipsAcross?: boolean;
   /** Default: an address that was never used. */
   readonly host?: string;
+  /** It keeps its log in memory, also on a site with disks. */
+  readonly lacksVolume?: boolean;
   readonly expect?: number;
   readonly wallAheadMs?: number;
   readonly folder?: Folder;
@@ -68,23 +70,25 @@ export class Instance implements BucketUser {
   node: ClusterNode | undefined;
   agent: PoolAgent | undefined;
   isStopping = false;
-  /** The last time at which it was down, paused or without a good storage. */
+  /** The last time at which it was down, or without a good storage. */
   troubledMs = 0;
   readonly #world: World;
   readonly #options: InstanceOptions;
+  readonly #isDurable: boolean;
   #isReady = (): boolean => false;
   #entering: Promise<void> | undefined;
 
   constructor(world: World, options: InstanceOptions) {
     this.#world = world;
     this.#options = options;
+    this.#isDurable = world.isDurable && !options.lacksVolume;
     this.id = world.newId();
     this.host = options.host ?? `10.0.${this.id >> 8}.${this.id & 255}`;
     this.gossipsAcross = options.gossipsAcross ?? false;
     this.isAlone = options.isAlone ?? false;
     this.settings = options.settings;
     this.side = options.side ?? 0;
-    this.folder = options.folder ?? new Folder(world.newId(), world.isDurable);
+    this.folder = options.folder ?? new Folder(world.newId(), this.#isDurable);
   }
 
   get isReady(): boolean {
@@ -101,7 +105,7 @@ export class Instance implements BucketUser {
     const world = this.#world;
     const { scheduler } = world;
     const process = new VirtualProcess(scheduler, scheduler.between(0.99, 1.01), this.#options.wallAheadMs ?? 0);
-    if (restart || !world.isDurable) this.folder = new Folder(world.newId(), world.isDurable);
+    if (restart || !this.#isDurable) this.folder = new Folder(world.newId(), this.#isDurable);
     [this.process, this.isStopping, this.troubledMs] = [process, false, scheduler.nowMs];
     world.note(`${this.id} starts${restart ? ' empty' : ''}`);
     this.#entering = this.#run(process, restart).catch((error: Error) => {
@@ -153,7 +157,7 @@ export class Instance implements BucketUser {
       addr: '127.0.0.1:0',
       resp: true,
       rpcPort: 0,
-      inMemory: !world.isDurable,
+      inMemory: !this.#isDurable,
       dataDir: '/data',
       watchBytes: 262_144,
       ...(this.isAlone || usesDiscovery ? { bootstrap: true } : pool),

@@ -8,6 +8,8 @@ const detectionMs = 3_000;
 /** The part of `Serf` that a node uses. Each node has its own view of the pool, which lags. */
 export class PoolAgent extends EventEmitter {
   readonly process: VirtualProcess;
+  /** The addresses with which this node exchanges its members over TCP in the next round. */
+  readonly #exchanges: Set<string> = new Set();
   readonly #searches = new Set<readonly string[]>();
   readonly #known = new Set<PoolAgent>();
   #own: GossipMember;
@@ -31,6 +33,16 @@ export class PoolAgent extends EventEmitter {
     this.#own = { ...this.#own, tags: new Map(Object.entries(tags)) };
   }
 
+  async join(addresses: readonly string[]): Promise<void> {
+    for (const address of addresses) this.#exchanges.add(address);
+  }
+
+  /** Whether a TCP connection from this node tells the other node its tags: at their first contact, or in a `join`. */
+  dials(other: PoolAgent): boolean {
+    const { address, port } = other.localMember();
+    return this.#exchanges.delete(`${address}:${port}`) || !other.#known.has(this);
+  }
+
   leave(): Promise<void> {
     this.#own = { ...this.#own, status: 'left' };
     return new Promise((resolve) => this.process.clock.after(500, resolve));
@@ -48,11 +60,13 @@ export class PoolAgent extends EventEmitter {
   }
 
   /** One round of gossip, with the nodes whose messages arrive in it. */
-  hear(agents: readonly PoolAgent[], nowMs: number): void {
+  hear(agents: readonly PoolAgent[], nowMs: number, hasUdp: boolean): void {
     let hasChanged = false;
     for (const agent of agents) {
+      const current = agent.localMember();
+      // Without UDP, a ping over TCP only shows that the member runs.
+      const member = agent.dials(this) || hasUdp ? current : (this.#others.get(current.name)?.member ?? current);
       for (const known of [agent, ...agent.#known]) this.#known.add(known);
-      const member = agent.localMember();
       hasChanged ||= this.#others.get(member.name)?.member !== member;
       this.#others.set(member.name, { member, heardMs: nowMs });
     }

@@ -29,6 +29,7 @@ export class Site implements World {
   violation: Violation | undefined;
   /** No client writes. */
   isIdle = false;
+  hasUdp = true;
   readonly #trace: TraceLog;
   readonly #connections = new Map<string, Connections>();
   readonly #aliases = new Map<string, string>();
@@ -153,12 +154,12 @@ export class Site implements World {
     scheduler.after(roundMs, () => this.#round());
     const awake = this.instances.filter(({ process }) => process && !process.isPaused);
     for (const one of this.instances) {
-      if (!awake.includes(one) || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
+      if (!one.process || one.reach !== 'good' || one.recordMs > 0) one.troubledMs = scheduler.nowMs;
       if (one.node && !this.isIdle) scheduler.after(scheduler.between(0, roundMs), () => void this.write(one));
       if (!awake.includes(one) || !one.agent) continue;
       const heard = awake.filter((other) => other !== one && this.#gossips(one, other) && scheduler.chance(0.8));
       const agents = heard.flatMap(({ agent }) => agent ?? []);
-      one.agent.hear(agents, scheduler.nowMs);
+      one.agent.hear(agents, scheduler.nowMs, this.hasUdp);
     }
   }
 

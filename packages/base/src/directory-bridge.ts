@@ -1,0 +1,68 @@
+/*
+ * Containers that share a volume have separate loopback interfaces. So the owner of a data directory also offers its two
+ * loopback ports as sockets in that directory, and a process in another container maps them to ports of its own.
+ */
+import { once } from 'node:events';
+import { closeSync, openSync, readlinkSync } from 'node:fs';
+import { chmod, rm } from 'node:fs/promises';
+import { type AddressInfo, connect, createServer, type NetConnectOpts, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+
+export type BridgeName = 'clients' | 'questions';
+
+export const socketName = (name: BridgeName): string => `lock.${name}.sock`;
+
+/** Identifies the network namespace of this process. Undefined on other systems than Linux. */
+export function networkId(): string | undefined {
+  try {
+    return readlinkSync('/proc/self/ns/net');
+  } catch {
+    return undefined;
+  }
+}
+
+/** Offers a loopback port in the directory, whose lock the caller has. Undefined if the file system has no sockets. */
+export async function exportPort(directory: string, name: BridgeName, port: number): Promise<Server | undefined> {
+  const descriptor = openSync(directory, 'r');
+  const path = shortPath(descriptor, name);
+  const server = forwarderTo({ host: '127.0.0.1', port, noDelay: true }).once('close', () => closeSync(descriptor));
+  try {
+    await rm(path, { force: true });
+    await once(server.listen({ path, exclusive: true }), 'listening');
+    await chmod(path, 0o600);
+    return server;
+  } catch {
+    server.close();
+    return undefined;
+  }
+}
+
+const importedPorts = new Map<string, Promise<number>>();
+
+/** A loopback port that leads to whichever process owns the directory. It does not keep this process alive. */
+export function importPort(directory: string, name: BridgeName): Promise<number> {
+  const key = join(directory, name);
+  if (!importedPorts.has(key)) {
+    const server = forwarderTo({ path: shortPath(openSync(directory, 'r'), name) });
+    const listening = once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
+    importedPorts.set(key, listening.then(() => (server.address() as AddressInfo).port));
+  }
+  return importedPorts.get(key)!;
+}
+
+/** Copies the bytes of two connections to each other. Both must allow half-open connections. */
+export function relay(client: Socket, node: Socket): void {
+  client.pipe(node).pipe(client);
+  node.on('error', () => client.destroy());
+  node.once('close', () => client.destroySoon());
+  client.on('error', () => client.destroy()).once('close', () => node.destroy());
+}
+
+function forwarderTo(target: NetConnectOpts): Server {
+  const accept = (client: Socket): void => relay(client, connect({ ...target, allowHalfOpen: true }));
+  // A connection that cannot be accepted must not end the process.
+  return createServer({ noDelay: true, allowHalfOpen: true }, accept).on('error', () => {}).unref();
+}
+
+/** The address of a socket has at most 107 bytes. */
+const shortPath = (descriptor: number, name: BridgeName): string => `/proc/self/fd/${descriptor}/${socketName(name)}`;

@@ -1,0 +1,63 @@
+import { readFileSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+
+type Family = 'IPv4' | 'IPv6';
+
+export interface InterfaceAddress {
+  readonly address: string;
+  readonly family: Family;
+  /** The metric of the default route through its interface. Undefined without such a route. */
+  readonly routeMetric: number | undefined;
+}
+
+/**
+ * The address that a node announces if it listens on all interfaces. Undefined if the machine has only a loopback.
+ * `preferred` is the family of a socket that cannot accept both.
+ *
+ * A link-local address is the last resort, because platforms use it for their metadata and do not route it. Among the
+ * others, the default route tells the real network from bridges and tunnels.
+ */
+export function announcedAddress(
+  preferred?: Family,
+  addresses: readonly InterfaceAddress[] = interfaceAddresses(),
+): string | undefined {
+  const ranks: ((candidate: InterfaceAddress) => number | boolean)[] = [
+    ({ address }) => address.startsWith('169.254.'),
+    ({ family }) => family !== (preferred ?? family),
+    ({ routeMetric }) => routeMetric === undefined,
+    ({ family }) => family === 'IPv6',
+    ({ routeMetric }) => routeMetric ?? 0,
+  ];
+  // A link-local IPv6 address needs a zone, which gossip cannot carry.
+  const usable = addresses.filter(({ address }) => !/^fe[89ab].:/i.test(address));
+  return usable.sort((a, b) => ranks.map((rank) => Number(rank(a)) - Number(rank(b))).find(Boolean) ?? 0)[0]?.address;
+}
+
+function interfaceAddresses(): InterfaceAddress[] {
+  const routes = { IPv4: defaultRoutes(routeTable('route')), IPv6: defaultRoutes(routeTable('ipv6_route')) };
+  return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    addresses
+      .filter(({ internal }) => !internal)
+      .map(({ address, family }) => ({ address, family, routeMetric: routes[family].get(name) })),
+  );
+}
+
+/** The metric of each interface with a default route, from `/proc/net/route` or `/proc/net/ipv6_route`. */
+export function defaultRoutes(table: string): Map<string, number> {
+  const metrics = new Map<string, number>();
+  for (const line of table.split('\n')) {
+    const columns = line.trim().split(/\s+/);
+    if (/^0{32} 00 /.test(line)) metrics.set(columns[9]!, Number.parseInt(columns[5]!, 16));
+    else if (columns[1] === '00000000' && columns[7] === '00000000') metrics.set(columns[0]!, Number(columns[6]));
+  }
+  return metrics;
+}
+
+function routeTable(name: string): string {
+  try {
+    return readFileSync(`/proc/net/${name}`, 'utf8');
+  } catch {
+    // Only Linux has these tables. Elsewhere, the order of the interfaces decides.
+    return '';
+  }
+}

@@ -1,0 +1,50 @@
+import { setMaxListeners } from 'node:events';
+import { formatAddress } from '@dcache/base';
+import type { Member, Serf } from '@dcache/serf';
+import { memberTags } from './member-tags.js';
+
+/** Further members learn of a change by gossip alone. */
+const maxReceivers = 16;
+
+/**
+ * Sends the changed tags of this node to the other nodes over TCP. Gossip uses a few UDP packets, and repairs their
+ * loss only every 30 seconds. Joining and failover have shorter deadlines.
+ */
+export class TagSync {
+  readonly #serf: Pick<Serf, 'members' | 'localMember' | 'join'>;
+  readonly #stopping = new AbortController();
+  /** For each address with a running exchange, whether the tags have changed since its start. */
+  readonly #isOutdated = new Map<string, boolean>();
+
+  constructor(serf: Pick<Serf, 'members' | 'localMember' | 'join'>) {
+    this.#serf = serf;
+    setMaxListeners(0, this.#stopping.signal);
+  }
+
+  send(): void {
+    const own = this.#serf.localMember().name;
+    const leads = ({ tags }: Member): number => Number(tags.get(memberTags.leads) === 'yes');
+    const receivers = this.#serf
+      .members()
+      .filter(({ name, status, tags }) => name !== own && status === 'alive' && tags.has(memberTags.raftId))
+      .sort((a, b) => leads(b) - leads(a));
+    for (const { address, port } of receivers.slice(0, maxReceivers)) void this.#exchange(formatAddress(address, port));
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  async #exchange(address: string): Promise<void> {
+    const { signal } = this.#stopping;
+    const isRunning = this.#isOutdated.has(address);
+    this.#isOutdated.set(address, true);
+    if (isRunning) return;
+    while (this.#isOutdated.get(address) && !signal.aborted) {
+      this.#isOutdated.set(address, false);
+      // Failure detection reports an unreachable member.
+      await this.#serf.join([address], { signal }).catch(() => {});
+    }
+    this.#isOutdated.delete(address);
+  }
+}

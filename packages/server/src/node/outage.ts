@@ -1,0 +1,54 @@
+import type { Clock } from '@dcache/base';
+import type { RespOutage } from '@dcache/redis';
+import type { Group } from '../group/group.js';
+import type { ResolvedOptions } from '../settings/options.js';
+
+/** The time that the restore of a backup may take, in milliseconds. */
+const restoreMs = 40_000;
+
+/** How long the clients of an embedded node wait for it before they get errors, in milliseconds. */
+export function maxOutageMs({ backupTakeoverMs }: Pick<ResolvedOptions, 'backupTakeoverMs'>): number {
+  return 2 * backupTakeoverMs + restoreMs;
+}
+
+/** Tells a passing outage of an embedded node from a lasting one, and from errors that a repetition would meet again. */
+export class Outage implements RespOutage {
+  readonly #group: Group;
+  readonly #settings: ResolvedOptions;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #isAvailable: () => boolean;
+  #lastLeader = 0;
+  #isDown = true;
+  /** When the outage began or ended, or the leader changed without one. */
+  #changedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(group: Group, settings: ResolvedOptions, clock: Pick<Clock, 'monotonicMs'>, isAvailable: () => boolean) {
+    this.#group = group;
+    this.#settings = settings;
+    this.#clock = clock;
+    this.#isAvailable = isAvailable;
+  }
+
+  get isPassing(): boolean {
+    this.update();
+    // A command that was sent to the former leader fails at its own time limit.
+    const limitMs = this.#isDown ? maxOutageMs(this.#settings) : 2 * this.#settings.requestTimeoutMs;
+    return this.#clock.monotonicMs() - this.#changedMs < limitMs;
+  }
+
+  get isLeaderGone(): boolean {
+    const group = this.#group;
+    if (this.#lastLeader === 0 || this.#lastLeader === group.log.id) return false;
+    return !group.links.ensureConnected(this.#lastLeader, group.nameOf(this.#lastLeader) ?? '');
+  }
+
+  /** Call it when the leader, a connection or the availability changes. */
+  update(): void {
+    const leader = this.#group.log.leader();
+    const isDown = !this.#isAvailable() || !this.#group.reachesLeader;
+    const hasChanged = isDown !== this.#isDown || (!isDown && leader !== this.#lastLeader);
+    if (hasChanged) this.#changedMs = this.#clock.monotonicMs();
+    this.#isDown = isDown;
+    if (leader !== 0) this.#lastLeader = leader;
+  }
+}
