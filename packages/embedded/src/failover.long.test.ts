@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { promisify } from 'node:util';
+import { clientBin, eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
@@ -44,17 +46,13 @@ test('a voter that was replaced during a pause serves no command from its outdat
   await client.set('n', '1');
   const learner = start();
   await learner.ready();
-  // The probe of the learner may have begun a lease, which would expire during the pause.
-  const probe = new URL(`${options.backup}/standby`);
-  writeFileSync(probe, 'abandoned');
-  await eventually('the voter has no lease', () => !existsSync(probe));
   await client.ping();
   void voter.signal('SIGSTOP');
   await eventually('the learner has failed over', () => learner.output.includes('serves again'));
   await learner.call('SET', 'n', '10');
   const replies = [client.get('n'), client.incr('n')].map((reply) => reply.then(String, () => 'refused'));
   void voter.signal('SIGCONT');
-  assert.match((await Promise.all(replies)).join(), /^(10|refused),(11|refused)$/);
+  assert.match((await Promise.all(replies)).join(), /^10,11$/);
 });
 
 test('after three applications have crashed, any two of their disks start again', async (t) => {
@@ -88,4 +86,70 @@ test('a promotion frees the previous store, also in the thread of an accelerated
   assert.doesNotMatch(old.output, /store freed/);
   await command.stop();
   await eventually('the old store is freed', () => old.output.includes('store freed'));
+});
+
+const discovered = () =>
+  ({ backup: newBackup(), discovery: 'backup', secret: 's'.repeat(16), advertise: '127.0.0.1' }) as const;
+
+for (const count of [2, 3])
+  test(`commands in flight get no error when the leader of ${count} instances is killed`, async (t) => {
+    const options = { ...discovered(), backupTakeoverMs: 3_000 };
+    const leader = new Application(t, options);
+    await leader.ready();
+    const [url] = await Promise.all(Array.from({ length: count - 1 }, () => new Application(t, options).ready()));
+    const clients = [1, 2, 3].map(() => new Redis(url!, { maxRetriesPerRequest: null }).on('error', () => {}));
+    t.after(() => clients.map((client) => client.disconnect()));
+    await Promise.all(clients.map((client) => client.ping()));
+    void leader.signal('SIGSTOP');
+    const replies = Promise.all([
+      clients[0]!.publish('news', 'x'),
+      clients[1]!.set('k', 'v'),
+      clients[2]!.eval("return redis.call('set', 'n', 1)", 0),
+    ]);
+    await leader.signal('SIGKILL');
+    assert.deepEqual(await replies, [0, 'OK', 'OK']);
+  });
+
+test('an instance that outlasts SIGTERM gives its vote away, so that its kill causes no failover', async (t) => {
+  const options = discovered();
+  const old = new Application(t, options, "process.on('SIGTERM', () => {});");
+  await old.ready();
+  const report =
+    "setInterval(async () => console.log('servers', JSON.stringify((await redis.status()).servers)), 100);";
+  const next = new Application(t, options, report);
+  await next.ready();
+  void old.signal('SIGTERM');
+  await eventually('the new instance leads', () => next.output.includes('the members change'));
+  await eventually('it is the only voter', () => /the members change.*Nonvoter/s.test(next.output));
+  await old.signal('SIGKILL');
+  assert.equal(await next.call('INCR', 'n'), 1);
+  assert.doesNotMatch(next.output, /fails over/);
+});
+
+test('pub/sub commands of a standby succeed, because libraries do not await them', async (t) => {
+  const options = { backup: newBackup(), backupIntervalMs: 200, drainMs: 0 };
+  const old = new Application(t, options);
+  const subscriber = new Redis(await old.ready(), { retryStrategy: () => null });
+  t.after(() => subscriber.disconnect());
+  await subscriber.subscribe('news');
+  await new Application(t, options).ready();
+  await eventually('the old instance is a standby', () => old.output.includes('enters standby'));
+  await assert.rejects(old.call('GET', 'k'), /LOADING another cluster/);
+  assert.equal(await old.call('PUBLISH', 'news', 'x'), 0);
+  assert.deepEqual(await Promise.all([subscriber.unsubscribe('news'), subscriber.quit()]), [0, 'OK']);
+});
+
+test('a process without a volume waits for the crashed instance that has one, and its log names the way out', async (t) => {
+  const options = { ...discovered(), backupTakeoverMs: 1_000 };
+  const crashed = new Application(t, { ...options, dataDir: newDirectory() });
+  await crashed.call('SET', 'k', 'v');
+  await crashed.signal('SIGKILL');
+  const command = new Application(t, options);
+  const advice = await eventually(
+    'it waits',
+    () => /dcache-client (backup-restore .*), where URL/.exec(command.output)?.[1],
+  );
+  assert.doesNotMatch(command.output, /ready at/);
+  await promisify(execFile)(process.execPath, [clientBin, ...advice.replaceAll('URL', options.backup).split(' ')]);
+  await command.ready();
 });

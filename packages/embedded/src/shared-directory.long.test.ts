@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, lstatSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
 import { nodeFileSystem } from '@dcache/raft';
-import { clientBin, eventually } from '@dcache/testing';
+import { clientBin, embeddedModule, eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions } from './index.js';
@@ -142,3 +142,29 @@ if (process.getuid?.() === 0)
       lstatSync(join(home, String(name)), { throwIfNoEntry: false })?.uid === 0;
     await eventually('root owns no file', () => !readdirSync(home, { recursive: true }).some(isOfRoot));
   });
+
+const container = ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+
+test('a second container on the volume shares the node at its own fixed port, and takes it over', {
+  skip: spawnSync('unshare', [...container, 'true']).status !== 0 && 'this user cannot create namespaces',
+}, async (t) => {
+  const dataDir = join(newDirectory(), 'long'.repeat(40));
+  const first = await start(t, { dataDir, secret });
+  await first.client.set('n', 40);
+  const source = `const { embedRedis } = await import(${JSON.stringify(embeddedModule)});
+    const { Redis } = await import(${JSON.stringify(import.meta.resolve('ioredis'))});
+    await embedRedis(${JSON.stringify({ dataDir, secret, port: 6379 })});
+    const client = new Redis({ host: '127.0.0.1', password: '${secret}' }).on('error', () => {});
+    for await (const _ of process.stdin) console.log(String(await client.incr('n')));`;
+  const second = spawn('unshare', [...container, process.execPath, '--input-type=module', '-e', source]);
+  t.after(() => second.kill('SIGKILL'));
+  let output = '';
+  second.stdout.on('data', (text) => (output += text));
+  second.stdin.write('\n');
+  await eventually('the second container has written', () => output === '41\n');
+  assert.equal(await first.client.get('n'), '41');
+  await first.stop();
+  second.stdin.write('\n');
+  await eventually('it hosts the node', () => output === '41\n42\n');
+  assert.equal(await (await start(t, { dataDir, secret })).client.get('n'), '42');
+});

@@ -54,6 +54,27 @@ describe('a cluster whose clients tell each other something', () => {
     await eventually('they are forgotten', async () => (await clients[0]!.pubsub('CHANNELS')).length === 0);
   });
 
+  test('PUBLISH does not overtake the subscriptions that have reached its node', ofCluster, async (t) => {
+    for (const [at, publisher] of clients.entries()) {
+      const subscriber = connect({ port: ports[at]!, host: '127.0.0.1', noDelay: true });
+      t.after(() => subscriber.destroy());
+      let received = '';
+      subscriber.on('data', (text) => (received += text)).write('SUBSCRIBE first\r\n');
+      await once(subscriber, 'data');
+      for (let round = 0; round < 30; round++) {
+        // The second command arrives while the first one waits for the leader. The reply to PING shows that the node has read it.
+        for (const name of ['a', 'b']) {
+          subscriber.write(`SUBSCRIBE ${name}${at}:${round}\r\n`);
+          await publisher.ping();
+        }
+        await publisher.publish(`b${at}:${round}`, `joined ${round}.`);
+        await eventually('the message arrives', () => received.includes(`joined ${round}.`));
+      }
+      subscriber.destroy();
+    }
+    await eventually('they are forgotten', async () => (await clients[0]!.pubsub('CHANNELS')).length === 0);
+  });
+
   test('PUBLISH counts the subscribers of all nodes as soon as they have their reply', ofCluster, async () => {
     const counts = (client: Redis): Promise<unknown[]> =>
       Promise.all([

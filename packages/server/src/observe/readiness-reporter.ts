@@ -17,7 +17,8 @@ export interface ReadinessReporterOptions {
     readonly log: (Pick<LocalLog, 'cluster'> & Partial<Pick<LocalLog, 'hasHistory'>>) | undefined;
     readonly rpcAddr?: string;
   };
-  readonly group: Pick<Group, 'isMember' | 'hasLeader'> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
+  readonly group: Pick<Group, 'isMember' | 'hasLeader'> &
+    Partial<Pick<Group, 'log'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
   readonly isReady: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -102,6 +103,8 @@ export class ReadinessReporter {
         `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then found anew: "Lost quorum" in ` +
         'docs/operations.md'
       );
+    if (group.isMember && group.log?.others().length === 0)
+      return 'this node is the only member, and still loads its data';
     if (group.isMember)
       return `cluster ${own} has no leader: more than half of its members must run and reach each other; ${this.#seen()}${this.#lastResort()}`;
     if (localNode.log?.hasHistory)

@@ -13,11 +13,12 @@ import { Site } from './site.js';
 const servesMs = 10_000 + 4 * takeoverMs;
 
 /**
- * Generates the history of an application with a backup, and checks the three promises of ADR 160: somebody serves, only one history goes
+ * Generates the history of an application with a backup, and checks the three promises of docs/design/failover.md: somebody serves, only one history goes
  * on, and no write is lost silently. Sockets, gossip, disks and the storage are simulated. The promise does not reject.
+ * With `episode`, it plays only that episode, if the site of the seed allows it.
  */
-export function simulateFailover(options: SiteRunOptions): Promise<DeploymentResult> {
-  return simulateSite(options, live);
+export function simulateFailover(options: SiteRunOptions & { readonly episode?: string }): Promise<DeploymentResult> {
+  return simulateSite(options, (site) => live(site, options.episode));
 }
 
 export interface SiteRunOptions {
@@ -52,25 +53,30 @@ export async function simulateSite(
   };
 }
 
-async function live(site: Site): Promise<void> {
+async function live(site: Site, only: string | undefined): Promise<void> {
   const { scheduler } = site;
+  if (only !== undefined && only in withDiscovery && !site.usesDiscovery) return;
   const expect = site.hasPeers ? scheduler.pick([1, 2, 2, 3, 3]) : 1;
   for (let left = expect; left > 0; left--) site.start({ expect });
   await recover(site, 'nothing', false);
+  if (only !== undefined) return void (await play(site, only));
   for (let left = 3; left > 0; left--) {
     // Few sites allow the special episodes, so these get more tries.
     const allDiscover = site.usesDiscovery && !site.running.some(({ isAlone }) => isAlone);
     const kinds = [ordinary, special, ...(allDiscover ? [withDiscovery, withDiscovery] : [special, special])];
     const names = scheduler.chance(0.35) ? ['storm'] : kinds.flatMap(Object.keys);
-    for (let loss: Loss | undefined; loss === undefined; ) {
-      const name = scheduler.pick(names);
-      site.note(`episode: ${name}`);
-      loss = await (ordinary[name] ?? special[name] ?? withDiscovery[name] ?? storm)(site);
-      if (loss === undefined) continue;
-      site.count(name);
-      await recover(site, loss, name === 'storm');
-    }
+    while (!(await play(site, scheduler.pick(names))));
   }
+}
+
+/** Returns false if the episode is not possible at this site. */
+async function play(site: Site, name: string): Promise<boolean> {
+  site.note(`episode: ${name}`);
+  const loss = await (ordinary[name] ?? special[name] ?? withDiscovery[name] ?? storm)(site);
+  if (loss === undefined) return false;
+  site.count(name);
+  await recover(site, loss, name === 'storm');
+  return true;
 }
 
 /** Ends all faults. Then one cluster must serve and go on serving, with all instances that can reach it, and with the promised data. */
