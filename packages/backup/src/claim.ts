@@ -34,7 +34,7 @@ const processClock: NonNullable<Claim['clock']> = {
 };
 
 /**
- * Makes a cluster the writer of a backup (ADR 157). It asks the present writer to give way, and waits for a released record, or until it has
+ * Makes a cluster the writer of a backup (docs/design/failover.md#handover). It asks the present writer to give way, and waits for a released record, or until it has
  * seen no sign of life for `takeoverMs`. Then it creates the next record. The old writer can only add that same object, so it is shut out.
  *
  * It reads the backup before it asks. So the old writer serves meanwhile, and is not disturbed by a new one that cannot start.

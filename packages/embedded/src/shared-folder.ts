@@ -6,7 +6,15 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseAddress, settingName } from '@dcache/base';
-import { inheritOwnership, networkId, shareWithContainers, type Owner, ownerFiles, ownerOf, readOwnerFile } from '@dcache/base/data-directory';
+import {
+  inheritOwnership,
+  networkId,
+  type Owner,
+  ownerFiles,
+  ownerOf,
+  readOwnerFile,
+  shareWithContainers,
+} from '@dcache/base/data-directory';
 import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { storedName } from 'dcache/embedding/worker';

@@ -41,4 +41,6 @@ export interface TransportHandler {
   onConnect(id: NodeId): void;
   /** Messages to the node `id` were dropped, or its connection is closed. */
   onUnreachable(id: NodeId): void;
+  /** A slow transfer to or from the node `id` makes progress, and delays its messages. */
+  onProgress?(id: NodeId): void;
 }

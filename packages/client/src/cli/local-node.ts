@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
-import { askAt, type Owner, ownerOf } from '@dcache/base/data-directory';
+import { askAt, isInOtherContainer, type Owner, ownerOf } from '@dcache/base/data-directory';
 import { hasSecret, type LocalNodeEntry, registeredNodes } from '@dcache/base/local-nodes';
 import { readSecretFile } from '@dcache/base/text-file';
 import type { NodeStatus } from '@dcache/protocol';
@@ -32,6 +32,8 @@ export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'
     return given;
   }
   const node = dataDir === undefined ? chosenNode(candidates) : await nodeIn(dataDir);
+  if (node && purpose === 'ui' && isInOtherContainer(node))
+    throw new ClientError('unavailable', `another container hosts the node of ${dataDir}; run ui in that container`);
   if (node) return at(purpose === 'ui' ? await askAt(node.questions!, 'ui') : node.address);
   if (purpose === 'ui')
     throw new ClientError(

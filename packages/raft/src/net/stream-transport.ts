@@ -45,6 +45,7 @@ export class StreamTransport implements Transport {
         onSnapshotPiece: (piece) => this.#handler?.onSnapshotPiece(id, piece),
         onSnapshotAck: (ack) => this.#handler?.onSnapshotAck(id, ack),
         onApplicationFrame: (kind, payload) => this.#options.onApplicationFrame?.(id, kind, payload),
+        onProgress: () => this.#handler?.onProgress?.(id),
         onDropped: () => this.#handler?.onUnreachable(id),
         onClose: (error) => this.#detach(id, connection, error),
       },

@@ -4,7 +4,7 @@ import { seniorOf } from './seniority.js';
 
 /*
  * The rule for which cluster serves. With a backup, its chain of records decides. Without one, age does.
- * docs/development/failover.md explains the design.
+ * docs/design/failover.md explains the design.
  *
  *   writer        the cluster of the last record. Only the conditional creation of the next record changes it
  *   release       a record by which the writer states that it has uploaded everything and accepts no more writes

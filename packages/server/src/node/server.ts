@@ -30,7 +30,7 @@ const hurryMs = 600_000;
 
 /**
  * One node of a dcache cluster. `ServerNode` has its components. When a standby is promoted or joins its successor, this object replaces them
- * all by empty ones on the same ports. (ADR 160)
+ * all by empty ones on the same ports. (docs/design/failover.md)
  */
 export class Server implements CommandHandler {
   readonly #basis: NodeContext;

@@ -277,6 +277,7 @@ export class Peers implements Transport, FrameSender {
             (error) => link.destroy(error),
           );
         },
+        onProgress: () => handler.onProgress?.(id),
         onDropped: () => handler.onUnreachable(id),
         onClose: (error) => this.#guard.run('peer frame', () => this.#closed(id, link, error)),
       },
