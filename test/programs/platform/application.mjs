@@ -1,11 +1,12 @@
 // An application with sessions, BullMQ jobs, locks and Socket.IO, whose clients have their default settings. See check.mjs.
-import { createAdapter } from '@socket.io/redis-adapter';
-import { Server } from 'socket.io';
+
 import { appendFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createAdapter } from '@socket.io/redis-adapter';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
+import { Server } from 'socket.io';
 
 const { port, ledger, client, bootMs, exitCode } = JSON.parse(process.argv[2]);
 const url = process.env.REDIS_URL;
@@ -56,7 +57,8 @@ const routes = {
     active: (await queue.getActive()).map((job) => job.data.n),
   }),
 };
-createServer((request, response) => {
+// An idle timeout would reset the connections of waiting requests after a pause.
+createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
   const [, route, n] = request.url.split('/');
   routes[route](n).then(
     (value) => response.end(JSON.stringify(value)),

@@ -27,7 +27,10 @@ const outages: ReadonlySet<ErrorCode> = new Set([
 export function toError(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
   const error = toDcacheError(thrown);
-  const Reply = outages.has(error.code) ? OutageError : RespError;
+  // A command that runs in slices has an unknown outcome whatever has stopped it.
+  const { code } = error.cause instanceof DcacheError ? error.cause : error;
+  const Reply =
+    outages.has(error.code) && outages.has(code) && !(error.cause instanceof RespError) ? OutageError : RespError;
   return new Reply(`${errorTable[error.code].resp} ${error.message}`);
 }
 

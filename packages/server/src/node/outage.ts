@@ -5,6 +5,8 @@ import type { ResolvedOptions } from '../settings/options.js';
 
 /** The time that the restore of a backup may take, in milliseconds. */
 const restoreMs = 40_000;
+/** A longer time between two updates was a pause of this process, in which pending commands time out. In milliseconds. */
+const pauseMs = 3_000;
 
 /** How long the clients of an embedded node wait for it before they get errors, in milliseconds. */
 export function maxOutageMs({ backupTakeoverMs }: Pick<ResolvedOptions, 'backupTakeoverMs'>): number {
@@ -19,6 +21,7 @@ export class Outage implements RespOutage {
   readonly #isAvailable: () => boolean;
   #lastLeader = 0;
   #isDown = true;
+  #updatedMs = 0;
   /** When the outage began or ended, or the leader changed without one. */
   #changedMs = Number.NEGATIVE_INFINITY;
 
@@ -42,12 +45,14 @@ export class Outage implements RespOutage {
     return !group.links.ensureConnected(this.#lastLeader, group.nameOf(this.#lastLeader) ?? '');
   }
 
-  /** Call it when the leader, a connection or the availability changes. */
+  /** Call it each second, and when the leader, a connection or the availability changes. */
   update(): void {
     const leader = this.#group.log.leader();
     const isDown = !this.#isAvailable() || !this.#group.reachesLeader;
     const hasChanged = isDown !== this.#isDown || (!isDown && leader !== this.#lastLeader);
-    if (hasChanged) this.#changedMs = this.#clock.monotonicMs();
+    const nowMs = this.#clock.monotonicMs();
+    if (hasChanged || (!isDown && nowMs - this.#updatedMs > pauseMs)) this.#changedMs = nowMs;
+    this.#updatedMs = nowMs;
     this.#isDown = isDown;
     if (leader !== 0) this.#lastLeader = leader;
   }

@@ -102,6 +102,8 @@ export class ServerNode {
     const { localNode, group, backup, capacity } = member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
+    // An embedded node announces each change of its leadership, too.
+    localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
     const isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !member.isStandby, clock);
     const canServe = (): boolean => group.hasLeader && member.isAvailable;
     this.#isCaughtUp = isCaughtUp;

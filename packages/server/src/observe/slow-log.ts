@@ -35,6 +35,7 @@ export class SlowLog {
   #second = -1;
   /** The requests that were logged in this second. Those of a pipeline end together, and would give equal lines. */
   readonly #said = new Set<string>();
+  #excusedUntilMs = Number.NEGATIVE_INFINITY;
   #suppressed = 0;
 
   /** With `thresholdMs` 0, nothing is logged. */
@@ -82,6 +83,11 @@ export class SlowLog {
     this.#setFloor();
   }
 
+  /** Call it when the leader or the members change. Requests wait then, which is no reason for a warning in a deployment. */
+  expectDelays(): void {
+    this.#excusedUntilMs = this.#clock.monotonicMs() + settlingMs;
+  }
+
   #remember(slow: SlowRequest): void {
     if (this.#slowest.length >= maxSlow) this.#forget();
     if (this.#slowest.length >= maxSlow && slow.ms <= this.#slowest.at(-1)!.ms) return;
@@ -115,7 +121,8 @@ export class SlowLog {
     }
     this.#said.add(request);
     const { atMs: _, error, ...fields } = slow;
-    this.#logger.warn(
+    const isExpected = !error && this.#clock.monotonicMs() - slow.ms < this.#excusedUntilMs;
+    this.#logger[isExpected ? 'info' : 'warn'](
       {
         ...fields,
         key: redactKey(slow.key),
@@ -129,6 +136,8 @@ export class SlowLog {
   }
 }
 
+/** After a change of the cluster, new nodes catch up and compile their code for this time, in milliseconds. */
+const settlingMs = 5_000;
 const maxShownBytes = 64;
 
 /** Escapes a key for a log line and for an HTML page. */

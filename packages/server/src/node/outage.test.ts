@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Outage } from './outage.js';
+
+function running() {
+  const state = { nowMs: 0, leader: 1 };
+  const group = {
+    log: { leader: () => state.leader },
+    get reachesLeader() {
+      return state.leader !== 0;
+    },
+  };
+  const settings = { backupTakeoverMs: 10_000, requestTimeoutMs: 5_000 };
+  const outage = new Outage(group as never, settings as never, { monotonicMs: () => state.nowMs }, () => true);
+  const isPassingAfter = (seconds: number): boolean => {
+    for (let left = seconds; left > 0; left--) {
+      outage.update();
+      state.nowMs += 1_000;
+    }
+    return outage.isPassing;
+  };
+  assert.equal(isPassingAfter(20), false);
+  return { state, isPassingAfter };
+}
+
+test('an outage counts as passing for a minute, and until the commands for the former leader have timed out', () => {
+  const { state, isPassingAfter } = running();
+  state.leader = 0;
+  assert.deepEqual([isPassingAfter(59), isPassingAfter(1)], [true, false]);
+  state.leader = 2;
+  assert.deepEqual([isPassingAfter(9), isPassingAfter(1)], [true, false]);
+});
+
+test('a pause is an outage, because commands time out before the node learns of its new leader', () => {
+  const { state, isPassingAfter } = running();
+  state.nowMs += 16_000;
+  assert.equal(isPassingAfter(0), true);
+});
