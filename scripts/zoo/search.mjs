@@ -1,9 +1,11 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups FROM COUNT`
+// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|leaves FROM COUNT`
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count] = process.argv.slice(2);
-const { pipelineRuns, simulate, simulateDriver, simulateFailover, stallRuns } = await import(pathToFileURL(file).href);
+const { pipelineRuns, simulate, simulateDriver, simulateFailover, simulateLeaves, stallRuns } = await import(
+  pathToFileURL(file).href
+);
 /** Shorter than a normal run, with more faults. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 /** Three nodes with right clocks, which elect leaders in unusual ways. */
@@ -33,7 +35,7 @@ const tell = (message) => new Promise((resolve) => process.send(message, resolve
 
 for (let seed = Number(from); seed < Number(from) + Number(count); seed++) {
   await tell({ seed });
-  const run = { core: simulate, backups: simulateFailover }[simulation] ?? simulateDriver;
+  const run = { core: simulate, backups: simulateFailover, leaves: simulateLeaves }[simulation] ?? simulateDriver;
   const { violation } = await run({ ...runs[simulation], seed });
   if (violation === undefined) continue;
   await tell({ seed, check: violation.check, message: violation.message });

@@ -22,12 +22,13 @@ import { changeBugs } from './change-bugs.mjs';
 import { commandBugs } from './command-bugs.mjs';
 import { huntWithCommands } from './command-search.mjs';
 import { raftBugs } from './raft-bugs.mjs';
+import { serfBugs } from './serf-bugs.mjs';
 import { serverBugs } from './server-bugs.mjs';
 import { huntWithTrace, syncBugs } from './sync-bugs.mjs';
 
 const packages = join(dirname(fileURLToPath(import.meta.url)), '../..', 'packages');
 const entry = join(packages, 'sim', 'dist', 'index.js');
-const bugs = [...raftBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs, ...syncBugs];
+const bugs = [...raftBugs, ...serfBugs, ...serverBugs, ...backupBugs, ...changeBugs, ...commandBugs, ...syncBugs];
 /** These bugs are found within a few seeds. */
 const quick = new Set([
   ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
@@ -87,7 +88,7 @@ async function bundle(outfile, { file, edits, also } = {}) {
     },
   };
   await build({
-    entryPoints: [entry],
+    entryPoints: [fileURLToPath(new URL('simulations.mjs', import.meta.url))],
     outfile,
     bundle: true,
     platform: 'node',

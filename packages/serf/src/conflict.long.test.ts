@@ -145,3 +145,11 @@ test('a member that has ended and restarts at another address at once keeps its 
   );
   assert.equal(hasEnded, false);
 });
+
+test('a search does not mistake another node with the same name for this node', async () => {
+  const first = await start('twin');
+  const second = await start('twin');
+  const seeker = second.seek([first.address], { repeatMs: 30_000 });
+  assert.match((await seeker.start()).join(), /also has the name twin; give each node its own id/);
+  seeker.stop();
+});

@@ -50,6 +50,8 @@ export class Serf extends EventEmitter<SerfEvents> {
   readonly #coordinates = new Map<string, Coordinate>();
   readonly #seekers = new Set<Seeker>();
   readonly #vote: ConflictVote;
+  /** The address of the last other node that has used this member's name. */
+  #namesake: string | undefined;
   #tags: ReadonlyMap<string, string>;
   #state: State = 'new';
   #running: RunningNode | undefined;
@@ -124,7 +126,9 @@ export class Serf extends EventEmitter<SerfEvents> {
       join: async (target, signal) => {
         const { reached, faults } = await this.#join([target], { signal });
         if (reached === 0) throw new Error(faults.join('; '));
-        return core.roster.withStatus('alive').some(({ name }) => name !== core.self.name) ? 'other' : 'self';
+        if (core.roster.withStatus('alive').some(({ name }) => name !== core.self.name)) return 'other';
+        if (target !== this.#namesake) return 'self';
+        throw new Error(`the node at ${target} also has the name ${core.self.name}; give each node its own id`);
       },
       onStop: () => this.#seekers.delete(seeker),
       isSelf: (target) => target === describe(endpoint),
@@ -304,6 +308,7 @@ export class Serf extends EventEmitter<SerfEvents> {
         this.#queries.onNews(event);
         break;
       case 'conflict':
+        if (event.mine) this.#namesake = describe(event.other);
         this.#vote.onConflict(event);
         break;
       case 'replaced': {

@@ -16,6 +16,8 @@ export interface SeekOptions {
    * one of a known member is tried again after this time, because two pools can exist behind it. Default: neither.
    */
   readonly repeatMs?: number;
+  /** Called when the first attempt has ended for every address. Default: no call. */
+  readonly onAllTried?: () => void;
   /** Called when an address does not answer, once for each new error. Default: no call. */
   readonly onFault?: (address: string, fault: string) => void;
   /**
@@ -81,7 +83,7 @@ export class Seeker {
   #onJoined: () => void = () => {};
 
   constructor(options: SeekerOptions) {
-    this.#options = { ...defaults, onFault: () => {}, onFound: () => {}, ...options };
+    this.#options = { ...defaults, onFault: () => {}, onFound: () => {}, onAllTried: () => {}, ...options };
     this.#places = [...new Set(options.addresses)].map((address) => ({
       address,
       endpoints: [],
@@ -98,9 +100,10 @@ export class Seeker {
   start(): Promise<readonly string[]> {
     return new Promise((resolve) => {
       this.#onJoined = () => resolve([]);
-      void Promise.all(this.#places.map((place) => this.#try(place))).then((faults) =>
-        resolve(faults.filter((fault) => fault !== undefined)),
-      );
+      void Promise.all(this.#places.map((place) => this.#try(place))).then((faults) => {
+        resolve(faults.filter((fault) => fault !== undefined));
+        this.#options.onAllTried();
+      });
     });
   }
 

@@ -3,7 +3,7 @@ import { transmitLimit } from './broadcasts.js';
 import { maxMetaBytes } from './config.js';
 import type { SwimContext } from './context.js';
 import { expectedConfirmations, minSuspicionMs, Suspicion } from './lifeguard.js';
-import { areVersionsSane, type NodeRecord, protocolMax, sameEndpoint } from './members.js';
+import { areVersionsSane, isUp, type NodeRecord, protocolMax, sameEndpoint } from './members.js';
 import { type Alive, type Claim, type Dead, type NodeRow, NodeState, type Suspect } from './message.js';
 
 /** The highest incarnation. It could not be refuted, so claims with it are ignored. */
@@ -137,11 +137,13 @@ export class Claims {
     this.#broadcast(claim, claim.node);
     record.incarnation = claim.incarnation;
     this.#setState(record, NodeState.suspect);
-    const minMs = minSuspicionMs(timing.suspicionMult, table.size, timing.probeIntervalMs);
+    // Members that are gone cannot confirm the suspicion, so counting them would extend it to its maximum.
+    const upCount = table.countAlive();
+    const minMs = minSuspicionMs(timing.suspicionMult, upCount, timing.probeIntervalMs);
     record.suspicion = new Suspicion(
       claim.from,
       this.#context.nowMs,
-      expectedConfirmations(timing.suspicionMult, table.size),
+      expectedConfirmations(timing.suspicionMult, upCount),
       minMs,
       minMs * timing.suspicionMaxTimeoutMult,
     );
@@ -218,14 +220,12 @@ export class Claims {
     if (isStuck) effects.pushPull({ to: { addr: record.addr, port: record.port }, node: record.name, join: false });
   }
 
-  /** Removes members that have been dead for longer than `gossipToTheDeadMs`. */
+  /** Removes members that died or left more than `gossipToTheDeadMs` ago. */
   forgetDead(): void {
     const { table, nowMs, timing } = this.#context;
     table.remove(
       (record) =>
-        record !== this.#context.self &&
-        record.state === NodeState.dead &&
-        nowMs - record.stateChangeMs > timing.gossipToTheDeadMs,
+        record !== this.#context.self && !isUp(record) && nowMs - record.stateChangeMs > timing.gossipToTheDeadMs,
     );
   }
 

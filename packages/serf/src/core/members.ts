@@ -79,7 +79,7 @@ export class MemberTable {
     this.#random = random;
   }
 
-  /** Number of members in any state, including this one: the n in all formulas. */
+  /** Number of members in any state, including this one. */
   get size(): number {
     return this.#byName.size;
   }

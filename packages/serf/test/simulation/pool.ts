@@ -120,6 +120,11 @@ export class SimulatedPool {
     member.inbox = undefined;
   }
 
+  /** Begins an orderly leave. The process ends when the leave is complete. */
+  leave(member: SimulatedMember): void {
+    this.act(member, (core, nowMs) => core.leave(nowMs));
+  }
+
   /** Calls the core of a member and processes its effects. */
   act(member: SimulatedMember, run: (core: SerfCore, nowMs: number) => void): void {
     if (member.crashed) return;
@@ -188,6 +193,7 @@ export class SimulatedPool {
       for (const { to } of pushPulls) this.#pushPull(member, this.#at(to), false);
       if (this.#options.onEvent !== undefined)
         for (const event of events) this.#options.onEvent(member, event, this.time.nowMs);
+      if (events.some(({ type }) => type === 'left')) this.crash(member);
     }
     this.#arm(member);
   }

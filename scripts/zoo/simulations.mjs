@@ -1,0 +1,3 @@
+// The simulations that `zoo.mjs` bundles with a bug.
+export { simulateLeaves } from '../../packages/serf/test/dist/simulation/leaves.js';
+export { pipelineRuns, simulate, simulateDriver, simulateFailover, stallRuns } from '../../packages/sim/dist/index.js';
