@@ -26,6 +26,7 @@ const benchmarks = {
   testing: 'How soon does the server for tests start and stop, beside redis-server?',
   client: 'How fast is the near cache beside lru-cache, and what does it cost writers?',
   bcache: 'How fast and how large is bcache, beside other libraries?',
+  'bcache-rows': 'What do get, set and memory cost for query results, beside lru-cache and bentocache?',
   'bcache-hitratio': 'Which hit ratios do the eviction policies of bcache reach?',
   store: 'How fast and how large is the store, beside Map and lru-cache?',
   hitratio: 'Which hit ratios do the eviction policies of the store reach?',
@@ -33,7 +34,7 @@ const benchmarks = {
   snapshot: 'How long does a snapshot block the event loop?',
 };
 const usesBundle = ['application', 'embedded', 'footprint', 'replay', 'one-caller'];
-const collectsGarbage = ['bcache', 'snapshot'];
+const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
 function run(command, args, cwd) {
   const { status } = spawnSync(command, args, { cwd, stdio: 'inherit' });

@@ -67,6 +67,8 @@ export interface BusHandlers {
   connected(peer: string): void;
   /** No other node can send its state: none answered at the start, or all have gone. The search continues. */
   alone(): void;
+  /** True while the first search may still find members. Until then, the node does not conclude that all nodes are new. */
+  searching?(isSearching: boolean): void;
   member(type: 'member-join' | 'member-leave' | 'member-failed', member: BusMember): void;
   /** `peer` is the member that the error concerns. */
   error(error: Error, peer?: string): void;

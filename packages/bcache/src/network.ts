@@ -17,7 +17,7 @@ export interface NetworkHost {
 }
 
 /** What the rest of the node does after an event of the network. */
-export interface NetworkHandlers extends Pick<BusHandlers, 'message' | 'peers' | 'connected' | 'alone'> {
+export interface NetworkHandlers extends Required<Omit<BusHandlers, 'member' | 'error'>> {
   /** Another member has the id of this node. */
   duplicate(error: Error): void;
 }
@@ -68,6 +68,7 @@ export class Network {
         this.#contacts.reached(peer);
         handlers.connected(peer);
       },
+      searching: (isSearching) => handlers.searching(isSearching),
       alone: () => handlers.alone(),
       member: (type, member) => {
         if (type === 'member-join') {

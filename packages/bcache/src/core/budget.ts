@@ -3,7 +3,7 @@ import type { Policy } from './policy.js';
 
 export interface Limits {
   readonly maxKeys: number;
-  /** Greatest number of bytes of keys, tags and encoded values. Infinity for no limit. */
+  /** Greatest number of bytes of keys, tags and values. Infinity for no limit. */
   readonly maxBytes: number;
 }
 
@@ -28,7 +28,7 @@ export class Budget {
     return this.#limits.maxKeys === maxKeys && this.#limits.maxBytes === maxBytes;
   }
 
-  /** Why an entry has to be evicted. The last one stays, even if its tags make it larger than the limit. */
+  /** Why an entry has to be evicted. The last one stays, even if it is larger than the limit. */
   get excess(): EvictReason | undefined {
     if (this.count <= 1) return undefined;
     if (this.count > this.#limits.maxKeys) return 'maxKeys';

@@ -271,7 +271,7 @@ export class Counters {
       fillMs: 0,
       cloneOnGet: false,
       deadlineMs: this.#deadlineOf(counter, slot),
-      bytes: sizeOf(key, this.#options.codec.encode(value), written),
+      bytes: sizeOf(key, this.#options.codec.encode(value).length, written),
     };
   }
 

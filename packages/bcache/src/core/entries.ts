@@ -118,7 +118,7 @@ export class Entries {
     return this.#count;
   }
 
-  /** Size of their keys, tags and encoded values. */
+  /** Size of their keys, tags and values. */
   get bytes(): number {
     return this.#bytes;
   }

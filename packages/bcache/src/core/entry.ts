@@ -8,6 +8,8 @@ export interface ValueCodec {
   encode(value: unknown): Uint8Array;
   /** Throws an `UnreadableValue` if the application cannot read it, or another error if the bytes are no value. */
   decode(bytes: Uint8Array): Stored;
+  /** The memory that a valid encoded value takes once it is decoded, in bytes. At least its length. */
+  measure(bytes: Uint8Array): number;
   /** A copy of a value that was stored with `cloneOnGet`. */
   clone(value: unknown): unknown;
 }
@@ -45,9 +47,9 @@ export type RemoveReason = 'delete' | 'evict' | 'expire';
 /** Why an entry was evicted: one of the two limits, or its namespace was closed on this node. */
 export type EvictReason = 'maxKeys' | 'maxBytes' | 'close';
 
-/** What an entry counts towards `maxBytes`: its key, its encoded value and its tags. */
-export function sizeOf(key: string, value: Uint8Array, tags: readonly string[]): number {
-  let size = key.length + value.length;
+/** What an entry counts towards `maxBytes`: its key, the memory of its value, and its tags. */
+export function sizeOf(key: string, valueBytes: number, tags: readonly string[]): number {
+  let size = key.length + valueBytes;
   for (const tag of tags) size += tag.length;
   return size;
 }

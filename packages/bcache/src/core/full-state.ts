@@ -5,7 +5,7 @@
 import type { Change } from './change.js';
 import { holds } from './contents.js';
 import { MessageType, type PositionEntry } from './message.js';
-import { becomeReady } from './receive-positions.js';
+import { becomeReady } from './readiness.js';
 import { receiveRecord } from './receive-updates.js';
 import { askAllPositions, flush } from './send.js';
 import type { ReplicatorState } from './state.js';

@@ -56,7 +56,6 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
     return false;
   }
   const { codec, now } = store.options;
-  const bytes = sizeOf(key, change.value, tags);
   const deadlineMs = store.deadlineOf(change);
   const isUseless =
     deadlineMs + graceMs <= now() ||
@@ -68,6 +67,7 @@ function mergeSet(store: LocalStore, space: Space, change: Change): boolean {
     return true;
   }
   const { value, cloneOnGet } = codec.decode(change.value);
+  const bytes = sizeOf(key, codec.measure(change.value), tags);
   const put = { stamp, origin, dot, graceMs, tags, fillMs: 0, bytes, deadlineMs, value, cloneOnGet };
   store.put(space, key, put, change);
   return true;

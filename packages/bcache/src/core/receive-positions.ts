@@ -2,8 +2,9 @@
 // asks a for 8 and 9, although c is gone.
 
 import { clockErrorMs } from './cluster-time.js';
-import type { Message, MessageType, PositionEntry } from './message.js';
+import { type Message, type MessageType, type PositionEntry, Readiness } from './message.js';
 import { nodeOf } from './positions.js';
+import { advanceReadiness } from './readiness.js';
 import { pull, requestState, sendPositions } from './send.js';
 import type { ReplicatorState } from './state.js';
 
@@ -20,12 +21,18 @@ export function receivePositions(state: ReplicatorState, from: string, message: 
   if (echoMs > 0) state.emit({ type: 'answered', peer: from });
   const own = entries[0]?.origin;
   if (own !== undefined && nodeOf(own) === from) state.peerOrigins.set(from, own);
-  // A new node takes a full state even if the logs contain all updates of the living nodes: they have none of those
-  // that are gone.
-  let needsState = state.isStale || (!state.isReady && !isNewPeer);
+  let needsState = state.isStale;
   for (const entry of entries) if (compare(state, from, entry)) needsState = true;
+  if (!state.isReady) {
+    const readiness = entries[0]?.readiness ?? Readiness.ready;
+    const isSource = readiness === Readiness.ready && !isNewPeer;
+    state.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource });
+    // A new node takes a full state even if the logs contain all updates of the living nodes: they have none of those
+    // that are gone.
+    needsState = isSource && state.peers.includes(from);
+  }
   if (needsState) requestState(state, from);
-  else becomeReady(state);
+  advanceReadiness(state);
   if (wantsAnswer) sendPositions(state, from, false, nowMs);
   else if (echoMs > 0 && isPeerBehind(state, entries)) sendPositions(state, from, false, 0);
 }
@@ -65,11 +72,4 @@ function adjustTime(state: ReplicatorState, { nowMs, echoMs }: PositionsMessage,
   // and the difference is no longer true.
   const isCurrent = echoMs > 0 && echoMs <= time.nowMs;
   if (isCurrent && aheadMs > clockErrorMs && !(state.isReady && time.last > 0)) time.setBack(aheadMs);
-}
-
-/** This node has what its peers have. */
-export function becomeReady(state: ReplicatorState): void {
-  if (state.isReady) return;
-  state.isReady = true;
-  state.emit({ type: 'ready' });
 }

@@ -50,7 +50,8 @@ export function sendPositions(state: ReplicatorState, to: string, wantsAnswer: b
   for (const { origin, seen, dot } of positions.all())
     entries.push({ origin, seen, dot, reach: log.reach(origin, seen) });
   // Before the first update, the dot shows that this node has issued stamps.
-  if (state.own.seen === 0) entries[0] = { ...entries[0]!, dot: time.last };
+  const dot = state.own.seen === 0 ? time.last : state.own.dot;
+  entries[0] = { ...entries[0]!, dot, readiness: state.readiness };
   entries.push(...someLastPositions(state));
   state.send(to, { type: MessageType.positions, wantsAnswer, nowMs: time.nowMs, echoMs, entries });
 }

@@ -5,7 +5,7 @@ import type { Random } from '@dcache/base';
 import { ClusterTime } from './cluster-time.js';
 import type { Effects, ReplicatorEvent, ReplicatorStats } from './effects.js';
 import { UpdateLog } from './log.js';
-import { encodeMessage, type Message } from './message.js';
+import { encodeMessage, type Message, Readiness } from './message.js';
 import { Outbox } from './outbox.js';
 import { type Position, Positions } from './positions.js';
 import type { StateDonor, StateReceiver } from './state-transfer.js';
@@ -24,6 +24,14 @@ export interface ReplicatorOptions {
   readonly exchangeMs?: number;
   /** Size of the recent updates that are kept for peers. Default 32 MiB. */
   readonly logBytes?: number;
+}
+
+/** What the last positions of a peer have shown. */
+export interface PeerReport {
+  readonly readiness: number;
+  readonly hasData: boolean;
+  /** It is ready and has data, so its state makes a new node ready. */
+  readonly isSource: boolean;
 }
 
 export class ReplicatorState {
@@ -63,8 +71,14 @@ export class ReplicatorState {
   /** Monotonic time of the next comparison with a random peer. */
   exchangeAtMs = 0;
 
-  /** This node has what a peer has, or there is no peer. */
+  /** This node has what a ready peer has, or there is no such peer. */
   isReady = false;
+  /** The transport has not yet tried all addresses, so `peers` may lack the nodes that have the data. */
+  isSearching = false;
+  /** Empty once this node is ready. */
+  readonly peerReports: Map<string, PeerReport> = new Map();
+  /** All peers have reported, and none is a source. */
+  hasNoSource = false;
   /**
    * This node was away for so long that others may have forgotten deletions. It takes a full state before it sends
    * anything.
@@ -90,6 +104,12 @@ export class ReplicatorState {
     this.own = this.positions.get(`${options.node}/${options.incarnation.toString(36)}`);
     // A peer recognizes a repeated request by its number, so two starts of one node must not use the same ones.
     this.nextRequest = 1 + options.random.below(2 ** 40);
+  }
+
+  /** What this node reports to its peers. A node that was alone is ready, but no source while it takes a state. */
+  get readiness(): number {
+    if (this.isReady) return this.receiver === undefined ? Readiness.ready : Readiness.waiting;
+    return this.hasNoSource ? Readiness.withoutSource : Readiness.waiting;
   }
 
   randomPeer(): string | undefined {

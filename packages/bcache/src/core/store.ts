@@ -184,7 +184,7 @@ export class LocalStore {
       return undefined;
     }
     if (this.counters.hides(space, key, stamp, () => stored.value)) return undefined;
-    const bytes = sizeOf(key, change.value, tags);
+    const bytes = sizeOf(key, this.options.codec.measure(change.value), tags);
     const version = { stamp, origin, dot };
     const deadlineMs = this.deadlineOf(change);
     if (this.fits(key, change.value) && this.spaces.hasRoom(space))

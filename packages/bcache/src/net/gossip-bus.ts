@@ -71,6 +71,7 @@ export class GossipBus implements Bus {
 
   async start(handlers: BusHandlers): Promise<void> {
     this.#handlers = handlers;
+    handlers.searching?.(true);
     try {
       // A name such as localhost has several addresses. Gossip announces the first one.
       const [host] = await listenAddresses(readHostPort(this.#options.listen)!.host);
@@ -269,6 +270,7 @@ export class GossipBus implements Bus {
     const faults = new Map<string, string>();
     this.#seeker = serf.seek(peers, {
       repeatMs,
+      onAllTried: () => this.#handlers.searching?.(false),
       onFound: (address, found) => {
         if (found === 'self' && !own.has(address))
           logger.info({ address }, 'a peer address leads to this node itself; the search continues');

@@ -1,5 +1,6 @@
 /** Reasons why no node answers at an address, and what to do. The first match is used. */
 const remedies: readonly (readonly [reason: RegExp, remedy: string])[] = [
+  [/also has the name/, 'The option peerId sets it.'],
   [/cannot be resolved/, 'Correct the host name in peers.'],
   [/ECONNREFUSED/, 'Nothing listens there: start the other node, or correct peers.'],
   [/label/, 'Those nodes belong to another cluster: give all nodes the same option cluster.'],

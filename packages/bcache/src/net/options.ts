@@ -21,7 +21,7 @@ export interface NetworkOptions {
    * Addresses of one or more other nodes, `host:port`, or `host` for the port of `listen`. Gossip finds the other
    * nodes. The node tries each address until it answers. Needs `listen`. Default none.
    */
-  readonly peers?: readonly string[] | undefined;
+  readonly peers?: readonly string[] | null | undefined;
   /** Name of the cluster. Nodes of other clusters are refused. Default `'bcache'`. */
   readonly cluster?: string | undefined;
   /**
@@ -66,8 +66,9 @@ const maxClusterBytes = 248;
  * cache uses a bus and does not listen.
  */
 export function resolveNetwork(options: NetworkOptions, hasBus: boolean): ResolvedNetwork {
-  const { listenAddr, listen = listenAddr, advertise, streamPort = 0, peers = [], cluster = 'bcache' } = options;
+  const { listenAddr, listen = listenAddr, advertise, streamPort = 0, cluster = 'bcache' } = options;
   const { keyring, tls } = options;
+  const peers = options.peers ?? [];
   if (listenAddr !== undefined && listenAddr !== listen)
     throw new ArgumentError(
       `listen is ${show(listen)}, listenAddr ${show(listenAddr)}: these are two names of one option, give one`,

@@ -1,18 +1,21 @@
 import { type Stored, UnreadableValue, type ValueCodec } from '../core/entry.js';
+import { cloneValue } from './clone.js';
 import { decodeValue } from './decode.js';
 import { encodeValue } from './encode.js';
+import { ValueMeter } from './meter.js';
 import { ownText } from './own-text.js';
 
 /**
  * Whether the readers of a value share an object.
  *
  * - `freeze`: the cache holds a frozen copy, and every `get` returns it. If a part of the value cannot be frozen (Map,
- *   Set, Date, bytes), each `get` returns a copy.
+ *   Set, Date, bytes), each `get` copies this part and the objects around it.
+ * - `share`: as `freeze`, but readers also share the parts that cannot be frozen. They must not change them.
  * - `clone`: every `get` returns a copy.
  * - `none`: every `get` returns the object that was set. A change to it changes the cache, on this node only.
  */
-export type CopyMode = 'none' | 'freeze' | 'clone';
-export const copyModes: readonly CopyMode[] = ['none', 'freeze', 'clone'];
+export type CopyMode = 'none' | 'freeze' | 'clone' | 'share';
+export const copyModes: readonly CopyMode[] = ['none', 'freeze', 'clone', 'share'];
 
 /**
  * Turns values into plain data and back, such as those of `superjson`. All nodes must use the same. Each reader gets a
@@ -31,28 +34,39 @@ export interface Copier extends ValueCodec {
 }
 
 export function createCopier(mode: CopyMode, codec?: Codec): Copier {
-  if (codec !== undefined) return codecCopier(mode, codec);
+  const meter = new ValueMeter();
+  return {
+    ...(codec === undefined ? plainCopier(mode) : codecCopier(mode, codec)),
+    measure: (bytes) => meter.measure(bytes),
+  };
+}
+
+function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
+  const freeze = mode === 'freeze' ? 'immutable' : mode === 'share';
+  const withReferences = new WeakSet<object>();
   const refusesClasses = mode !== 'none';
   const decode = (bytes: Uint8Array): Stored => {
-    const { value, hasMutable } = decodeValue(bytes, mode === 'freeze');
-    return { value, cloneOnGet: mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable };
+    const { value, hasMutable, hasReferences } = decodeValue(bytes, freeze);
+    const cloneOnGet = mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable;
+    if (cloneOnGet && hasReferences) withReferences.add(value as object);
+    return { value, cloneOnGet };
   };
   return {
     encode: (value) => encodeValue(value, refusesClasses),
     decode,
     store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
-    clone: (value) => decodeValue(encodeValue(value), mode === 'freeze').value,
+    clone: (value) => cloneValue(value, mode === 'freeze', withReferences.has(value as object)),
     draft: (value) => (mode === 'none' || !isObject(value) ? value : decodeValue(encodeValue(value), false).value),
   };
 }
 
-function codecCopier(mode: CopyMode, codec: Codec): Copier {
+function codecCopier(mode: CopyMode, codec: Codec): Omit<Copier, 'measure'> {
   const encode = (value: unknown): Uint8Array => encodeValue(codec.encode(value), true);
   const decode = (bytes: Uint8Array): Stored => {
     const { value: stored } = decodeValue(bytes);
     try {
       const value = codec.decode(stored);
-      return { value, cloneOnGet: mode !== 'none' && isObject(value) };
+      return { value, cloneOnGet: mode !== 'none' && mode !== 'share' && isObject(value) };
     } catch (cause) {
       throw new UnreadableValue('the codec of this node cannot decode a value', { cause });
     }

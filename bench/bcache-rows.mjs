@@ -1,0 +1,95 @@
+// Measures get, set and memory for database rows, beside lru-cache and bentocache:
+// `npm run bench -- bcache-rows [CHECKOUT]`. CHECKOUT is the built directory of another version to compare with.
+// Times are medians of processor time. The libraries take turns, so that changes in the speed of the machine affect all.
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { BentoCache, bentostore } from 'bentocache';
+import { memoryDriver } from 'bentocache/drivers/memory';
+import { LRUCache } from 'lru-cache';
+import { createCache } from '../packages/bcache/dist/index.js';
+
+const ttl = 3_600_000;
+const maxKeys = 100_000;
+const rounds = 7;
+const roundMicros = 30_000;
+
+const libraries = {
+  bcache: () => createCache({ maxKeys, ttl }),
+  "bcache, copy: 'share'": () => createCache({ maxKeys, ttl, copy: 'share' }),
+  'lru-cache': () => new LRUCache({ max: maxKeys, ttl }),
+  bentocache() {
+    const memory = bentostore().useL1Layer(memoryDriver({ maxItems: maxKeys }));
+    const bento = new BentoCache({ default: 'memory', stores: { memory } });
+    return { get: (key) => bento.get({ key }), set: (key, value) => bento.set({ key, value, ttl }) };
+  },
+};
+if (process.argv[2]) {
+  const other = await import(pathToFileURL(resolve(process.argv[2], 'packages/bcache/dist/index.js')).href);
+  libraries['other bcache'] = () => other.createCache({ maxKeys, ttl });
+}
+
+/** Parsed, as by a database driver, so that its strings are flat. */
+function row(id, createdAt = new Date(1.7e12 + id)) {
+  const fields = { id, email: `user${id}@example.com`, name: `user ${id}`, isActive: true, createdAt: null };
+  return Object.assign(JSON.parse(JSON.stringify(fields)), { createdAt });
+}
+const fifty = (page, make) => Array.from({ length: 50 }, (_, i) => make(page * 50 + i));
+const textRow = (id) => row(id, new Date(1.7e12 + id).toISOString());
+
+/** bentocache stores JSON, which has no maps, sets and buffers. */
+const workloads = [
+  { name: 'a short string', count: 20_000, isJson: true, make: (id) => `user ${id}` },
+  { name: 'a row with a date', count: 20_000, isJson: true, make: (id) => row(id) },
+  { name: '50 rows with dates', count: 1_000, isJson: true, make: (page) => fifty(page, row) },
+  { name: '50 rows without dates', count: 1_000, isJson: true, make: (page) => fifty(page, textRow) },
+  { name: 'a Map of 50 rows', count: 1_000, make: (page) => new Map(fifty(page, (id) => [id, textRow(id)])) },
+  { name: 'a Set of 50 ids', count: 5_000, make: (page) => new Set(fifty(page, Number)) },
+  { name: 'a Buffer of 4 KiB', count: 2_000, make: (id) => Buffer.alloc(4096, id) },
+];
+
+function usedBytes() {
+  globalThis.gc();
+  globalThis.gc();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}
+
+async function microsPerCall(count, call) {
+  const before = process.cpuUsage();
+  for (let calls = count; ; calls += count) {
+    for (let i = 0; i < count; i++) {
+      const result = call(i);
+      if (result instanceof Promise) await result;
+    }
+    const { user, system } = process.cpuUsage(before);
+    if (user + system >= roundMicros) return (user + system) / calls;
+  }
+}
+
+const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 1].toPrecision(3);
+/** All caches stay alive, so that none is freed while another one is measured. */
+const caches = [];
+
+console.log('| value | library | get, µs | set, µs | bytes |\n|---|---|---|---|---|');
+for (const { name, count, isJson, make } of workloads) {
+  const results = [];
+  for (const [library, create] of Object.entries(libraries)) {
+    if (library === 'bentocache' && !isJson) continue;
+    const cache = await create();
+    caches.push(cache);
+    const before = usedBytes();
+    for (let i = 0; i < count; i++) await cache.set(`query:${i}`, make(i));
+    results.push({ library, cache, bytes: Math.round((usedBytes() - before) / count), gets: [], sets: [] });
+  }
+  const keys = Array.from({ length: 200 }, (_, i) => `query:${i}`);
+  const values = keys.map((_, i) => make(i));
+  for (let round = 0; round < rounds; round++)
+    for (const { library, cache, gets, sets } of results) {
+      sets.push(await microsPerCall(keys.length, (i) => cache.set(keys[i], values[i])));
+      gets.push(await microsPerCall(keys.length, (i) => cache.get(keys[i])));
+      if ((await cache.get(keys[0])) === undefined) throw new Error(`${library} has lost a key`);
+    }
+  for (const { library, bytes, gets, sets } of results)
+    console.log(`| ${name} | ${library} | ${median(gets)} | ${median(sets)} | ${bytes} |`);
+}
+process.exit(0);
