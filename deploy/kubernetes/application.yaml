@@ -1,4 +1,4 @@
-# Three pods of an application that share a cache in their own memory (bcache): examples/kubernetes/server.mjs. Build an
+# Three pods of an application that share a cache in their own memory (bcache): examples/bcache/kubernetes/server.mjs. Build an
 # image of your application with Node.js and the package dcache, name it below, and create the key:
 #
 #   kubectl create secret generic shop --from-literal=cache-key="$(head -c 32 /dev/urandom | base64)"

@@ -12,7 +12,7 @@ import { eventually, freePort } from '@dcache/testing';
 import { installPacked, isInstallOnly, run, writeFiles } from './packed.mjs';
 
 /** The recipe of docs/recipes.md. */
-const recipe = join(dirname(fileURLToPath(import.meta.url)), '../../examples/next');
+const recipe = join(dirname(fileURLToPath(import.meta.url)), '../../examples/bcache/next');
 const servers = [];
 const buildAddress = `127.0.0.1:${await freePort()}`;
 /** The data source of the app. It counts its requests. */

@@ -44,8 +44,8 @@ const folder = installPacked(
   isQuick ? packages.filter((name) => name.startsWith('express')) : packages,
 );
 if (isInstallOnly) process.exit();
-const examples = join(folder, 'examples');
-cpSync(join(root, 'examples'), examples, { recursive: true });
+const examples = join(folder, 'examples', 'bcache');
+cpSync(join(root, 'examples'), join(examples, '..'), { recursive: true });
 
 const children = new Set();
 /** Sends one request after the other on its connection. */
@@ -178,7 +178,7 @@ async function vitest() {
 
 /** The examples of docs/testing-with-redis.md. */
 async function redisTests() {
-  const tests = join(examples, 'redis-tests');
+  const tests = join(examples, '..', 'redis-tests');
   run('node', ['--test', join(tests, 'node.test.mjs')], folder);
   run('npx', ['vitest', 'run', '--root', tests], folder);
   run('npx', ['jest', '--rootDir', tests, '--testMatch', '**/jest.test.cjs'], folder);
