@@ -14,3 +14,11 @@ export function newRaftId(): number {
 export function keySeedOf(cluster: string): number {
   return createHash('sha256').update(`key seed ${cluster}`).digest().readUIntBE(0, 6);
 }
+
+/**
+ * The revision at which a cluster begins, so that the ETags, revisions and session ids of an earlier cluster match
+ * nothing in it. It is at most 2^30, which V8 still keeps as a small integer. (ADR 3)
+ */
+export function firstRevisionOf(cluster: string): number {
+  return 1 + (createHash('sha256').update(`first revision ${cluster}`).digest().readUInt32BE() >>> 2);
+}

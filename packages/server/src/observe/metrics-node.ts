@@ -110,7 +110,7 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
     gauge('dcache_sessions', 'Client sessions that are open.', sessions),
     gauge(
       'dcache_revision',
-      'Writes applied since the cluster was bootstrapped. Jumps when the cluster resets to an empty state.',
+      'Rises with each applied write, from a random start. Jumps when the cluster resets to an empty state.',
       revision,
     ),
     counter(

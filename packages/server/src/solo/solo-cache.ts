@@ -17,6 +17,7 @@ import { CacheStateMachine, unlessExpired, viewIn } from '@dcache/state';
 import type { EvictionPolicy, Store } from '@dcache/store';
 import type { RequestTarget } from '../group/request-gate.js';
 import { ValueReader } from '../group/value-reader.js';
+import { firstRevisionOf, newClusterId } from '../log/cluster-id.js';
 import { report } from '../log/write-receiver.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 
@@ -45,6 +46,7 @@ export class SoloCache implements RespCache, RequestTarget {
     this.#clock = clock;
     this.#bounds = bounds;
     this.#machine = newMachine(bounds);
+    this.#machine.continueAfter(firstRevisionOf(newClusterId()));
     this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => this.index });
     this.#machine.onChange = this.changes.take;
     this.#machine.onLibraries = this.changes.takeLibraries;
