@@ -133,7 +133,10 @@ export class Admin {
       throw new ArgumentError(`onMoment is ${show(options.onMoment)}; it takes a function`);
     // The stream has no time limit, so check first that the server answers.
     if (address !== undefined) await this.status(address, { signal });
-    const link = address === undefined ? await this.#caller.reach({ signal }) : this.#caller.linkTo(address);
+    const link =
+      address === undefined
+        ? await this.#caller.reach({ signal })
+        : await this.#caller.linkTo(address, this.#caller.limit({ signal }, false));
     let onMoment = options.onMoment;
     try {
       for await (const chunk of link.download(adminService.snapshotSave, v1SnapshotSaveRequest(level), signal)) {
@@ -190,7 +193,8 @@ export class Admin {
     limit: CallLimit,
   ): Promise<Response> {
     try {
-      return await this.#caller.linkTo(address).call(method, request, limit);
+      const link = await this.#caller.linkTo(address, limit);
+      return await link.call(method, request, limit);
     } catch (error) {
       if (!(error instanceof AttemptError)) throw error;
       throw finalError(error.failure, repeat, error.failure.kind === 'unknown', address);

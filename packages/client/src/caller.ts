@@ -31,6 +31,8 @@ const lastWaitMs = 1_000;
 const firstContactMs = 1_000;
 /** Time limit for a connection if there is another server to try, in milliseconds. */
 const connectMs = 1_000;
+/** How long to wait for the announced address of a member that a seed leads to. The seed may be a load balancer. */
+const directMs = 200;
 /** Time limit for a request for the list of servers, in milliseconds. */
 const refreshTimeoutMs = 2_000;
 /**
@@ -67,11 +69,12 @@ export class Caller {
     this.#options = options;
     // Every waiting call adds a listener, and there can be a thousand.
     setMaxListeners(0, this.#closing.signal);
-    this.#topology = new Topology(
-      options.addresses,
-      (address) => new Link(address, options),
-      Math.floor(Math.random() * 1_000_000),
-    );
+    this.#topology = new Topology({
+      seeds: options.addresses,
+      discover: options.discover,
+      makeLink: (address) => new Link(address, options),
+      start: Math.floor(Math.random() * 1_000_000),
+    });
   }
 
   /** Aborted when the client is closed. */
@@ -148,7 +151,10 @@ export class Caller {
         if (repeat === 'prepare')
           this.#whyNoSession = () => this.#conclude(failure, link, repeat, false, isLeaderless, limit);
         // Find the new leader before the next attempt, within the timeout of this call.
-        if (failure.error.code === 'not-leader') await this.#refreshed(limit);
+        if (failure.error.code === 'not-leader') {
+          await this.#within(this.refresh(), limit);
+          await this.#leaderLink(limit);
+        }
         if (failure.kind === 'session-expired' && !mayBeApplied) return { response: again, link };
         mayBeApplied ||= failure.kind === 'unknown';
         // This attempt was refused, but an earlier one may have been applied. A later attempt with the same session
@@ -233,23 +239,27 @@ export class Caller {
 
   /** Returns the servers of the cluster, as known to the leader, or to another server if there is no known leader. */
   async leaderServers(limit: CallLimit): Promise<ServerInfo[]> {
-    const response = await this.call(cacheService.getServers, grpcEmpty(), 'leader', 'read', limit);
-    assert(response !== again, 'a read has no session');
-    return toServers(response);
+    await this.#leaderLink(limit);
+    return (await this.#hear(limit, 'leader')).servers;
   }
 
   /** Returns a server that answers. For streams, which cannot be sent again. */
   async reach(options: CallOptions): Promise<Link> {
-    const { link } = await this.#hear(this.limit(options, false));
+    const limit = this.limit(options, false);
+    const { link } = await this.#hear(limit);
     // The response may show that this server is no longer in the cluster. Its connection was then closed.
-    return this.linkTo(link.address);
+    return this.#topology.holds(link) ? link : (await this.#hear(limit)).link;
   }
 
-  /** Returns the leader, or another server if no leader is known. That server will refuse the request. */
+  /** Returns the leader, or another server if no leader can be reached. That server will refuse the request. */
   async reachLeader(options: CallOptions): Promise<Link> {
-    const { servers, link } = await this.#hear(this.limit(options, true));
-    const leader = this.#options.discover ? servers.find((server) => server.isLeader) : undefined;
-    return this.linkTo(leader?.rpcAddr || link.address);
+    const link = await this.reach(options);
+    return (await this.#leaderLink(this.limit(options, true))) ?? link;
+  }
+
+  async #leaderLink(limit: CallLimit): Promise<Link | undefined> {
+    const leader = this.#options.discover ? this.#topology.servers.find((server) => server.isLeader) : undefined;
+    return leader && this.linkTo(leader.rpcAddr, limit).catch(() => undefined);
   }
 
   /** Waits before the next attempt. */
@@ -257,10 +267,17 @@ export class Caller {
     return this.#pause(Math.min(ms, limit.deadlineMs - performance.now()), limit.signal);
   }
 
-  /** The connection to the server at this address. */
-  linkTo(address: string): Link {
+  /** The connection to the server at this address. Rejects if the address was announced, and does not lead to this cluster. */
+  async linkTo(address: string, limit: CallLimit): Promise<Link> {
+    const topology = this.#topology;
     this.#checkOpen();
-    return this.#topology.link(address);
+    if (topology.mayUse(address)) return topology.link(address);
+    const seed = topology.seedOf(address);
+    const fault = await this.#within(topology.check(address), limit, seed === undefined ? undefined : directMs);
+    if (this.isClosed || limit.signal?.aborted) throw stopped(limit.signal);
+    if (topology.isVerified(address)) return topology.link(address);
+    if (seed !== undefined) return topology.link(seed);
+    throw fault ?? new ClientError('unavailable', `${address} does not answer`, { reason: 'no-answer' });
   }
 
   /**
@@ -276,10 +293,10 @@ export class Caller {
   }
 
   /** Updates the list of servers from a response. */
-  learn(servers: readonly ServerInfo[]): void {
-    if (!this.#options.discover || this.isClosed || servers.length === 0) return;
-    this.#topology.learn(servers);
+  async #adopt(servers: readonly ServerInfo[], source: Link): Promise<void> {
+    if (this.isClosed || servers.length === 0) return;
     this.#refreshedMs = performance.now();
+    await this.#topology.learn(servers, source);
   }
 
   /** Ends all calls and connections. */
@@ -307,7 +324,7 @@ export class Caller {
         const limit = { deadlineMs: nowMs + refreshTimeoutMs, connectByMs: nowMs + connectMs, signal: undefined };
         const response = await link.call(cacheService.getServers, grpcEmpty(), limit);
         this.#hasHeard = true;
-        this.learn(toServers(response));
+        await this.#adopt(toServers(response), link);
         return;
       } catch (error) {
         if (!(error instanceof AttemptError)) throw error;
@@ -316,19 +333,21 @@ export class Caller {
     }
   }
 
-  /** Updates the list of servers, and waits for that within the limit. */
-  async #refreshed(limit: CallLimit): Promise<void> {
+  /** Waits for `promise`. Undefined if the limit or `maxMs` ends first. */
+  async #within<T>(promise: Promise<T>, limit: CallLimit, maxMs = Number.POSITIVE_INFINITY): Promise<T | undefined> {
     const waiting = new AbortController();
-    const late = this.#pause(limit.deadlineMs - performance.now(), limit.signal, waiting.signal);
-    await Promise.race([this.refresh(), late]);
-    waiting.abort();
+    const late = this.#pause(Math.min(maxMs, limit.deadlineMs - performance.now()), limit.signal, waiting.signal);
+    return Promise.race([promise, late.then(() => undefined)]).finally(() => waiting.abort());
   }
 
-  async #hear(limit: CallLimit): Promise<{ readonly servers: ServerInfo[]; readonly link: Link }> {
-    const { response, link } = await this.#answer(cacheService.getServers, grpcEmpty(), 'any', 'read', limit);
+  async #hear(
+    limit: CallLimit,
+    target: Target = 'any',
+  ): Promise<{ readonly servers: ServerInfo[]; readonly link: Link }> {
+    const { response, link } = await this.#answer(cacheService.getServers, grpcEmpty(), target, 'read', limit);
     assert(response !== again, 'a read has no session');
     const servers = toServers(response);
-    this.learn(servers);
+    await this.#within(this.#adopt(servers, link), limit);
     return { servers, link };
   }
 
@@ -347,7 +366,8 @@ export class Caller {
   /** Whether the last list of servers contained no leader. */
   get #isLeaderless(): boolean {
     const { servers } = this.#topology;
-    return servers.length > 0 && !servers.some((server) => server.isLeader);
+    // Without discovery, the list is not kept up to date.
+    return this.#options.discover && servers.length > 0 && !servers.some((server) => server.isLeader);
   }
 
   #noLeader(cause?: ClientError): ClientError {

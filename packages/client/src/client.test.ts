@@ -32,7 +32,10 @@ async function servers(count: number): Promise<FakeServer[]> {
 async function connect(address: string | string[], options: Partial<ClientOptions> = {}): Promise<Client> {
   const client = new Client({ address, ...options });
   started.push({ stop: () => client.close() });
-  if (options.discover !== false) await client.servers();
+  if (options.discover === false) return client;
+  // A call for one member waits for the check of its address. The fake servers have no status.
+  for (const { rpcAddr } of await client.servers())
+    await assert.rejects(client.admin.status(rpcAddr), { code: 'unsupported' });
   return client;
 }
 

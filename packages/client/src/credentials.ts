@@ -45,6 +45,8 @@ export class LinkCredentials extends ChannelCredentials {
     const callCredentials = credentials ?? CallCredentials.createEmpty();
     return {
       connect: async (socket) => {
+        // `close` aborts the socket, possibly when nothing else listens to it (`dial.ts`).
+        socket.on('error', () => {});
         // The client may have been closed during the connection attempt. An exception here closes the connection.
         if (this.#isClosed) throw new Error('the client was closed');
         return this.#secure ? { socket: await this.#encrypt(socket, this.#secure), secure: true } : this.#watch(socket);

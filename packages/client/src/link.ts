@@ -1,8 +1,10 @@
-import { addressesMetadata, cacheService, type GrpcMethod } from '@dcache/protocol';
+import { setMaxListeners } from 'node:events';
+import { addressesMetadata, adminService, cacheService, type GrpcMethod } from '@dcache/protocol';
 import { connectivityState, Client as GrpcClient, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { splitAddress } from './address.js';
 import { type ConnectFault, noAnswer, speaksNoTls, wantsTls } from './connect-fault.js';
 import { LinkCredentials } from './credentials.js';
+import { abortableTarget } from './dial.js';
 import { ClientError, type Failure, noConnection, toFailure } from './errors.js';
 import { answersHttp2, answersTls } from './probe.js';
 import type { TlsOptions } from './tls.js';
@@ -54,13 +56,17 @@ export class Link {
   #isClosed = false;
   #downMs = 0;
   #downUntilMs = 0;
-  #outage: symbol | undefined;
+  #period: symbol | undefined;
 
   constructor(address: string, options: LinkOptions) {
     this.address = address;
     this.#token = options.token;
     this.#credentials = new LinkCredentials(splitAddress(address).host, options.tls);
-    this.#grpc = new GrpcClient(address, this.#credentials, {
+    // A name can have many addresses, and each connection adds a listener.
+    setMaxListeners(0, this.#closing.signal);
+    const dial = abortableTarget(address, this.#closing.signal);
+    this.#grpc = new GrpcClient(dial.target, this.#credentials, {
+      ...dial.options,
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       // The `Caller` decides what can be sent again.
@@ -88,6 +94,11 @@ export class Link {
   /** Whether there is a connection now. */
   get isConnected(): boolean {
     return !this.#isClosed && this.#grpc.getChannel().getConnectivityState(false) === connectivityState.READY;
+  }
+
+  /** Identifies the present connection. Undefined without one. */
+  get connection(): symbol | undefined {
+    return this.#periodOf(connectivityState.READY);
   }
 
   /** Sends a call once. Rejects with an `AttemptError`. */
@@ -228,11 +239,11 @@ export class Link {
   /** Ends all calls and closes the channel. */
   close(): void {
     this.#isClosed = true;
-    this.#closing.abort();
     // Closing the channel alone would not end the calls.
     for (const call of this.#calls) call.cancel();
     this.#grpc.close();
     this.#credentials.close();
+    this.#closing.abort();
   }
 
   /**
@@ -300,16 +311,20 @@ export class Link {
     });
   }
 
-  /** Identifies the period in which connections fail. Any change of the channel's state ends it. Undefined outside of one. */
+  /** Identifies the period in which connections fail. Undefined outside of one. */
   #currentOutage(): symbol | undefined {
+    return this.#periodOf(connectivityState.TRANSIENT_FAILURE);
+  }
+
+  /** Identifies the time since the channel has entered `state`. Undefined if it has another state. */
+  #periodOf(state: connectivityState): symbol | undefined {
     const channel = this.#grpc.getChannel();
-    const failing = connectivityState.TRANSIENT_FAILURE;
-    if (channel.getConnectivityState(false) !== failing) return undefined;
-    if (!this.#outage) {
-      this.#outage = Symbol('outage');
-      channel.watchConnectivityState(failing, Number.POSITIVE_INFINITY, () => (this.#outage = undefined));
+    if (channel.getConnectivityState(false) !== state) return undefined;
+    if (!this.#period) {
+      this.#period = Symbol('period');
+      channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => (this.#period = undefined));
     }
-    return this.#outage;
+    return this.#period;
   }
 
   async #failed(error: ServiceError, options: AttemptOptions, contentType: string | undefined): Promise<AttemptError> {
@@ -353,7 +368,8 @@ export class Link {
   #metadata(path?: string): Metadata {
     const metadata = new Metadata();
     if (path === cacheService.getServers.path) metadata.set(addressesMetadata, 'optional');
-    if (this.#token !== undefined) metadata.set('authorization', `Bearer ${this.#token}`);
+    if (this.#token !== undefined && path !== adminService.identify.path)
+      metadata.set('authorization', `Bearer ${this.#token}`);
     return metadata;
   }
 }

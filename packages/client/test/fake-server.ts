@@ -8,6 +8,7 @@ import {
   type ErrorCode,
   errorMetadata,
   errorTable,
+  grpcIdentity,
   grpcLeft,
   grpcServers,
   grpcTransferred,
@@ -32,6 +33,9 @@ export class FakeServer {
   readonly name: string;
   readonly sets: SetRequest[] = [];
   readonly tokens: unknown[] = [];
+  cluster = 'cluster';
+  /** The token of each `Identify`. */
+  readonly identifyTokens: unknown[] = [];
   gets = 0;
   sessions = 0;
   transfers = 0;
@@ -96,10 +100,14 @@ export class FakeServer {
 
   /** Implements only the admin calls that tests use. */
   #addAdmin(): void {
-    const { transferLeadership, leave } = adminService;
+    const { identify, transferLeadership, leave } = adminService;
     this.#grpc.addService(
-      { transferLeadership, leave },
+      { identify, transferLeadership, leave },
       {
+        identify: (call: { metadata: Metadata }, callback: sendUnaryData<unknown>) => {
+          this.identifyTokens.push(call.metadata.get('authorization')[0]);
+          callback(null, grpcIdentity({ id: this.name, cluster: this.cluster }));
+        },
         transferLeadership: (_: unknown, callback: sendUnaryData<unknown>) => {
           this.transfers++;
           this.#behave(this.onTransfer.shift(), callback, grpcTransferred(this.name));

@@ -13,8 +13,8 @@ export function revoked(): DcacheError {
   return new DcacheError('unauthenticated', 'the token of this call was revoked');
 }
 
-/** Probes need no token. */
-const openCalls = /^\/grpc\.health\./;
+/** Probes need no token. Neither does the call by which a client decides whether to send its token. */
+const openCalls = /^\/(grpc\.health\.|dcache\.v1\.Admin\/Identify$)/;
 /** Calls that do not write. */
 const readingCalls =
   /^\/(pb\.Cache\/(Get|GetServers)|dcache\.v1\.Cache\/(Get|GetMany|GetNear|Scan|Watch|Near)|dcache\.v1\.Admin\/(Status|SnapshotSave)|grpc\.reflection\.\S+)$/;

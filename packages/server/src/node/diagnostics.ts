@@ -25,6 +25,8 @@ export interface NodeReport
 export interface ReportingNode {
   isReady(): boolean;
   servers(): readonly ServerInfo[];
+  /** The cluster id. Default: none. */
+  cluster?(): string | undefined;
   report(): NodeReport;
   backupState?(): Promise<ServerStatus['backup']> | undefined;
   store?(): GroupedStore;
@@ -53,6 +55,10 @@ export class NodeDiagnostics implements Diagnostics {
 
   servers(): readonly ServerInfo[] {
     return this.#node.servers();
+  }
+
+  identity(): Pick<ServerStatus, 'id' | 'cluster'> {
+    return { id: this.#basis.settings.id, cluster: this.#node.cluster?.() };
   }
 
   status(): ServerStatus {

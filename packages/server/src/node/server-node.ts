@@ -115,6 +115,7 @@ export class ServerNode {
     const diagnostics = new NodeDiagnostics(basis, context, {
       isReady: () => member.isAvailable && isReady(),
       servers: () => group.requests.servers(),
+      cluster: () => localNode.log?.cluster,
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
       backupState: () => backup?.state(),
       store: () => group.stateMachine.store,

@@ -57,7 +57,7 @@ export function openSoloApis({ asked, cache, status, authorize, clock, resp }: S
     internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
   };
   const admin = {
-    diagnostics: { isReady: true, status: singleNode },
+    diagnostics: { isReady: true, status: singleNode, identity: () => ({ id: cache.servers()[0]?.id ?? '', cluster }) },
     transferLeadership: singleNode,
     leave: singleNode,
     saveSnapshot: singleNode,

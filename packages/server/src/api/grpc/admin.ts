@@ -4,6 +4,7 @@ import {
   adminService,
   consistencyMetadata,
   DcacheError,
+  grpcIdentity,
   grpcLeft,
   grpcRestored,
   grpcSaveLevel,
@@ -28,7 +29,7 @@ import { held } from './held.js';
 
 /** The operations for operators. Errors are `DcacheError`s. */
 export interface AdminHandler {
-  readonly diagnostics: Pick<Diagnostics, 'status' | 'isReady' | 'backupState'>;
+  readonly diagnostics: Pick<Diagnostics, 'status' | 'identity' | 'isReady' | 'backupState'>;
   /** Transfers leadership to the named voter, or to the best one. Resolves with the name of the new leader. */
   transferLeadership(to: string | undefined): Promise<string>;
   /**
@@ -95,6 +96,7 @@ export function adminCalls(
       const backup = await admin.diagnostics.backupState?.();
       return grpcStatus({ ...admin.diagnostics.status(), ...(backup && { backup }) }, version);
     }, logger),
+    identify: unary(async () => grpcIdentity(admin.diagnostics.identity()), logger),
     transferLeadership: unary(
       async (request: Request<Admin['transferLeadership']>) =>
         grpcTransferred(await admin.transferLeadership(request.to || undefined)),

@@ -21,6 +21,8 @@ export interface Diagnostics {
   /** Must be cheap, because probes read it often. */
   readonly isReady: boolean;
   status(): ServerStatus;
+  /** Must be cheap, because it needs no token. */
+  identity(): Pick<ServerStatus, 'id' | 'cluster'>;
   servers(): readonly ServerInfo[];
   overview(): Overview;
   /** A follower reads the object store for it. */

@@ -14,7 +14,48 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dcache/v1/admin.proto.
  */
 export const file_dcache_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChVkY2FjaGUvdjEvYWRtaW4ucHJvdG8SCWRjYWNoZS52MSIPCg1TdGF0dXNSZXF1ZXN0IrMDCg5TdGF0dXNSZXNwb25zZRIKCgJpZBgBIAEoCRIPCgdyYWZ0X2lkGAIgASgEEhAKCHJwY19hZGRyGAMgASgJEg8KB2NsdXN0ZXIYBCABKAkSDAoEcm9sZRgFIAEoCRIMCgR0ZXJtGAYgASgEEg4KBmxlYWRlchgHIAEoCRINCgVyZWFkeRgIIAEoCBIUCgxjb21taXRfaW5kZXgYCSABKAQSFQoNYXBwbGllZF9pbmRleBgKIAEoBBIQCghyZXZpc2lvbhgLIAEoBBIQCghzdGFtcF9tcxgMIAEoBBIPCgdlbnRyaWVzGA0gASgEEhIKCmxpdmVfYnl0ZXMYDiABKAQSEgoKc3RhdGVfaGFzaBgPIAEoCRIiCgdtZW1iZXJzGBAgAygLMhEuZGNhY2hlLnYxLk1lbWJlchIPCgd2ZXJzaW9uGBEgASgJEhEKCWRpc2tfZnVsbBgSIAEoCBIZChF1bmVuY3J5cHRlZF9wZWVycxgUIAMoCRIRCgltYXhfYnl0ZXMYFSABKAQSJgoGYmFja3VwGBYgASgLMhYuZGNhY2hlLnYxLkJhY2t1cFN0YXRlIiwKC0JhY2t1cFN0YXRlEg4KBmxhZ19tcxgBIAEoAxINCgVlcnJvchgCIAEoCSJcCgZNZW1iZXISCgoCaWQYASABKAkSEAoIcnBjX2FkZHIYAiABKAkSDgoGbGVhZGVyGAMgASgIEhMKC3ZvdGVfc3RhdHVzGAQgASgJEg8KB3JhZnRfaWQYBSABKAQiJwoZVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBIKCgJ0bxgBIAEoCSIsChpUcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRIOCgZsZWFkZXIYASABKAkiGgoMTGVhdmVSZXF1ZXN0EgoKAmlkGAEgASgJIg8KDUxlYXZlUmVzcG9uc2UiQgoTU25hcHNob3RTYXZlUmVxdWVzdBIrCgtjb25zaXN0ZW5jeRgBIAEoDjIWLmRjYWNoZS52MS5Db25zaXN0ZW5jeSKeAQoNU25hcHNob3RDaHVuaxIMCgRkYXRhGAEgASgMEg8KB2VudHJpZXMYAiABKAQSEgoKbGl2ZV9ieXRlcxgDIAEoBBIKCgJpZBgEIAEoCRIPCgdjbHVzdGVyGAUgASgJEhUKDWFwcGxpZWRfaW5kZXgYBiABKAQSFAoMYXBwbGllZF90ZXJtGAcgASgEEhAKCHN0YW1wX21zGAggASgEIjcKFlNuYXBzaG90UmVzdG9yZVJlcXVlc3QSDAoEZGF0YRgBIAEoDBIPCgdyZXBsYWNlGAIgASgIIl4KF1NuYXBzaG90UmVzdG9yZVJlc3BvbnNlEhAKCHJlc3RvcmVkGAEgASgEEg8KB2V4cGlyZWQYAiABKAQSDwoHc2tpcHBlZBgDIAEoBBIPCgdldmljdGVkGAQgASgEMo0DCgVBZG1pbhI9CgZTdGF0dXMSGC5kY2FjaGUudjEuU3RhdHVzUmVxdWVzdBoZLmRjYWNoZS52MS5TdGF0dXNSZXNwb25zZRJhChJUcmFuc2ZlckxlYWRlcnNoaXASJC5kY2FjaGUudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBolLmRjYWNoZS52MS5UcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRI6CgVMZWF2ZRIXLmRjYWNoZS52MS5MZWF2ZVJlcXVlc3QaGC5kY2FjaGUudjEuTGVhdmVSZXNwb25zZRJKCgxTbmFwc2hvdFNhdmUSHi5kY2FjaGUudjEuU25hcHNob3RTYXZlUmVxdWVzdBoYLmRjYWNoZS52MS5TbmFwc2hvdENodW5rMAESWgoPU25hcHNob3RSZXN0b3JlEiEuZGNhY2hlLnYxLlNuYXBzaG90UmVzdG9yZVJlcXVlc3QaIi5kY2FjaGUudjEuU25hcHNob3RSZXN0b3JlUmVzcG9uc2UoAWIGcHJvdG8z", [file_dcache_v1_cache]);
+  fileDesc("ChVkY2FjaGUvdjEvYWRtaW4ucHJvdG8SCWRjYWNoZS52MSIRCg9JZGVudGlmeVJlcXVlc3QiMQoQSWRlbnRpZnlSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEgwKBG5vZGUYAiABKAkiDwoNU3RhdHVzUmVxdWVzdCKzAwoOU3RhdHVzUmVzcG9uc2USCgoCaWQYASABKAkSDwoHcmFmdF9pZBgCIAEoBBIQCghycGNfYWRkchgDIAEoCRIPCgdjbHVzdGVyGAQgASgJEgwKBHJvbGUYBSABKAkSDAoEdGVybRgGIAEoBBIOCgZsZWFkZXIYByABKAkSDQoFcmVhZHkYCCABKAgSFAoMY29tbWl0X2luZGV4GAkgASgEEhUKDWFwcGxpZWRfaW5kZXgYCiABKAQSEAoIcmV2aXNpb24YCyABKAQSEAoIc3RhbXBfbXMYDCABKAQSDwoHZW50cmllcxgNIAEoBBISCgpsaXZlX2J5dGVzGA4gASgEEhIKCnN0YXRlX2hhc2gYDyABKAkSIgoHbWVtYmVycxgQIAMoCzIRLmRjYWNoZS52MS5NZW1iZXISDwoHdmVyc2lvbhgRIAEoCRIRCglkaXNrX2Z1bGwYEiABKAgSGQoRdW5lbmNyeXB0ZWRfcGVlcnMYFCADKAkSEQoJbWF4X2J5dGVzGBUgASgEEiYKBmJhY2t1cBgWIAEoCzIWLmRjYWNoZS52MS5CYWNrdXBTdGF0ZSIsCgtCYWNrdXBTdGF0ZRIOCgZsYWdfbXMYASABKAMSDQoFZXJyb3IYAiABKAkiXAoGTWVtYmVyEgoKAmlkGAEgASgJEhAKCHJwY19hZGRyGAIgASgJEg4KBmxlYWRlchgDIAEoCBITCgt2b3RlX3N0YXR1cxgEIAEoCRIPCgdyYWZ0X2lkGAUgASgEIicKGVRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QSCgoCdG8YASABKAkiLAoaVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USDgoGbGVhZGVyGAEgASgJIhoKDExlYXZlUmVxdWVzdBIKCgJpZBgBIAEoCSIPCg1MZWF2ZVJlc3BvbnNlIkIKE1NuYXBzaG90U2F2ZVJlcXVlc3QSKwoLY29uc2lzdGVuY3kYASABKA4yFi5kY2FjaGUudjEuQ29uc2lzdGVuY3kingEKDVNuYXBzaG90Q2h1bmsSDAoEZGF0YRgBIAEoDBIPCgdlbnRyaWVzGAIgASgEEhIKCmxpdmVfYnl0ZXMYAyABKAQSCgoCaWQYBCABKAkSDwoHY2x1c3RlchgFIAEoCRIVCg1hcHBsaWVkX2luZGV4GAYgASgEEhQKDGFwcGxpZWRfdGVybRgHIAEoBBIQCghzdGFtcF9tcxgIIAEoBCI3ChZTbmFwc2hvdFJlc3RvcmVSZXF1ZXN0EgwKBGRhdGEYASABKAwSDwoHcmVwbGFjZRgCIAEoCCJeChdTbmFwc2hvdFJlc3RvcmVSZXNwb25zZRIQCghyZXN0b3JlZBgBIAEoBBIPCgdleHBpcmVkGAIgASgEEg8KB3NraXBwZWQYAyABKAQSDwoHZXZpY3RlZBgEIAEoBDLSAwoFQWRtaW4SPQoGU3RhdHVzEhguZGNhY2hlLnYxLlN0YXR1c1JlcXVlc3QaGS5kY2FjaGUudjEuU3RhdHVzUmVzcG9uc2USQwoISWRlbnRpZnkSGi5kY2FjaGUudjEuSWRlbnRpZnlSZXF1ZXN0GhsuZGNhY2hlLnYxLklkZW50aWZ5UmVzcG9uc2USYQoSVHJhbnNmZXJMZWFkZXJzaGlwEiQuZGNhY2hlLnYxLlRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QaJS5kY2FjaGUudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USOgoFTGVhdmUSFy5kY2FjaGUudjEuTGVhdmVSZXF1ZXN0GhguZGNhY2hlLnYxLkxlYXZlUmVzcG9uc2USSgoMU25hcHNob3RTYXZlEh4uZGNhY2hlLnYxLlNuYXBzaG90U2F2ZVJlcXVlc3QaGC5kY2FjaGUudjEuU25hcHNob3RDaHVuazABEloKD1NuYXBzaG90UmVzdG9yZRIhLmRjYWNoZS52MS5TbmFwc2hvdFJlc3RvcmVSZXF1ZXN0GiIuZGNhY2hlLnYxLlNuYXBzaG90UmVzdG9yZVJlc3BvbnNlKAFiBnByb3RvMw", [file_dcache_v1_cache]);
+
+/**
+ * @generated from message dcache.v1.IdentifyRequest
+ */
+export type IdentifyRequest = Message<"dcache.v1.IdentifyRequest"> & {
+};
+
+/**
+ * Describes the message dcache.v1.IdentifyRequest.
+ * Use `create(IdentifyRequestSchema)` to create a new message.
+ */
+export const IdentifyRequestSchema: GenMessage<IdentifyRequest> = /*@__PURE__*/
+  messageDesc(file_dcache_v1_admin, 0);
+
+/**
+ * Digests, which are only good for comparisons.
+ *
+ * @generated from message dcache.v1.IdentifyResponse
+ */
+export type IdentifyResponse = Message<"dcache.v1.IdentifyResponse"> & {
+  /**
+   * Of the cluster id. Missing if the node belongs to no cluster.
+   *
+   * @generated from field: string cluster = 1;
+   */
+  cluster: string;
+
+  /**
+   * Of the name of the node.
+   *
+   * @generated from field: string node = 2;
+   */
+  node: string;
+};
+
+/**
+ * Describes the message dcache.v1.IdentifyResponse.
+ * Use `create(IdentifyResponseSchema)` to create a new message.
+ */
+export const IdentifyResponseSchema: GenMessage<IdentifyResponse> = /*@__PURE__*/
+  messageDesc(file_dcache_v1_admin, 1);
 
 /**
  * @generated from message dcache.v1.StatusRequest
@@ -27,7 +68,7 @@ export type StatusRequest = Message<"dcache.v1.StatusRequest"> & {
  * Use `create(StatusRequestSchema)` to create a new message.
  */
 export const StatusRequestSchema: GenMessage<StatusRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 0);
+  messageDesc(file_dcache_v1_admin, 2);
 
 /**
  * @generated from message dcache.v1.StatusResponse
@@ -170,7 +211,7 @@ export type StatusResponse = Message<"dcache.v1.StatusResponse"> & {
  * Use `create(StatusResponseSchema)` to create a new message.
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 1);
+  messageDesc(file_dcache_v1_admin, 3);
 
 /**
  * @generated from message dcache.v1.BackupState
@@ -196,7 +237,7 @@ export type BackupState = Message<"dcache.v1.BackupState"> & {
  * Use `create(BackupStateSchema)` to create a new message.
  */
 export const BackupStateSchema: GenMessage<BackupState> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 2);
+  messageDesc(file_dcache_v1_admin, 4);
 
 /**
  * @generated from message dcache.v1.Member
@@ -238,7 +279,7 @@ export type Member = Message<"dcache.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 3);
+  messageDesc(file_dcache_v1_admin, 5);
 
 /**
  * @generated from message dcache.v1.TransferLeadershipRequest
@@ -257,7 +298,7 @@ export type TransferLeadershipRequest = Message<"dcache.v1.TransferLeadershipReq
  * Use `create(TransferLeadershipRequestSchema)` to create a new message.
  */
 export const TransferLeadershipRequestSchema: GenMessage<TransferLeadershipRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 4);
+  messageDesc(file_dcache_v1_admin, 6);
 
 /**
  * @generated from message dcache.v1.TransferLeadershipResponse
@@ -276,7 +317,7 @@ export type TransferLeadershipResponse = Message<"dcache.v1.TransferLeadershipRe
  * Use `create(TransferLeadershipResponseSchema)` to create a new message.
  */
 export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 5);
+  messageDesc(file_dcache_v1_admin, 7);
 
 /**
  * @generated from message dcache.v1.LeaveRequest
@@ -296,7 +337,7 @@ export type LeaveRequest = Message<"dcache.v1.LeaveRequest"> & {
  * Use `create(LeaveRequestSchema)` to create a new message.
  */
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 6);
+  messageDesc(file_dcache_v1_admin, 8);
 
 /**
  * @generated from message dcache.v1.LeaveResponse
@@ -309,7 +350,7 @@ export type LeaveResponse = Message<"dcache.v1.LeaveResponse"> & {
  * Use `create(LeaveResponseSchema)` to create a new message.
  */
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 7);
+  messageDesc(file_dcache_v1_admin, 9);
 
 /**
  * @generated from message dcache.v1.SnapshotSaveRequest
@@ -329,7 +370,7 @@ export type SnapshotSaveRequest = Message<"dcache.v1.SnapshotSaveRequest"> & {
  * Use `create(SnapshotSaveRequestSchema)` to create a new message.
  */
 export const SnapshotSaveRequestSchema: GenMessage<SnapshotSaveRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 8);
+  messageDesc(file_dcache_v1_admin, 10);
 
 /**
  * @generated from message dcache.v1.SnapshotChunk
@@ -390,7 +431,7 @@ export type SnapshotChunk = Message<"dcache.v1.SnapshotChunk"> & {
  * Use `create(SnapshotChunkSchema)` to create a new message.
  */
 export const SnapshotChunkSchema: GenMessage<SnapshotChunk> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 9);
+  messageDesc(file_dcache_v1_admin, 11);
 
 /**
  * @generated from message dcache.v1.SnapshotRestoreRequest
@@ -416,7 +457,7 @@ export type SnapshotRestoreRequest = Message<"dcache.v1.SnapshotRestoreRequest">
  * Use `create(SnapshotRestoreRequestSchema)` to create a new message.
  */
 export const SnapshotRestoreRequestSchema: GenMessage<SnapshotRestoreRequest> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 10);
+  messageDesc(file_dcache_v1_admin, 12);
 
 /**
  * @generated from message dcache.v1.SnapshotRestoreResponse
@@ -456,7 +497,7 @@ export type SnapshotRestoreResponse = Message<"dcache.v1.SnapshotRestoreResponse
  * Use `create(SnapshotRestoreResponseSchema)` to create a new message.
  */
 export const SnapshotRestoreResponseSchema: GenMessage<SnapshotRestoreResponse> = /*@__PURE__*/
-  messageDesc(file_dcache_v1_admin, 11);
+  messageDesc(file_dcache_v1_admin, 13);
 
 /**
  * @generated from service dcache.v1.Admin
@@ -471,6 +512,16 @@ export const Admin: GenService<{
     methodKind: "unary";
     input: typeof StatusRequestSchema;
     output: typeof StatusResponseSchema;
+  },
+  /**
+   * Tells whether two addresses lead to the same cluster or node. Needs no token.
+   *
+   * @generated from rpc dcache.v1.Admin.Identify
+   */
+  identify: {
+    methodKind: "unary";
+    input: typeof IdentifyRequestSchema;
+    output: typeof IdentifyResponseSchema;
   },
   /**
    * Only the leader can do this. Other nodes return UNAVAILABLE with the dcache-error not-leader.

@@ -1,0 +1,22 @@
+import { createHash } from 'node:crypto';
+import { create } from '@bufbuild/protobuf';
+import {
+  type IdentifyRequest,
+  IdentifyRequestSchema,
+  type IdentifyResponse,
+  IdentifyResponseSchema,
+} from '../gen/dcache/v1/admin_pb.js';
+import type { NodeStatus } from './admin.js';
+
+export function v1IdentifyRequest(): IdentifyRequest {
+  return create(IdentifyRequestSchema);
+}
+
+/** The reply to `Identify`. Anyone may ask, so it must not reveal the cluster id, which seeds the hash of keys. */
+export function grpcIdentity({ id, cluster }: Pick<NodeStatus, 'id' | 'cluster'>): IdentifyResponse {
+  return create(IdentifyResponseSchema, { cluster: cluster ? identityDigest(cluster) : '', node: identityDigest(id) });
+}
+
+export function identityDigest(name: string): string {
+  return createHash('sha256').update(`identity ${name}`).digest('hex').slice(0, 32);
+}
