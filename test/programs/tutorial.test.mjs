@@ -1,4 +1,4 @@
-// Runs the first example of the README and the steps of docs/tutorial.md, with the code of these pages. Run by scripts/interop/interop-embedded.mjs.
+// Runs the embedRedis example of the README and the steps of docs/tutorial.md, with the code of these pages. Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -68,7 +68,10 @@ class Reader {
 
 test('the application in the README runs its job', async (t) => {
   const reader = new Reader(t);
-  reader.save('app.mjs', samplesOf('README.md')[0]);
+  reader.save(
+    'app.mjs',
+    samplesOf('README.md').find((code) => code.includes('embedRedis')),
+  );
   reader.start();
   await reader.until('it greets', async () => reader.output.includes('Hello Ada\n'));
 });
