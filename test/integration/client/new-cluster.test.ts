@@ -19,7 +19,7 @@ test('after a restart in memory, old ETags, revisions, sessions, positions and n
 
   await start();
   const revision = await old.set('day', 'Monday');
-  await eventually('the value is cached', async () => (await old.get('day')) === (await old.get('day')));
+  await eventually('the value is cached', async () => Object.is(await old.get('day'), await old.get('day')));
   let position = '';
   const change = old.watch({ onStart: (first) => (position = first) }).next();
   await eventually('the watch has started', async () => position !== '');

@@ -1,37 +1,35 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, clientBin, dcacheBin, Node, run } from '../support/harness.js';
+import { clientBin, dcacheBin, http, run } from '../support/harness.js';
 
 const root = new URL('../../../../', import.meta.url);
 const goPage = readFileSync(new URL('docs/coming-from-go.md', root), 'utf8');
 const blocksOf = (page: string, language: string): string[] =>
   [...page.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter(([, name]) => name === language).map(([, , code]) => code!);
 
-const cluster = new Cluster([]);
-const withPorts = (text: string): string =>
-  text.replace(
-    /\b9([02])0([01])\b/g,
-    (_, kind, index) => `${cluster.nodes[index]![kind === '0' ? 'serfPort' : 'rpcPort']}`,
-  );
+const nodes: ChildProcess[] = [];
+/** A free port for each port of the pages. */
+const ports = new Map<string, number>();
+const withPorts = (text: string): string => text.replace(/\d+/g, (number) => `${ports.get(number) ?? number}`);
 
 before(async () => {
-  for (const line of blocksOf(goPage, 'sh')[0]!.trim().split('\n')) {
-    const node = await Node.create(/--id (\w+)/.exec(line)![1]!);
-    cluster.nodes.push(node);
-    node.start(...withPorts(line).split(' ').slice(1, -1));
-  }
+  for (const port of ['9000', '9001', '9200', '9201']) ports.set(port, await freePort());
+  for (const line of withPorts(blocksOf(goPage, 'sh')[0]!).trim().split('\n'))
+    nodes.push(spawn(process.execPath, [dcacheBin, ...line.split(' ').slice(1, -1)], { stdio: 'ignore' }));
   await eventually('both nodes vote', async () => {
-    const statuses = await Promise.all(cluster.nodes.map((node) => node.status()));
-    return statuses.every(({ servers }) => servers.filter(({ voteStatus }) => voteStatus === 'Voter').length === 2);
+    const { text } = await http(ports.get('9201')!, 'GET', '/-/status');
+    return text.match(/"Voter"/g)?.length === 2;
   });
 });
 
-after(() => cluster.destroy());
+after(() => {
+  for (const node of nodes) node.kill('SIGKILL');
+});
 
 /** Runs the commands of a page, and compares their output with the lines that follow them. */
 async function runTranscripts(page: string): Promise<void> {
@@ -72,7 +70,7 @@ test('its bcache example prints what its comments show', async () => {
 });
 
 test('a Redis client at a node without --resp gets an error that names the flag', async (context) => {
-  const redis = new Redis(cluster.nodes[0]!.rpcPort, '127.0.0.1', { retryStrategy: () => null });
+  const redis = new Redis(ports.get('9200')!, '127.0.0.1', { retryStrategy: () => null });
   context.after(() => redis.disconnect());
   redis.on('error', () => {});
   await assert.rejects(redis.get('name'), /does not serve Redis clients; start it with --resp/);
