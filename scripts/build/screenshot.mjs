@@ -4,14 +4,14 @@ import { chromium } from 'playwright-core';
 import { Cluster, http } from '../../test/dist/integration/support/harness.js';
 
 /** Long enough to draw the charts. */
-const loadMs = 30_000;
+const loadMs = 60_000;
 
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' });
 let cluster;
 try {
   cluster = await Cluster.start(3);
   const { rpcPort } = await cluster.leader();
-  const page = await browser.newPage({ viewport: { width: 1280, height: 720 }, colorScheme: 'light' });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 760 }, colorScheme: 'light' });
   await page.goto(`http://127.0.0.1:${rpcPort}/-/`);
   for (const endMs = performance.now() + loadMs; performance.now() < endMs; ) {
     const path = `/product:${Math.floor(2_000 * Math.random() ** 4)}`;
