@@ -34,11 +34,8 @@ export function formatStatus(
       .trimEnd(),
   );
   const disks = views.filter((view) => !('error' in view) && view.isDiskFull);
-  const replies = views.flatMap((view) => ('error' in view ? [] : view));
-  const leader = replies.find(({ role }) => role === 'leader') ?? replies[0];
   return [
     ...table,
-    ...(leader ? summaryLines(leader) : []),
     ...views.flatMap((view) =>
       'error' in view || !view.unencryptedPeers
         ? []
@@ -51,7 +48,9 @@ export function formatStatus(
   ];
 }
 
-function summaryLines({ liveBytes, maxBytes, backup }: NodeStatus): string[] {
+/** The memory and the backup of a cluster, as its leader sees them, or else the first node. */
+export function formatSummary(views: readonly NodeStatus[]): string[] {
+  const { liveBytes = 0, maxBytes, backup } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
   const lines: string[] = [];
   if (maxBytes)
     lines.push(

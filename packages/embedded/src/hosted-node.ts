@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { rmSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import type { Owner } from '@dcache/base/data-directory';
@@ -57,7 +58,8 @@ export class HostedNode {
     this.#entryPath = await registerNode({
       ...ports,
       pid: process.pid,
-      cwd: process.cwd(),
+      // The working directory may have been deleted.
+      cwd: await realpath('.').catch(() => ''),
       dataDir: dataDir && resolve(dataDir),
       backup,
       proofs: (secret === undefined ? [] : [secret, ...otherSecrets]).map((known) => proofOf(known, ports)),

@@ -47,7 +47,9 @@ test('the client finds the node of its secret, and never guesses between two', a
   assert.equal((await fetch((await client('ui')).slice(2))).status, 200);
   assert.match(await client('ui', { DCACHE_SECRET: 'of-another-application' }), /^5 .*found no embedded node/);
   await start({});
-  assert.match(await client('scan'), /^1 .*several embedded nodes.*--addr/);
+  const refusal = await client('scan');
+  assert.match(refusal, /^1 .*several embedded nodes.*--addr/);
+  assert.match(await client(`${/--addr \S+/.exec(refusal)} ui`), /^0 http:/);
   assert.match(await client('scan user:*', { DCACHE_BACKUP: backup }), /^0 .*did you mean 'user:'/);
 });
 

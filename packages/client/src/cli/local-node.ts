@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { realpath } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { resolve } from 'node:path';
 import { askAt, isInOtherContainer, type Owner, ownerOf } from '@dcache/base/data-directory';
@@ -25,7 +26,7 @@ export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'
     const { address, password } = parseSourceUrl(enclosing);
     return at(address, password || undefined);
   }
-  const candidates = maySearch ? await matchingNodes(given.token ?? secretOfShell()) : [];
+  const candidates = maySearch || purpose === 'ui' ? await matchingNodes(given) : [];
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isOpen(given.addresses[0]!))) {
     hint(`uses ${given.addresses[0]}; the embedded node of this machine is at --addr ${candidates[0]!.address}`);
@@ -48,9 +49,8 @@ export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'
 }
 
 /** The backup location of the application in whose environment this command runs. Throws a `TypeError` without one. */
-export async function localBackup({ token, dataDir }: Connection): Promise<string> {
-  const url =
-    process.env['DCACHE_BACKUP'] || chosenNode(await matchingNodes(token ?? secretOfShell(), dataDir))?.backup;
+export async function localBackup(given: Connection): Promise<string> {
+  const url = process.env['DCACHE_BACKUP'] || chosenNode(await matchingNodes(given))?.backup;
   if (url) return url;
   throw new TypeError('the command lacks the backup location; it takes a URL as its argument, or in DCACHE_BACKUP');
 }
@@ -68,18 +68,19 @@ function secretOfShell(): string | undefined {
 type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
 
 /** The running nodes that fit this shell best. A node that shares nothing with it belongs to another application. */
-async function matchingNodes(
-  secret: string | undefined,
-  dataDir = process.env['DCACHE_DATA_DIR'],
-): Promise<RunningNode[]> {
+async function matchingNodes(given: Connection): Promise<RunningNode[]> {
+  const { token: secret = secretOfShell(), dataDir = process.env['DCACHE_DATA_DIR'] } = given;
+  const cwd = await realpath('.').catch(() => undefined);
   const backup = process.env['DCACHE_BACKUP'];
   const criteria: ((node: LocalNodeEntry) => boolean)[] = [
     (node) => !!dataDir && node.dataDir === resolve(dataDir),
     (node) => hasSecret(node, secret),
     (node) => !!backup && node.backup === backup,
-    (node) => node.cwd === process.cwd(),
+    (node) => node.cwd === cwd,
   ];
-  const related = (await registeredNodes(secret)).filter((node) => criteria.some((fits) => fits(node)));
+  const related = (await registeredNodes(secret)).filter((node) =>
+    given.isDefaultAddress ? criteria.some((fits) => fits(node)) : given.addresses.includes(node.address),
+  );
   const asked = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
   let nodes = asked.filter((node): node is RunningNode => node.status !== undefined);
   for (const fits of criteria) if (nodes.some(fits)) nodes = nodes.filter(fits);

@@ -2,7 +2,15 @@ import type { RestoreResult, SavedMoment } from '@dcache/protocol';
 import type { Client } from '../client.js';
 import { type Action, ExitCode } from '../command-line.js';
 import { ClientError } from '../errors.js';
-import { counted, formatBytes, formatSaved, formatServer, formatStatus, formatValue } from '../format.js';
+import {
+  counted,
+  formatBytes,
+  formatSaved,
+  formatServer,
+  formatStatus,
+  formatSummary,
+  formatValue,
+} from '../format.js';
 import { bench, formatBench } from './bench.js';
 import { reportError } from './error-report.js';
 import { FileError, isOfDisk } from './file-error.js';
@@ -146,6 +154,7 @@ async function status(client: Client, { addresses, isJson, signal }: Surrounding
   if (isJson) json(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
   else for (const text of formatStatus(views)) line(text);
   if (unasked && !isJson) line(`other members: ${unasked.join(', ')}; run this command on their machines for details`);
+  if (!isJson) for (const text of formatSummary(views.flatMap((view) => ('error' in view ? [] : view)))) line(text);
   if (fault === undefined) return ExitCode.ok;
   reportError(isJson, `${fault.message} [${fault.reason ?? fault.code}]`, fault);
   return fault.code === 'unavailable' ? ExitCode.unavailable : ExitCode.error;
