@@ -1,5 +1,4 @@
 import type { Socket } from 'node:net';
-import { settingName } from '@dcache/base';
 import { preface, type Route } from '@dcache/mux';
 
 /** Redis clients send each command as an array. */
@@ -13,7 +12,7 @@ const maxOpenMs = 3_000;
  * because clients ignore the errors of their first ones, such as `CLIENT SETINFO`.
  */
 export function refuseResp(socket: Socket): void {
-  const error = `-ERR this node does not serve Redis clients; start it with ${settingName('resp')}\r\n`;
+  const error = '-ERR this node does not serve Redis clients; start it with --resp\r\n';
   const timer = setTimeout(() => socket.destroy(), maxOpenMs).unref();
   let repliesLeft = maxReplies;
   socket.once('close', () => clearTimeout(timer));
