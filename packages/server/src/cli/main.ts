@@ -68,7 +68,16 @@ export async function main(args: readonly string[], context: ServerContext = {})
     tuneGarbageCollector();
     if (isForPeople && logger.isLevelEnabled('info')) {
       const { cluster, maxBytes } = server.status();
-      output.write(startMessage(options, server.rpcAddr, version, cluster, server.redisPorts, maxBytes));
+      output.write(
+        startMessage(
+          options,
+          server.rpcAddr,
+          version,
+          cluster,
+          server.redisPorts,
+          server.isReady ? maxBytes : undefined,
+        ),
+      );
     }
   } catch (error) {
     // Commander has printed its message. It also throws for the help, with exit code 0.

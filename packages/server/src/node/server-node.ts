@@ -237,7 +237,7 @@ export class ServerNode {
         id,
         rpc: localNode.rpcAddr,
         serf: formatAddress(serfAddress.host, serfAddress.port),
-        maxBytes: group.stateMachine.store.stats().maxBytes,
+        ...(founds && { maxBytes: group.stateMachine.store.stats().maxBytes }),
       },
       founds ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
     );
