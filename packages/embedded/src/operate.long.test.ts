@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -80,17 +80,13 @@ test('host opens the port at another address, for clients with the secret', {
   await assert.rejects(ping('127.0.0.2', ''), /NOAUTH/);
 });
 
-test('beside a process of version 0.3.0, the owner of a folder is announced in the file of that version', async (t) => {
+test('a process refuses to share a directory with a version before 0.6.0, and names the way to upgrade', async (t) => {
   const dataDir = join(folders, 'old');
   const first = await start(t, { dataDir });
-  renameSync(join(dataDir, 'owner'), join(dataDir, 'owner.json'));
-  const second = await start(t, { dataDir });
-  await first.stop();
-  await second.client.set('job', '1');
-  assert.deepEqual(
-    readdirSync(dataDir).filter((name) => name.startsWith('owner')),
-    ['owner.json'],
-  );
+  const { pid, address } = JSON.parse(readFileSync(join(dataDir, 'owner'), 'utf8'));
+  writeFileSync(join(dataDir, 'owner.json'), JSON.stringify({ pid, address }));
+  await assert.rejects(start(t, { dataDir }), /a version before 0\.6\.0; stop it first, or upgrade it/);
+  assert.equal(await first.client.set('job', '1'), 'OK');
 });
 
 test('each user of a folder gets the status and the metrics of the node, until it stops', async (t) => {

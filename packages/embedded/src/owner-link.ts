@@ -36,7 +36,7 @@ export async function linkTo(owner: Owner, secret: string | undefined): Promise<
   return undefined;
 }
 
-/** Up to version 0.5.0, an owner announces its advertised address, which may lead to another machine. */
+/** An owner before 0.6.0 is only contacted in order to refuse it. Its address may lead to another machine. */
 function localAddressOf({ address, listen = '', options }: Owner): Address {
   const { port } = parseAddress(address)!;
   const bound = options ? undefined : parseAddress(listen)?.host;
@@ -50,15 +50,16 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
 export async function agreeWith(owner: Owner, config: ResolvedOptions, path: string, logger: Logger): Promise<boolean> {
   const { listen, port, host } = config;
   const uses = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
+  if (!owner.options || !owner.questions)
+    throw new Error(
+      `${uses} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version opens its data`,
+    );
+  const ask = askOwner(owner.questions);
   if (owner.listen !== listen)
     throw new Error(
       `${uses} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
         `its own ${settingName('data-dir')}`,
     );
-  if (owner.backupId === undefined) {
-    if (port === 0 || (owner.port === port && host === undefined)) return true;
-    throw new Error(`${uses} with an earlier version, which cannot open port ${port} for this process; stop it first`);
-  }
   const differing = differingOptions(owner, config);
   if (differing.length > 0)
     logger.warn(
@@ -66,18 +67,15 @@ export async function agreeWith(owner: Owner, config: ResolvedOptions, path: str
       `${uses} with another value of ${differing.join(', ')}. The process that hosts the node decides, and any ` +
         'process can become that host, so give all of them the same options',
     );
-  if (config.http && owner.options && (await askOwner(owner.questions)('http').catch(() => undefined)) === undefined)
-    return false;
+  if (config.http && (await ask('http').catch(() => undefined)) === undefined) return false;
   // This process opens its fixed port itself, also with TLS.
   if (isInOtherContainer(owner)) return true;
   if (config.tlsNames.length > 0) {
-    if (!owner.options)
-      throw new Error(`${uses} with an earlier version, which lacks ${settingName('tls-names')}; stop it first`);
     const question = `tls ${config.tlsOnly} ${config.tlsNames.join(' ')}` as const;
-    if ((await askOwner(owner.questions)(question).catch(() => undefined)) === undefined) return false;
+    if ((await ask(question).catch(() => undefined)) === undefined) return false;
   }
   if (port === 0) return true;
-  const fault = await askOwner(owner.questions)(`open ${port} ${host ?? ''}`).catch(() => undefined);
+  const fault = await ask(`open ${port} ${host ?? ''}`).catch(() => undefined);
   if (fault) throw new Error(fault);
   return fault !== undefined;
 }

@@ -14,12 +14,8 @@ export function answersOf(server: Server): Answerer {
   };
 }
 
-/** A process of version 0.3.0 has no such port. It has announced itself when it was ready. */
 export function askOwner(
-  at: QuestionPort | undefined,
+  at: QuestionPort,
 ): (question: Question | 'http' | `tls ${boolean} ${string}` | `open ${number} ${string}`) => Promise<string> {
-  return async (question) => {
-    if (!at) return question === 'status' ? '{"isReady":true}' : '';
-    return askAt(at, question);
-  };
+  return (question) => askAt(at, question);
 }

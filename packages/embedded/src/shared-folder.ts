@@ -40,7 +40,6 @@ export class SharedFolder {
   /** Whether its data is never used after the machine has stopped. Valid after `lock`. */
   isForOneBoot = false;
   #stopSharing: (() => void) | undefined;
-  #hasOldSibling = false;
 
   private constructor(path: string, isTemporary: boolean) {
     this.path = path;
@@ -84,7 +83,7 @@ export class SharedFolder {
   /** Call it with the lock, which has removed the files of earlier owners. */
   async announce(owner: Owner): Promise<void> {
     this.#stopSharing = await shareWithContainers(this.path, owner);
-    const files = ownerFiles.slice(this.#hasOldSibling ? 0 : 1).map((name) => join(this.path, name));
+    const files = ownerFiles.slice(1).map((name) => join(this.path, name));
     const draft = 'dcache.owner.part';
     await rm(join(this.path, draft), { force: true });
     await this.#create(draft, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
@@ -97,11 +96,6 @@ export class SharedFolder {
     this.#stopSharing = undefined;
     for (const file of ownerFiles.map((name) => join(this.path, name)))
       if (await readOwnerFile(file)) await rm(file, { force: true, maxRetries: 5 });
-  }
-
-  /** If the owner uses the file of version 0.3.0, processes of that version may follow this process later. */
-  async noteSibling(): Promise<void> {
-    this.#hasOldSibling = (await readOwnerFile(join(this.path, ownerFiles[0]))) !== undefined;
   }
 
   owner(): Promise<Owner | undefined> {

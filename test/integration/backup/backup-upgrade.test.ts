@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Server } from 'dcache';
 import { Cluster, Node } from '../support/harness.js';
 import { buildReleased, whyNotReleased } from '../support/released.js';
@@ -21,7 +21,7 @@ async function call(node: Pick<Node, 'rpcPort'>, ...words: string[]): Promise<st
 }
 
 test('version 0.4.0 hands its backup over, and starts from it again with all data', {
-  skip: whyNotReleased(),
+  skip: onlyInFullRun || whyNotReleased(),
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-backup-upgrade-'));
   const place = join(folder, 'backup');
@@ -46,7 +46,7 @@ test('version 0.4.0 hands its backup over, and starts from it again with all dat
 });
 
 test('version 0.5.0 hands over to an instance with discovery, and continues if that deployment fails', {
-  skip: whyNotReleased(),
+  skip: onlyInFullRun || whyNotReleased(),
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-backup-upgrade-'));
   const place = join(folder, 'backup');

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,9 +11,10 @@ import { Client } from '@dcache/client';
 import { encodeLogEntry } from '@dcache/protocol';
 import { type Command, CommandType, ExpireOnly, ExpiryType, type Update, UpdateType } from '@dcache/protocol/commands';
 import { RandomWrites } from '@dcache/sim';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, paceLoad } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
 import { embedRedis } from 'dcache/embedded';
+import { Redis } from 'ioredis';
 import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
 import { Load } from '../support/load.js';
 import { RedisLoad } from '../support/redis-load.js';
@@ -29,42 +32,6 @@ function builtRelease(commit: Released = released[0]): ReturnType<typeof buildRe
   building.set(commit, known);
   return known;
 }
-
-for (const commit of released)
-  test(`this version opens the data folder of ${commit.slice(0, 7)}`, { skip: whyNotReleased() }, async () => {
-    const place = join(folder, `data-${commit}`);
-    const node = await Node.create('node1', ['--in-memory=false', '--data-dir', place]);
-    const command = async (bin: string, ...args: string[]): Promise<string> => {
-      const { code, stdout, stderr } = await run(process.execPath, [bin, '--addr', addressOf(node), ...args]);
-      assert.equal(code, 0, stderr);
-      return stdout;
-    };
-    try {
-      const old = await builtRelease(commit);
-      node.bin = old.server;
-      node.start('--bootstrap');
-      await new Cluster([node]).formed(1);
-      for (let i = 0; i < 50; i++) assert.equal((await node.set(`in-snapshot-${i}`, `value ${i}`)).status, 200);
-      const saved = join(folder, `${commit}.dcache`);
-      await command(old.client, 'snapshot-save', saved);
-      for (let i = 0; i < 50; i++) assert.equal((await node.set(`in-log-${i}`, `value ${i}`)).status, 200);
-      assert.equal(await node.stop(), 0, node.output);
-      node.bin = dcacheBin;
-      node.start();
-      await new Cluster([node]).formed(1);
-      const check = async (kind: string): Promise<void> => {
-        for (let i = 0; i < 50; i++) assert.equal((await node.get(`${kind}-${i}`)).text, `value ${i}`);
-      };
-      await check('in-snapshot');
-      await check('in-log');
-      await node.set('in-snapshot-0', 'other');
-      await command(clientBin, 'snapshot-restore', saved, '--replace');
-      await check('in-snapshot');
-      assert.equal((await node.get('in-log-0')).status, 404);
-    } finally {
-      await node.kill();
-    }
-  });
 
 /** A message of each node reaches a subscriber on each node once, also from a transaction. */
 async function publishOnAll(nodes: readonly Node[]): Promise<void> {
@@ -150,9 +117,7 @@ test('a cluster of the released version can be upgraded node by node under load,
         return (await node.status()).role === 'leader';
       });
       await redisLoad.progress();
-      const older = nodes.filter(({ bin }) => bin !== dcacheBin).map(({ name }) => name);
-      assert.deepEqual((await node.status()).unencryptedPeers?.sort() ?? [], older);
-      assert.equal(node.output.includes('the connection to a peer is not encrypted'), older.length > 0);
+      for (const member of nodes) assert.equal((await member.status()).unencryptedPeers, undefined);
       const wire = new RespWire(first.rpcPort);
       assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), /:-1/);
       assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), /OK/);
@@ -286,7 +251,7 @@ const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 for (const place of ['log', 'snapshot'])
   test(`this version opens a ${place} that commands have damaged in version 0.2.0`, {
-    skip: whyNotReleased(),
+    skip: onlyInFullRun || whyNotReleased(),
   }, async () => {
     const node = await Node.create('node1', [
       '--in-memory=false',
@@ -305,7 +270,7 @@ for (const place of ['log', 'snapshot'])
       return replies;
     };
     try {
-      node.bin = (await builtRelease(released[3])).server;
+      node.bin = (await builtRelease(released[4])).server;
       node.start('--standalone');
       await new Cluster([node]).formed(1);
       await send(
@@ -403,17 +368,17 @@ test('tokens can be given to a running cluster node by node, and then each node 
   }
 });
 
-test('version 0.2.0 is refused with the way to upgrade it', {
-  skip: whyNotReleased(),
+test('version 0.5.0 is refused with the way to upgrade it', {
+  skip: onlyInFullRun || whyNotReleased(),
 }, async () => {
   const cluster = await Cluster.start(1);
   const [first] = cluster.nodes as [Node];
   const old = await Node.create('old');
   try {
-    old.bin = (await builtRelease(released[3])).server;
+    old.bin = (await builtRelease(released[1])).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/.test(first.output),
+      /old runs a version before 0\.6\.0; upgrade every node to 0\.6\.0 first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {
@@ -431,4 +396,58 @@ test('the released client shows the status of an embedded node with a secret', {
   const { code, stdout, stderr } = await run(process.execPath, [client, ...flags, 'status']);
   assert.equal(code, 0, stderr);
   assert.match(stdout, /leader/i);
+});
+
+test('instances of the released version with discovery are replaced one by one under writes', {
+  skip: whyNotReleased(),
+}, async (t) => {
+  const flags = [
+    '--backup',
+    pathToFileURL(join(folder, 'backup')).href,
+    '--discovery',
+    'backup',
+    '--listen',
+    '127.0.0.1:0',
+  ];
+  const application = [process.execPath, '-e', 'console.log(process.env.REDIS_URL); process.stdin.resume()'];
+  const acknowledged: string[] = [];
+  let log = '';
+  const start = async (bin: string) => {
+    const env = { ...process.env, DCACHE_SECRET: 'the-secret-of-this-cluster' };
+    const child = spawn(process.execPath, [bin, 'run', ...flags, '--', ...application], { env });
+    t.after(() => child.kill('SIGKILL'));
+    child.stderr.on('data', (text) => (log += text));
+    const url = await eventually('an instance serves', () => child.stdout.read() ?? undefined);
+    const client = new Redis(String(url).trim()).on('error', () => {});
+    let isStopping = false;
+    t.after(() => {
+      isStopping = true;
+      client.disconnect();
+    });
+    const writing = (async () => {
+      for (let n = 0; !isStopping; n++) {
+        await client.sadd('written', `${child.pid} ${n}`);
+        acknowledged.push(`${child.pid} ${n}`);
+        await paceLoad();
+      }
+    })();
+    const stopWriting = (): Promise<void> => {
+      isStopping = true;
+      return writing;
+    };
+    return { child, client, stopWriting };
+  };
+  const { server } = await builtRelease();
+  const instances = [await start(server), await start(server)];
+  for (let left = instances.length; left > 0; left--) {
+    instances.push(await start(dcacheBin));
+    const { child, client, stopWriting } = instances.shift()!;
+    await stopWriting();
+    client.disconnect();
+    child.kill('SIGTERM');
+    await once(child, 'exit');
+  }
+  await Promise.all(instances.map(({ stopWriting }) => stopWriting()));
+  for (const { client } of instances) assert.deepEqual((await client.smembers('written')).sort(), acknowledged.sort());
+  assert.doesNotMatch(log, /handover|fails over|standby/);
 });

@@ -2,7 +2,7 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 
 /**
  * A PUBLISH of a transaction gets this extra argument if the leader must run it, so that its message has the place of the
- * transaction among the others. A node of version 0.5.0 sends none, because it publishes itself after the transaction.
+ * transaction among the others. A node that is alone publishes itself after the transaction.
  */
 export const forLeader = (args: Arguments): Arguments => [...args, new Uint8Array()];
 

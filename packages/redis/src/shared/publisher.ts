@@ -40,8 +40,8 @@ interface Publication {
 /**
  * Publishes the messages of this node's clients, and delivers those of all nodes.
  *
- * In a cluster, every message takes the `RespStream` of the leader. A node that is alone delivers directly. So does one
- * whose cluster has a member of version 0.5.0, and it also sends the message to each other node itself.
+ * In a cluster, every message takes the `RespStream` of the leader. A node that is alone delivers directly. So do the
+ * nodes of the server for tests, which share a process and have no leader.
  */
 export class Publisher {
   readonly #context: PublisherContext;
@@ -135,7 +135,7 @@ export class Publisher {
 
   /**
    * A write waits for this if its client has published without waiting for the leader. The message of a script is
-   * numbered at once, except by a new leader. A direct message takes other connections than the log. Never rejects.
+   * numbered at once, except by a new leader. Never rejects.
    */
   confirm(): Promise<unknown> | undefined {
     const { relay, stream } = this.#context;

@@ -3,13 +3,12 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { finish, TextSet, utf8 } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
-import { answerPubsub } from '../admin/pubsub.js';
 import type { RelayLinks } from '../node/peers.js';
 import { RemoteSubscribers } from './remote-subscribers.js';
 import { type SubscriptionKind, Subscriptions } from './subscriptions.js';
 
-/** Node 0 publishes, and node 1 has the subscribers. With `isOld`, that one behaves like version 0.4.0. */
-function twoNodes(isOld = false) {
+/** Node 0 publishes, and node 1 has the subscribers. */
+function twoNodes() {
   const clock = new HandClock();
   const network = { isUp: true, members: [0, 1], largestBytes: 0 };
   const subscriptions = new Subscriptions();
@@ -21,14 +20,11 @@ function twoNodes(isOld = false) {
         if (network.isUp) nodes[to]?.receive(bytes!, id);
         return network.isUp;
       },
-      ask: async (to, parts) =>
-        network.isUp ? (nodes[to]?.answer(parts, id) ?? answerPubsub({ subscriptions }, parts)) : undefined,
+      ask: async (to, parts) => (network.isUp ? nodes[to]?.answer(parts, id) : undefined),
       onChange: () => {},
     }),
   );
-  const nodes = [new Subscriptions(), ...(isOld ? [] : [subscriptions])].map(
-    (own, id) => new RemoteSubscribers(own, links[id]!, clock),
-  );
+  const nodes = [new Subscriptions(), subscriptions].map((own, id) => new RemoteSubscribers(own, links[id]!, clock));
   for (const node of nodes) node.start();
   return {
     network,
@@ -56,29 +52,28 @@ function twoNodes(isOld = false) {
   };
 }
 
-for (const isOld of [false, true])
-  test(`the counts of ${isOld ? 'version 0.4.0' : 'another node'} are repaired after lost messages, and end with the node`, async () => {
-    const { network, links, publisher, count, subscribe, settle } = twoNodes(isOld);
-    const leave = subscribe('channel', ['a']);
-    subscribe('pattern', ['a*']);
-    await publisher.update();
-    assert.deepEqual(['a', 'ab', 'b'].map(count), [2, 1, 0]);
-    network.isUp = false;
-    leave();
-    subscribe('channel', ['b']);
-    await settle();
-    assert.equal(publisher.update(), undefined);
-    network.isUp = true;
-    await settle();
-    assert.deepEqual(['a', 'b'].map(count), [1, 1]);
-    links[0]!.onChange(1, false);
-    assert.deepEqual(['a', 'b'].map(count), [0, 0]);
-    await settle();
-    assert.deepEqual(['a', 'b'].map(count), [1, 1]);
-    network.members = [0];
-    await settle();
-    assert.deepEqual(['a', 'b'].map(count), [0, 0]);
-  });
+test('the counts of another node are repaired after lost messages, and end with the node', async () => {
+  const { network, links, publisher, count, subscribe, settle } = twoNodes();
+  const leave = subscribe('channel', ['a']);
+  subscribe('pattern', ['a*']);
+  await publisher.update();
+  assert.deepEqual(['a', 'ab', 'b'].map(count), [2, 1, 0]);
+  network.isUp = false;
+  leave();
+  subscribe('channel', ['b']);
+  await settle();
+  assert.equal(publisher.update(), undefined);
+  network.isUp = true;
+  await settle();
+  assert.deepEqual(['a', 'b'].map(count), [1, 1]);
+  links[0]!.onChange(1, false);
+  assert.deepEqual(['a', 'b'].map(count), [0, 0]);
+  await settle();
+  assert.deepEqual(['a', 'b'].map(count), [1, 1]);
+  network.members = [0];
+  await settle();
+  assert.deepEqual(['a', 'b'].map(count), [0, 0]);
+});
 
 test('a long copy goes in small messages, and the changes during it count', async () => {
   const { network, count, subscribe, settle } = twoNodes();

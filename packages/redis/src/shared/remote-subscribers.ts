@@ -1,18 +1,16 @@
-import { ByteReader, type Clock, equalBytes, TextMap } from '@dcache/base';
+import { type Clock, equalBytes, TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 import type { RelayLinks } from '../node/peers.js';
 import { PatternMatcher } from './pattern-matcher.js';
 import { type Counted, decodeCounts, SubscriberFeed } from './subscriber-feed.js';
-import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './subscriptions.js';
+import { type SubscriptionKind, type Subscriptions } from './subscriptions.js';
 
-/** Asks a node for its feed, and is its answer. Version 0.4.0 and a node without Redis clients give an empty one. */
+/** Asks a node for its feed, and is its answer. A node without Redis clients gives an empty answer. */
 const question = Buffer.from('subscribers');
 /** Interval at which nodes without a feed are asked again, in milliseconds. */
 const retryMs = 250;
 /** The same after a missing answer. The question itself may be what keeps that node busy. */
 const silentMs = 2_000;
-/** The counts of version 0.4.0 are used for this time for each of its names, so that polling many names takes little of its time. */
-const validPerNameMs = 0.1;
 
 /** What this node knows of another one. */
 interface Peer {
@@ -128,23 +126,11 @@ export class RemoteSubscribers {
     return peer.asking;
   }
 
-  /** Asks for the feed. Version 0.4.0 has none, so it gets the questions of PUBSUB. */
+  /** Asks for the feed. */
   async #fetch(id: number, peer: Peer): Promise<void> {
-    const ask = async (parts: readonly Uint8Array[]): Promise<readonly Uint8Array[]> =>
-      (await this.#links.ask(id, parts)) ?? Promise.reject(new Error('the node has not answered'));
-    if ((await ask([question])).length > 0) return;
-    let servesRedis = false;
-    const poll = async (kind: SubscriptionKind): Promise<Counted[]> => {
-      const names = await ask([Buffer.from(kind)]);
-      // With one more name, only a node without Redis clients gives an empty answer.
-      const counts = await ask([Buffer.from(kind), ...names, question]);
-      servesRedis = counts.length > 0;
-      return names.map((name, at) => [kind, nameOf(name), new ByteReader(counts[at]!).varint()]);
-    };
-    const counts = (await Promise.all(subscriptionKinds.map(poll))).flat();
-    // The first millisecond lets a pipeline go on.
-    const validMs = servesRedis ? 1 + validPerNameMs * counts.length : Number.POSITIVE_INFINITY;
-    if (this.#peers.get(id) === peer) this.#replace(peer, counts, this.#clock.monotonicMs() + validMs);
+    const answer = await this.#links.ask(id, [question]);
+    if (!answer) throw new Error('the node has not answered');
+    if (answer.length === 0 && this.#peers.get(id) === peer) this.#replace(peer, [], Number.POSITIVE_INFINITY);
   }
 
   #peer(id: number): Peer {

@@ -9,13 +9,16 @@ const old: Command = { type: CommandType.transaction, checks: [], writes, atomic
 const newer: Command = { type: CommandType.raise, level: latestLevel };
 
 function gateOf(levels: Record<number, number>, appliedLevel = 1): FeatureGate {
-  return new FeatureGate({
-    appliedLevel: () => appliedLevel,
-    confState: () => ({ voters: [1, 2], learners: [3], votersOutgoing: [], learnersNext: [], autoLeave: false }),
-    levelOf: (id) => levels[id],
-    isSelf: (id) => id === 1,
-    nameOf: (id) => `node${id}`,
-  });
+  return new FeatureGate(
+    {
+      appliedLevel: () => appliedLevel,
+      confState: () => ({ voters: [1, 2], learners: [3], votersOutgoing: [], learnersNext: [], autoLeave: false }),
+      levelOf: (id) => levels[id],
+      isSelf: (id) => id === 1,
+      nameOf: (id) => `node${id}`,
+    },
+    8,
+  );
 }
 
 test('a new command is refused until every member is known to read it, including learners', () => {

@@ -1,8 +1,8 @@
 import { type Command, DcacheError, latestLevel, levelOf } from '@dcache/protocol/commands';
 import type { ConfState } from '@dcache/raft';
 
-/** The feature level of version 0.3.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
-export const oldestLevel = 8;
+/** The feature level of version 0.6.0, from which a cluster can be upgraded node by node. Earlier versions are refused. */
+export const oldestLevel = 10;
 
 /** What the members of the cluster can read. */
 export interface MemberFeatures {
@@ -21,8 +21,11 @@ export interface MemberFeatures {
  */
 export class FeatureGate {
   readonly #members: MemberFeatures;
+  readonly #oldestLevel: number;
 
-  constructor(members: MemberFeatures) {
+  /** `oldest` is the lowest level that a member can have. */
+  constructor(members: MemberFeatures, oldest: number = oldestLevel) {
+    this.#oldestLevel = oldest;
     this.#members = members;
   }
 
@@ -42,13 +45,13 @@ export class FeatureGate {
     if (level === undefined || (this.#members.levelOf(id) ?? 0) >= level) return undefined;
     return new DcacheError(
       'unsupported',
-      `this request needs version 0.4.0 on all nodes, and ${this.#members.nameOf(id) ?? id} runs an earlier one or is not connected; nothing was done, so finish the upgrade first`,
+      `this request needs the present version on all nodes, and ${this.#members.nameOf(id) ?? id} runs an earlier one or is not connected; nothing was done, so finish the upgrade first`,
     );
   }
 
   /** The level of a command, if neither the log nor the oldest possible member has reached it. */
   #newLevelOf(command: Command): number | undefined {
-    const known = Math.max(oldestLevel, this.#members.appliedLevel());
+    const known = Math.max(this.#oldestLevel, this.#members.appliedLevel());
     if (known >= latestLevel) return undefined;
     const level = levelOf(command);
     return level > known ? level : undefined;

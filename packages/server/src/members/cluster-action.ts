@@ -89,7 +89,7 @@ export function decideAction(view: ClusterView): ClusterAction {
   return senior === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: senior };
 }
 
-/** Whether the cluster of a member has given the backup up. It may not know that yet, or run version 0.4.0. */
+/** Whether the cluster of a member has given the backup up. It may not know that yet. */
 export function isRetired(member: PoolMember, last: LastRecord | undefined): boolean {
   const cluster = clusterOf(member);
   if (cluster === undefined || last === undefined) return false;
@@ -110,9 +110,9 @@ function ofStandby({ others, isStandalone }: ClusterView, backup: BackupView): C
   if (backup.isUnresponsive || isVacant(backup)) return { kind: 'promote' };
   // Before joining, because gossip may work although the port for replication is blocked.
   if (backup.isDiscovering && backup.isUnreachable) return { kind: 'request-handover' };
-  // Only a leader can add this node. Servers of version 0.4.0 do not announce whether they lead.
+  // Only a leader can add this node.
   const leads = (member: PoolMember): boolean =>
-    clusterOf(member) === last?.cluster && member.tags.get(memberTags.leads) !== 'no';
+    clusterOf(member) === last?.cluster && member.tags.get(memberTags.leads) === 'yes';
   if (last && !isStandalone && joinable(others, last).some(leads)) return { kind: 'join', cluster: last.cluster };
   return { kind: 'probe' };
 }

@@ -246,7 +246,7 @@ export class ClusterWatch {
     const { log, logger } = this.#options;
     logger.error(
       { cluster: log.cluster, seen },
-      `cluster ${seen} was bootstrapped while it could not reach this older one, and has other data; its nodes stop by themselves, except those of version 0.3.0`,
+      `cluster ${seen} was bootstrapped while it could not reach this older one, and has other data; its nodes stop by themselves`,
     );
   }
 

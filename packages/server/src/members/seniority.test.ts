@@ -12,7 +12,7 @@ const member = (cluster: string, tags: Record<string, string> = {}) => ({
   tags: new Map(Object.entries({ cluster, ...tags })),
 });
 
-test('a dated id has the form that version 0.3.0 expects', () => {
+test('a dated id has the form of any other id', () => {
   assert.match(early, /^[0-9a-f]{16}$/);
 });
 
@@ -22,7 +22,7 @@ test('only an older cluster that has a leader stops a node', () => {
   assert.equal(seniorOf(late, [member(early, { leads: 'no' }), member(early, { leads: 'no' })]), undefined);
 });
 
-test('a cluster of version 0.3.0 is the older one, unless only its remains are left', () => {
+test('a cluster of servers is the older one, unless only its remains are left', () => {
   assert.equal(seniorOf(early, [member(undated), member(undated)]), undated);
   assert.equal(seniorOf(early, [member(undated)]), undefined);
   assert.equal(seniorOf(early, [member(undated), member(undated, { quorum: 'lost' })]), undefined);

@@ -3,7 +3,7 @@ import { memberTags } from './member-tags.js';
 
 /*
  * Which of two embedded clusters goes on when they meet. The id of such a cluster contains the time of its start, so every member
- * knows it without a leader, and members of version 0.3.0 keep it, too. (ADR 141)
+ * knows it without a leader. (ADR 141)
  *
  *     id  dca0 | seconds since 1970: 8 hexadecimal digits | 4 random digits
  */
@@ -22,7 +22,7 @@ export function isOlder(cluster: string, than: string): boolean {
 
 /**
  * An older cluster that serves, among these live members. The remains of one that has lost its majority must not stop its successor.
- * Nodes of version 0.3.0 do not tell whether they lead, so two of them count as a cluster that serves.
+ * Servers without a backup do not tell whether they lead, so two of them count as a cluster that serves.
  */
 export function seniorOf(own: string, alive: readonly PoolMember[]): string | undefined {
   const clusterOf = ({ tags }: PoolMember): string => tags.get(memberTags.cluster) ?? own;

@@ -24,7 +24,6 @@ export interface FanOutOptions {
   readonly backlog: Backlog;
   /** Limit for the unacknowledged bytes of each follower. */
   readonly windowBytes: number;
-  readonly isMixed: () => boolean;
   readonly send: (to: number, frame: Append) => boolean;
 }
 
@@ -109,12 +108,12 @@ export class FanOut {
   }
 
   #send(id: number, progress: Progress, maxBytes: number): void {
-    const { term, backlog, isMixed, send } = this.#options;
+    const { term, backlog, send } = this.#options;
     const { floor } = this;
     const slice = backlog.slice(progress.sent, maxBytes);
     const token = slice.batches.reduce((sum, batch) => sum + sizeOf(batch), progress.sentToken + 1);
     const lastNumber = backlog.last.number;
-    if (!send(id, { type: FrameType.append, term, token, isMixed: isMixed(), lastNumber, floor, slice })) {
+    if (!send(id, { type: FrameType.append, term, token, lastNumber, floor, slice })) {
       progress.isBlocked = true;
       return;
     }

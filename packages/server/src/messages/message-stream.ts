@@ -1,11 +1,10 @@
 import { randomInt } from 'node:crypto';
 import { type Clock, equalBytes, pause } from '@dcache/base';
-import { messageStreamLevel } from '@dcache/protocol/commands';
 import type { RespStream, StreamListener } from '@dcache/redis';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame } from '../peers/forwarder.js';
 import type { Peers } from '../peers/peers.js';
-import { Backlog, type Batch, isLater, isSame, noPosition, type Position, type Slice } from './backlog.js';
+import { Backlog, type Batch, isLater, isSame, type Position, type Slice } from './backlog.js';
 import { Sequencer, type StreamMembers } from './sequencer.js';
 import {
   type Append,
@@ -24,7 +23,7 @@ const handOverMs = 1_000;
 
 export interface MessageStreamOptions {
   readonly log: Pick<RaftReplicatedLog, 'id' | 'isLeader' | 'leader' | 'leaderTerm' | 'settled' | 'status'>;
-  readonly links: Pick<Peers, 'sendFrame' | 'sendInOrder' | 'featureOf'>;
+  readonly links: Pick<Peers, 'sendFrame' | 'sendInOrder'>;
   /** A follower that lags by more than about twice this size has a gap. */
   readonly backlogBytes: number;
   readonly requestTimeoutMs: number;
@@ -67,7 +66,7 @@ export class MessageStream implements RespStream {
   readonly #options: MessageStreamOptions;
   readonly #backlog: Backlog;
   readonly #origin = randomInt(1, 2 ** 48 - 1);
-  #members: StreamMembers = { followers: [], isMixed: false, hasOtherVoter: true };
+  #members: StreamMembers = { followers: [], hasOtherVoter: true };
   /** From the election of this node until a later leader continues the stream. */
   #sequencer: Sequencer | undefined;
   /** The highest term of a leader whose frame this node has answered, or in which it has led. */
@@ -77,8 +76,6 @@ export class MessageStream implements RespStream {
   /** The last term in which this node was elected without the voters that had lost their logs. */
   #recoveryTerm = 0;
   #isComplete = false;
-  /** Whether the leader, or a member according to the leader, runs a version without the stream. */
-  #isMixed = false;
   #publishingIndex = 0;
   #lastRequest = 0;
   /** The last term in which a request of this node was numbered. */
@@ -95,7 +92,7 @@ export class MessageStream implements RespStream {
 
   get isUsed(): boolean {
     const isAlone = this.isOpen && this.#sequencer !== undefined && this.#members.followers.length === 0;
-    return !isAlone && !this.#isMixed;
+    return !isAlone;
   }
 
   get isOpen(): boolean {
@@ -169,13 +166,6 @@ export class MessageStream implements RespStream {
         () => log.leaderTerm === term && term > this.#term && this.#lead(term),
         retry,
       );
-    } else if (this.#lacksStream(log.leader())) {
-      this.#enterTerm(term);
-      this.#sequencer = undefined;
-      this.#isMixed = true;
-      this.#isComplete = false;
-      this.#backlog.reset(noPosition);
-      this.#giveUp('retry');
     }
   }
 
@@ -185,12 +175,9 @@ export class MessageStream implements RespStream {
     if (!this.#sequencer || !this.#options.log.isLeader) return;
     const { log } = this.#options;
     const { voters, votersOutgoing, learners } = log.status().confState;
-    const others = [...new Set([...voters, ...votersOutgoing, ...learners])].filter((id) => id !== log.id);
-    const followers = others.filter((id) => !this.#lacksStream(id));
-    this.#isMixed = followers.length < others.length;
+    const followers = [...new Set([...voters, ...votersOutgoing, ...learners])].filter((id) => id !== log.id);
     this.#members = {
       followers,
-      isMixed: this.#isMixed,
       hasOtherVoter: followers.some((id) => !learners.includes(id)),
     };
     this.#sequencer.membersChanged(reconnected);
@@ -256,14 +243,12 @@ export class MessageStream implements RespStream {
     return { type: FrameType.report, term: this.#term, standing, slice };
   }
 
-  #follow(leader: number, { term, token, isMixed, lastNumber, floor, slice }: Append): void {
+  #follow(leader: number, { term, token, lastNumber, floor, slice }: Append): void {
     const backlog = this.#backlog;
     const isRejected = !isSame(slice.after, backlog.delivered);
     if (!isRejected) {
       this.#sequencer = undefined;
-      this.#isMixed ||= isMixed;
       this.#adopt(slice);
-      this.#isMixed = isMixed;
     }
     const position = isRejected ? backlog.delivered : backlog.last;
     this.#send(leader, { type: FrameType.ack, term, token, isRejected, position });
@@ -280,7 +265,7 @@ export class MessageStream implements RespStream {
       backlog.reset(start);
       this.#isComplete = false;
       // No subscriber depends on a stream that this node has not used yet.
-      if (after.term !== 0 && !this.#isMixed) this.listener.gap();
+      if (after.term !== 0) this.listener.gap();
       if (this.#pending?.wasSent) this.#giveUp('retry');
     }
     for (const batch of batches) backlog.append(batch);
@@ -326,15 +311,7 @@ export class MessageStream implements RespStream {
   }
 
   #send(to: number, frame: StreamFrame): boolean {
-    return (
-      !this.#lacksStream(to) &&
-      this.#options.links.sendFrame(to, ForwardFrame.messages, encodeStreamFrame(frame)) === 'sent'
-    );
-  }
-
-  /** Version 0.5.0 closes a connection on which it receives a frame of the stream. */
-  #lacksStream(id: number): boolean {
-    return (this.#options.links.featureOf(id) ?? messageStreamLevel) < messageStreamLevel;
+    return this.#options.links.sendFrame(to, ForwardFrame.messages, encodeStreamFrame(frame)) === 'sent';
   }
 
   #wake(): void {

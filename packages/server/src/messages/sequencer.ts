@@ -9,9 +9,7 @@ const noBytes = new Uint8Array();
 
 /** The other members, as far as the stream is concerned. */
 export interface StreamMembers {
-  /** Those that are not known to run a version without the stream. */
   readonly followers: readonly number[];
-  readonly isMixed: boolean;
   readonly hasOtherVoter: boolean;
 }
 
@@ -163,20 +161,17 @@ export class Sequencer {
   #tryToOpen({ own, reports, publishingIndex, waiting, ticks }: Collecting): void {
     const { term } = this;
     const { backlog, backlogBytes, hasLostVoters, members, send, adopt, onOpen } = this.#host;
-    const { followers, isMixed } = members();
+    const { followers } = members();
     const all = [own, ...reports.values()];
     const collected = { term, members: Math.max(followers.length + 1, all.length), publishingIndex, reports: all };
     const continuation = hasLostVoters ? undefined : continuationOf(collected);
     const mayReportMore = (report: Report | undefined): boolean =>
       !report || (report.standing === Standing.sequencer && endOf(report.slice).coveredIndex < publishingIndex);
     const isWorthWaiting =
-      !isMixed &&
-      !hasLostVoters &&
-      ticks < maxCollectingTicks &&
-      followers.some((id) => mayReportMore(reports.get(id)));
+      !hasLostVoters && ticks < maxCollectingTicks && followers.some((id) => mayReportMore(reports.get(id)));
     if (!continuation && isWorthWaiting) return;
     adopt(continuation ?? this.#newStream(publishingIndex));
-    const fanOut = new FanOut({ term, backlog, windowBytes: backlogBytes, isMixed: () => members().isMixed, send });
+    const fanOut = new FanOut({ term, backlog, windowBytes: backlogBytes, send });
     this.#state = { kind: 'open', fanOut, lastRequests: new Map() };
     fanOut.setFollowers(followers);
     this.add(noBytes, 0);

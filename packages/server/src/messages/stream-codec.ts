@@ -6,7 +6,7 @@ import type { Batch, Position, Slice } from './backlog.js';
  *
  *   frame     type:u8 | term | the fields of its type
  *   request   position | origin:u64 | request | body:bytes
- *   append    token | isMixed:u8 | lastNumber | floor | slice
+ *   append    token | unused:u8 | lastNumber | floor | slice
  *   ack       token | isRejected:u8 | position
  *   collect   position
  *   report    standing:u8 | slice
@@ -43,8 +43,6 @@ export interface Append {
   readonly term: number;
   /** Grows with the bytes that this follower was sent. The acknowledgement repeats it. */
   readonly token: number;
-  /** Whether a member runs a version without the stream. */
-  readonly isMixed: boolean;
   /** The number of the leader's last batch. */
   readonly lastNumber: number;
   /** All members have the batches up to this number. */
@@ -85,7 +83,7 @@ export function encodeStreamFrame(frame: StreamFrame): Uint8Array {
       writePosition(writer, frame.position).u64(frame.origin).varint(frame.request).bytes(frame.body);
       break;
     case FrameType.append:
-      writer.varint(frame.token).u8(Number(frame.isMixed)).varint(frame.lastNumber).varint(frame.floor);
+      writer.varint(frame.token).u8(0).varint(frame.lastNumber).varint(frame.floor);
       writeSlice(writer, frame.slice);
       break;
     case FrameType.ack:
@@ -120,8 +118,7 @@ export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
         type,
         term,
         token: reader.varint(),
-        isMixed: reader.u8() === 1,
-        lastNumber: reader.varint(),
+        lastNumber: afterUnusedByte(reader).varint(),
         floor: reader.varint(),
         slice: readSlice(reader),
       };
@@ -163,4 +160,9 @@ function readBatch(reader: ByteReader): Batch {
     counts: new Uint8Array(reader.bytes()),
     body: new Uint8Array(reader.bytes()),
   };
+}
+
+function afterUnusedByte(reader: ByteReader): ByteReader {
+  reader.u8();
+  return reader;
 }

@@ -15,8 +15,6 @@ export interface NodeReport
     Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
   /** Undefined on a node without gossip. As `gossip`, only called while the node runs. */
   readonly serf: () => NodeStats['serf'];
-  /** See `NodeStatus`. */
-  readonly unencryptedPeers?: readonly string[] | undefined;
   /** The status of each member in gossip, by name. */
   readonly gossip: () => ReadonlyMap<string, string>;
 }
@@ -122,7 +120,6 @@ export class NodeDiagnostics implements Diagnostics {
       maxBytes: report.store.maxBytes,
       stateHash: report.stateHash,
       servers: report.servers,
-      ...(report.unencryptedPeers?.length && { unencryptedPeers: report.unencryptedPeers }),
     };
   }
 

@@ -68,7 +68,6 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
     servers: status ? group.requests.knownServers() : [],
     raft: status && { stats: group.log.node.stats(), status },
     nameOf,
-    unencryptedPeers: group.links.unencryptedPeers?.().map((id) => group.nameOf(id) ?? String(id)),
     serf: () => serf.stats(),
     store: stateMachine.store.stats(),
     unevictableBytes: canBeFull(stateMachine.eviction) ? stateMachine.store.keptBytes() : 0,

@@ -16,7 +16,7 @@ import {
 
 const hello = {
   protocolMin: 1,
-  protocolMax: 1,
+  protocolMax: 2,
   feature: oldestLevel,
   cluster: 'c1',
   from: 5,
@@ -88,7 +88,7 @@ test('another cluster, another node and another protocol are refused with the re
   assert.equal(answerHello(hello, { id: 6, cluster: undefined }).status, HelloStatus.noCluster);
   const newer = answerHello({ ...hello, protocolMin: 3, protocolMax: 4 }, { id: 6, cluster: 'c1' });
   assert.equal(newer.status, HelloStatus.protocol);
-  assert.match(newer.message, /3 to 4 asked, 1 to 2 spoken/);
+  assert.match(newer.message, /3 to 4 asked, 2 to 2 spoken/);
 });
 
 test('a handshake with a long stated length is refused before memory is allocated', () => {

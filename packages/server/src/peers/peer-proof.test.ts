@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { after, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { oldestLevel } from '../log/feature-gate.js';
-import { decodeHelloAnswer, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
+import { busyProtocol, decodeHelloAnswer, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
 import { isProof, newNonce, prove } from './peer-proof.js';
 import { acceptPeer, dialPeer, type PeerSecurity } from './peer-socket.js';
 
@@ -138,7 +138,7 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
     const { address } = await host(tokens(k1));
     const socket = connect(address.port, address.host);
     open.push(socket);
-    const hello = { protocolMin: 1, protocolMax: 1, feature, cluster, from: 1, to, name: 'a', nonce: newNonce() };
+    const hello = { protocolMin: 1, protocolMax: 2, feature, cluster, from: 1, to, name: 'a', nonce: newNonce() };
     socket.write(encodeHello(hello));
     const [answer] = (await once(socket, 'data')) as [Buffer];
     answers.push(answer);
@@ -152,26 +152,24 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
       [HelloStatus.otherNode, 0],
     ],
   );
-  assert.match(told[0]!.message, /^a runs a version before 0\.3\.0; upgrade every node to 0\.3\.0 first/);
+  assert.match(told[0]!.message, /^a runs a version before 0\.6\.0; upgrade every node to 0\.6\.0 first/);
   assert.equal(told[1]!.message, 'this node belongs to another cluster than x');
 });
 
-test('peers with a key use TLS 1.3, unless one of them only speaks the protocol of version 0.5.0', async () => {
+test('peers with a key use TLS 1.3, and refuse the protocol without it', async () => {
   const { address } = await host(keyed(k1));
   assert.equal(((await dial(address, keyed(k1))) as TLSSocket).getProtocol(), 'TLSv1.3');
-  const old = await dialPeer(address, 2, self, undefined, keyed(k1), { min: 1, max: 1 });
-  open.push(old.socket);
-  assert.equal('encrypted' in old.socket, false);
+  await assert.rejects(dialPeer(address, 2, self, undefined, keyed(k1), { min: 1, max: 1 }), /1 to 1 asked/);
 });
 
 test('a relay without the key cannot force a plain connection', async () => {
   const { address, ends } = await host(keyed(k1));
-  const protocolMaxOffset = 11;
+  const protocolMinOffset = 10;
   const relay = createServer((socket) => {
     const onward = connect(address.port, address.host);
     open.push(socket, onward);
     socket.once('data', (hello: Buffer) => {
-      hello[protocolMaxOffset] = 1;
+      hello[protocolMinOffset] = busyProtocol;
       onward.write(hello);
       socket.pipe(onward).pipe(socket);
     });

@@ -20,7 +20,6 @@ import {
   type RefuserGossip,
   refusalWith,
   takeHandshake,
-  tlsProtocol,
   tooOldMessage,
   withLength,
 } from './handshake.js';
@@ -179,8 +178,8 @@ async function introduce(
   socket.write(hello);
   const body = await readHandshake(socket, 0);
   const { answer, fields, proof, gossip, time } = decodeHelloAnswer(body);
-  if (answer.status !== HelloStatus.ok) throw new PeerRefusal(answer, gossip);
   if (isTooOld(answer.feature, self.level)) throw new Error(tooOldMessage('that node', answer.feature));
+  if (answer.status !== HelloStatus.ok) throw new PeerRefusal(answer, gossip);
   const said = hello.subarray(peerPreface.length + 2);
   const { feature } = answer;
   if (keys === undefined) {
@@ -210,7 +209,7 @@ async function encrypt(
   nonces: Nonces,
   security: PeerSecurity,
 ): Promise<Opened> {
-  if (security.tls || protocol < tlsProtocol || protocol === busyProtocol) return { socket, nonces };
+  if (security.tls || protocol === busyProtocol) return { socket, nonces };
   const secure = await startTls(socket, role, security.keys!()!, handshakeTimeoutMs);
   // All nodes have the same certificate. Without this check, a relay could join the TLS sessions of two handshakes.
   const binding = concatBytes([nonces.dialNonce, nonces.answerNonce]);

@@ -308,7 +308,7 @@ async function greet(port: number, hello: Partial<Parameters<typeof encodeHello>
   socket.write(
     encodeHello({
       protocolMin: 1,
-      protocolMax: 1,
+      protocolMax: 2,
       feature: oldestLevel,
       cluster: 'c',
       from: 8,
@@ -392,7 +392,7 @@ test('the connection of a refused peer is closed, even if the peer neither reads
   socket.write(
     encodeHello({
       protocolMin: 1,
-      protocolMax: 1,
+      protocolMax: 2,
       feature: oldestLevel,
       cluster: 'other',
       from: 8,
@@ -410,7 +410,7 @@ test('a peer that resets its connection during the handshake causes no harm', as
   const [a, b] = await pair();
   const hello = encodeHello({
     protocolMin: 1,
-    protocolMax: 1,
+    protocolMax: 2,
     feature: oldestLevel,
     cluster: 'other',
     from: 8,
@@ -453,7 +453,7 @@ test('a peer that sends invalid data after its hello is disconnected, and others
     socket.write(
       encodeHello({
         protocolMin: 1,
-        protocolMax: 1,
+        protocolMax: 2,
         feature: oldestLevel,
         cluster: 'c',
         from: 8,
@@ -506,7 +506,7 @@ test('the dialing node learns why it was refused, however the answer is split, a
     encodeHelloAnswer(encodeAnswerFields({ ...said, nonce: new Uint8Array() }), new Uint8Array());
   answer = say({ status: 2, protocol: 0, feature: oldestLevel, from: 5, message: 'it was started anew' });
   await assert.rejects(dialPeer(address, 4, self), /refused: it was started anew/);
-  answer = say({ status: 0, protocol: 1, feature: oldestLevel, from: 4, message: '' });
+  answer = say({ status: 0, protocol: 2, feature: oldestLevel, from: 4, message: '' });
   const { socket } = await dialPeer(address, 4, self);
   let rest = '';
   socket.on('data', (chunk) => {

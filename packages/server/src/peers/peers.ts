@@ -70,7 +70,6 @@ interface Introduced {
   readonly isProven: boolean;
   /** Whether an I/O thread of either side passes all bytes on. Such a connection is slower, and used only if there is no other. */
   readonly isRelayed: boolean;
-  readonly hasDerivedTls?: boolean | undefined;
 }
 
 /** An open connection to a peer. */
@@ -142,11 +141,6 @@ export class Peers implements Transport, FrameSender {
     return this.#last.get(id)?.feature;
   }
 
-  /** The peers with a plain connection although this node has a Serf key. They run version 0.5.0 or an earlier one. */
-  unencryptedPeers(): readonly NodeId[] {
-    return [...this.#links].filter(([, links]) => links.some((link) => this.#lacksTls(link))).map(([id]) => id);
-  }
-
   start(handler: TransportHandler): void {
     this.#handler = handler;
   }
@@ -202,14 +196,13 @@ export class Peers implements Transport, FrameSender {
   /** Takes over a socket whose first bytes are the peer preface. `isRelayed` if an I/O thread has accepted it. */
   accept(socket: Socket, onProven: () => void = () => {}, isRelayed = false): void {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
-      ({ socket: opened, hello, refusal, isProven, nonces, hasDerivedTls }) => {
+      ({ socket: opened, hello, refusal, isProven, nonces }) => {
         if (refusal !== undefined) {
           this.#sayRefused(socket, `${hello.name.slice(0, 64)}: ${refusal}`);
           return;
         }
         onProven();
-        if (hello.protocolMin !== busyProtocol)
-          this.#open(hello.from, opened, { ...hello, isProven, isRelayed, hasDerivedTls });
+        if (hello.protocolMin !== busyProtocol) this.#open(hello.from, opened, { ...hello, isProven, isRelayed });
         else if (nonces && !this.#stopping.signal.aborted) this.#busyLinks.add(hello.from, opened, nonces, 'answer');
         else opened.destroy();
       },
@@ -238,10 +231,6 @@ export class Peers implements Transport, FrameSender {
       else dialled?.socket.destroy();
       await pause(this.#options.clock, busyRetryMs, signal);
     }
-  }
-
-  #lacksTls({ hasDerivedTls }: Introduced): boolean {
-    return !hasDerivedTls && !this.#security?.tls && this.#security?.keys?.() !== undefined;
   }
 
   #sayRefused({ remoteAddress }: Socket, fault: string): void {
@@ -283,11 +272,6 @@ export class Peers implements Transport, FrameSender {
       },
       { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
     );
-    if (this.#lacksTls(told) && this.#refusals.isNew(`unencrypted ${id}`))
-      this.#options.logger.warn(
-        { peer: told.name ?? this.#security?.nameOf?.(id) ?? id },
-        'the connection to a peer is not encrypted, because that node runs a version before 0.6.0; upgrade it',
-      );
     this.#last.delete(id);
     this.#last.set(id, told);
     if (this.#last.size > maxFeatures) this.#last.delete(this.#last.keys().next().value!);

@@ -11,8 +11,8 @@ const maxWaitingBytes = 4_194_304;
 const maxFrameBytes = 1_048_576;
 /** How long `ask` waits for the answers of all nodes, in milliseconds. */
 const maxAnswerMs = 1_000;
-/** The same for `confirm`, for which writes wait. */
-const maxConfirmMs = 250;
+/** The same for a question to one node. */
+const maxSingleAnswerMs = 250;
 
 /** The other members, and how to reach them. */
 export interface RelayPeers {
@@ -47,10 +47,6 @@ export class Relay {
   readonly #peers: RelayPeers;
   readonly #waiting = new Map<number, Waiting[]>();
   readonly #questions = new Map<number, Question>();
-  /** The nodes that have not answered the last `confirm` in time. */
-  readonly #late = new Set<number>();
-  /** Shared by all calls of `confirm` in this turn. */
-  #confirmed: Promise<unknown> | undefined;
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
   #lastQuestion = 0;
@@ -62,7 +58,7 @@ export class Relay {
     others: () => this.#peers.others(),
     send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
     ask: async (to, parts) => {
-      const [answer] = await this.#ask(parts, maxConfirmMs, (frame) => {
+      const [answer] = await this.#ask(parts, maxSingleAnswerMs, (frame) => {
         this.#sendOrWait(to, frame);
         return 1;
       });
@@ -94,37 +90,6 @@ export class Relay {
       maxAnswerMs,
       (frame) => others.filter((to) => this.#sendFrame(to, frame) === 'sent').length,
     );
-  }
-
-  /**
-   * Resolves when the other nodes have received all earlier messages, or after a short time. A node that was late once is not waited
-   * for until it answers in time again. Undefined if there are no other nodes.
-   */
-  confirm(): Promise<unknown> | undefined {
-    if (this.#peers.others().length === 0) return undefined;
-    this.#confirmed ??= new Promise((resolve) => setImmediate(() => resolve(this.#confirmAll())));
-    return this.#confirmed;
-  }
-
-  #confirmAll(): Promise<unknown> {
-    this.#confirmed = undefined;
-    this.#flush();
-    const others = this.#peers.others();
-    const late = this.#late;
-    for (const id of late) if (!others.includes(id)) late.delete(id);
-    const waits = others.map((id) => {
-      const isLate = late.has(id);
-      const send = (frame: Uint8Array): number => {
-        if (isLate) return Number(this.#sendFrame(id, frame) === 'sent');
-        this.#sendOrWait(id, frame);
-        return 1;
-      };
-      const done = this.#ask([], maxConfirmMs, send).then(({ length }) =>
-        length > 0 ? late.delete(id) : late.add(id),
-      );
-      return isLate ? undefined : done;
-    });
-    return Promise.all(waits);
   }
 
   /** `send` receives the question, and returns the number of answers to wait for. */
@@ -167,7 +132,7 @@ export class Relay {
   }
 
   linkUp(id: number): void {
-    // First, so that a waiting question of `confirm` also covers what the listener sends.
+    // First, so that a waiting question also covers what the listener sends.
     this.links.onChange(id, true);
     const waiting = this.#waiting.get(id);
     if (!waiting) return;

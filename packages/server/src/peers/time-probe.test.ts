@@ -1,18 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { timeProbeLevel } from '@dcache/protocol/commands';
 import { HandClock } from '@dcache/testing';
 import { LogTime } from '../log/log-time.js';
 import { TimeProbe } from './time-probe.js';
 
 /** A leader and its follower, which begin with the same log time. */
-function pair(leaderLevel = timeProbeLevel) {
+function pair() {
   const requests: Uint8Array[] = [];
   const [leader, follower] = [true, false].map((isLeader) => {
     const clock = new HandClock();
     const time = new LogTime(clock);
     const sendFrame = (_to: number, _kind: number, frame: Uint8Array) => (requests.push(frame) > 0 ? 'sent' : 'busy');
-    const links = { featureOf: () => leaderLevel, sendFrame };
+    const links = { sendFrame };
     time.stamp();
     return { clock, time, probe: new TimeProbe({ links, log: { isLeader, leader: () => 1 }, time, clock }) };
   });
@@ -52,15 +51,10 @@ test('a late entry and a late response leave a right clock as it is', () => {
   assert.equal(follower.time.stamp(), follower.clock.wallMs());
 });
 
-test('a follower asks nothing about a recent stamp, and never asks a leader of version 0.3.0', () => {
-  for (const [level, lateMs] of [
-    [timeProbeLevel, 100],
-    [8, 5_000],
-  ]) {
-    const { leader, requests, pass, apply } = pair(level);
-    const stampMs = leader.time.stamp();
-    pass(lateMs!);
-    apply(stampMs);
-    assert.deepEqual(requests, []);
-  }
+test('a follower asks nothing about a recent stamp', () => {
+  const { leader, requests, pass, apply } = pair();
+  const stampMs = leader.time.stamp();
+  pass(100);
+  apply(stampMs);
+  assert.deepEqual(requests, []);
 });

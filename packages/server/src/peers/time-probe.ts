@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
-import { timeProbeLevel } from '@dcache/protocol/commands';
 import type { LogTime } from '../log/log-time.js';
 import type { TimeSource } from '../log/waking-clock.js';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
@@ -15,7 +14,7 @@ const maxBehindMs = 250;
 const intervalMs = 1_000;
 
 export interface TimeProbeContext {
-  readonly links: FrameSender & { featureOf(id: number): number | undefined };
+  readonly links: FrameSender;
   readonly log: { readonly isLeader: boolean; leader(): number };
   readonly time: LogTime;
   readonly clock: TimeSource;
@@ -40,7 +39,7 @@ export class TimeProbe {
     const leader = log.leader();
     if (leader === 0 || log.isLeader || time.nowMs() - stampMs <= maxBehindMs) return;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#sentMs < intervalMs || (links.featureOf(leader) ?? 0) < timeProbeLevel) return;
+    if (nowMs - this.#sentMs < intervalMs || leader === 0) return;
     this.#sentMs = nowMs;
     links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#number).finish());
   }

@@ -6,8 +6,8 @@ import { pathToFileURL } from 'node:url';
 import type { Replica } from 'bcache';
 import { build } from 'esbuild';
 
-/** The last commit of version 0.1.0. Its nodes and those of this version form one cluster during an upgrade. */
-const commit = 'bc238fc2';
+/** Version 0.6.0. Its nodes and those of this version form one cluster during an upgrade. */
+const commit = 'c53f8faa';
 
 const git = (...args: string[]): Buffer =>
   execFileSync('git', args, { maxBuffer: 2 ** 28, stdio: ['ignore', 'pipe', 'ignore'] });
