@@ -1,5 +1,6 @@
 // Checks all documents. Each link within the repository must lead to an existing file and heading, and each file of source that
-// a page names must exist. The index of the decisions must be complete.
+// a page names must exist. So must each page and heading that a comment or message names.
+// The index of the design pages must be complete.
 // A code block below a line with only a link to a file must be equal to the file; --write copies the files.
 // Prints each line that breaks a rule, and exits with 1.
 import { execFileSync } from 'node:child_process';
@@ -54,18 +55,16 @@ for (const [file, text] of texts)
       if (!known.some((one) => one.endsWith(`/${path}`)))
         faults.push(`${file}:${at + 1} names ${path}, which does not exist`);
 
-const index = texts.get('docs/adr/README.md') ?? '';
-for (const [file, text] of texts) {
-  const [, name, number] = /^docs\/adr\/((\d{4})-[^/]+)$/.exec(file) ?? [];
-  if (!name) continue;
-  const title = /^# (\d+)\. (.+)$/m.exec(text);
-  if (Number(title?.[1]) !== Number(number)) faults.push(`${file}: its heading must be "# ${Number(number)}. TITLE"`);
-  else if (!index.includes(`| [${Number(number)}](${name}) | ${title[2]}`))
-    faults.push(`docs/adr/README.md must contain the line | [${Number(number)}](${name}) | ${title[2]} |`);
-  else if (/^Status: replaced/m.test(text) !== index.indexOf(`](${name})`) > index.indexOf('## Replaced decisions'))
-    faults.push(
-      `docs/adr/README.md must list ${name} under "Replaced decisions" if, and only if, its status is "replaced"`,
-    );
+for (const file of texts.keys()) {
+  const name = /^docs\/design\/(?!README)(.+)$/.exec(file)?.[1];
+  if (name && !texts.get('docs/design/README.md').includes(`](${name})`)) faults.push(`docs/design/README.md must link to ${name}`);
+}
+
+const pageInSource = 'docs/[a-z/-]+\\.md(#[a-z0-9_-]+)?';
+const mentions = execFileSync('git', ['grep', '--untracked', '-noE', pageInSource, '--', '*.ts', '*.mjs', '*.js'], { cwd: root });
+for (const [, place, page, anchor] of mentions.toString().matchAll(/^(.+:\d+):([^#\n]+)(?:#(.+))?$/gm)) {
+  if (!texts.has(page)) faults.push(`${place} names ${page}, which does not exist`);
+  else if (anchor && !anchorsOf(texts.get(page)).has(anchor)) faults.push(`${place} names ${page}#${anchor}, but the page has no such heading`);
 }
 
 /** A line with only a link to a file, and the code block below it. */

@@ -323,7 +323,7 @@ test('the contents of the tarball match its manifest for all kinds of imports', 
   const installed = join(app, 'node_modules', 'dcache');
   const pages = (await readdir(installed, { recursive: true })).filter((file) => /^(?!node_modules).*\.md$/.test(file));
   assert.ok(pages.includes('docs/tutorial.md'));
-  assert.doesNotMatch(pages.join(), /adr\/|development\/|ARCHITECTURE|CONTRIBUTING/);
+  assert.doesNotMatch(pages.join(), /design\/|development\/|ARCHITECTURE|CONTRIBUTING/);
   for (const page of pages) await checkLinks(installed, page);
   const lint = await run(bin('publint'), ['--strict', '--pack', 'false', installed]);
   assert.equal(lint.code, 0, lint.stdout);

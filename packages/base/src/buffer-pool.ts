@@ -1,6 +1,6 @@
 /*
  * Buffers for large pieces of data that are needed only for a moment. A new buffer costs ten times as much as a copy into an old
- * one, in page faults and garbage collections (ADR 151). Each thread has its own pool. `reused-memory.ts` has the rule for views.
+ * one, in page faults and garbage collections (docs/design/store.md#lent-buffers). Each thread has its own pool. `reused-memory.ts` has the rule for views.
  */
 
 import { hostLimits } from './host/memory.js';

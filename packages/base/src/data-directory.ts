@@ -8,7 +8,7 @@ import { parseAddress } from './index.js';
 
 export { networkId, relay } from './directory-bridge.js';
 
-/** The process that hosts the embedded node of a data directory. (ADR 187) */
+/** The process that hosts the embedded node of a data directory. (docs/design/embedded.md#local-access) */
 export interface Owner {
   readonly pid: number;
   /** Where other processes connect. Up to version 0.5.0 this is the advertised address, later a loopback address. */

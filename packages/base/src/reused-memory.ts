@@ -1,5 +1,5 @@
 /*
- * The rule for all memory that is used again (ADR 151):
+ * The rule for all memory that is used again (docs/design/store.md#lent-buffers):
  *
  *   A view that a function is given, or that a reused buffer hands out, is valid until the call or the request ends. Code that keeps it
  *   longer, or passes it to a socket, a thread or another client, copies it. Only the single owner of a buffer gives it back.

@@ -3,7 +3,7 @@ import { settingMs } from './core/cluster-time.js';
 
 /**
  * A clock whose monotonic time also advances while the machine is suspended. Only the wall clock shows that time, so each step
- * forward of the wall clock counts as a suspension. Steps back are ignored. (ADR 137)
+ * forward of the wall clock counts as a suspension. Steps back are ignored. (docs/design/bcache.md#time)
  */
 export class WakingClock implements Clock {
   readonly beat: Clock['beat'];

@@ -4,7 +4,7 @@ import { isMainThread } from 'node:worker_threads';
 import { repeatedSignalMs } from 'dcache/embedding/application';
 
 /*
- * Runs functions before the process ends, without a change of how it ends. (ADR 167)
+ * Runs functions before the process ends, without a change of how it ends. (docs/design/embedded.md#signals)
  *
  * Our listener of a signal is always the first one, and it is absent while the others run. Many libraries end the process only if their
  * own listener is the last one; if they counted ours, nobody would end it. They send the signal again, and then it arrives here.

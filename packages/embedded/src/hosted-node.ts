@@ -16,7 +16,7 @@ import type { ResolvedOptions } from './resolved-options.js';
 const idleMs = 5_000;
 
 /**
- * The node of this process, as other processes and `dcache-client` reach it. (ADR 187)
+ * The node of this process, as other processes and `dcache-client` reach it. (docs/design/embedded.md#local-access)
  *
  * One loopback port takes their clients. Another one reads a line `KEY QUESTION` from each connection:
  *

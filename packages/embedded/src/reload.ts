@@ -24,7 +24,7 @@ const registry = Symbol.for('dcache.embedded.nodes');
 
 /**
  * Returns the node that an earlier run of the calling module has started with the same options, or else starts one. The nodes of
- * earlier runs that are in its way are stopped first. (ADR 153)
+ * earlier runs that are in its way are stopped first. (docs/design/embedded.md#reloads)
  */
 export async function keepOrStart<Node extends Reloadable>(
   site: CallSite | undefined,

@@ -32,7 +32,7 @@ const ownNames = /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|o
 
 /**
  * The folder of a node, which all processes of a host may use. The one that has its lock runs the node, and writes its address into
- * the file `owner`. (ADR 113)
+ * the file `owner`. (docs/design/embedded.md#one-node-for-each-host)
  */
 export class SharedFolder {
   readonly path: string;

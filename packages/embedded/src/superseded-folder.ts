@@ -3,7 +3,7 @@ import { settingName, utf8 } from '@dcache/base';
 import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 import type { SupersededError } from 'dcache/embedding/worker';
 
-/** Without this file, the restarted nodes of a younger cluster would take writes until they meet the older one again. (ADR 141) */
+/** Without this file, the restarted nodes of a younger cluster would take writes until they meet the older one again. (docs/design/membership.md#two-clusters-meet) */
 const name = 'superseded';
 
 const advice = (folder: string): string =>

@@ -5,7 +5,7 @@ export const manyWrites = 1_024;
 
 /**
  * A deletion that keeps its key as a string, with one character for each byte. An array of bytes takes 100 bytes of
- * heap more, and keeps the buffer around it alive. A script can delete hundreds of thousands of keys (ADR 172).
+ * heap more, and keeps the buffer around it alive. A script can delete hundreds of thousands of keys (docs/design/scripts.md#from-a-script-to-a-log-entry).
  */
 export class CompactDelete implements DeleteCommand {
   readonly type: typeof CommandType.delete = CommandType.delete;

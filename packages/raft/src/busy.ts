@@ -9,7 +9,7 @@ const announcedTimeouts = 10;
 export const largeEntryBytes = 2_097_152;
 
 /**
- * Work that blocks the event loop for longer than an election timeout, and that a node announces (ADR 110). For some time, its
+ * Work that blocks the event loop for longer than an election timeout, and that a node announces (docs/design/scripts.md#time-limits). For some time, its
  * silence then does not count: followers do not campaign while their connection to the leader is open, and a leader does not step
  * down. This only delays elections. Votes and leases do not depend on it.
  *

@@ -39,7 +39,7 @@ export class ArchivedEntry {
 
 /**
  * The memory for older entries of a log, which are rarely read. It reuses its segments. If each entry kept its own buffer, only a
- * full garbage collection could free it, and a busy node would need one every second (ADR 127).
+ * full garbage collection could free it, and a busy node would need one every second (docs/design/log.md#entries-in-memory).
  */
 export class EntryArchive {
   /** The oldest first. */

@@ -37,7 +37,7 @@ class Level {
  * for example if all entries have the same TTL. In the worst case, a change needs 32 comparisons on each level, with 7
  * levels for 2^32 ids.
  *
- * Rejected (docs/adr/0031-expiry-tournament.md): a hierarchical timer wheel and a heap.
+ * Rejected (docs/design/store.md#expiry): a hierarchical timer wheel and a heap.
  */
 export class ExpiryTree {
   readonly #times: ExpiryTimes;

@@ -2,7 +2,7 @@ import { hostLimits, markReusable } from '@dcache/base';
 
 /*
  * V8 maps a resizable buffer itself, outside the heap of the C library, so it returns to the system when it is collected
- * (ADR 108).
+ * (docs/design/store.md#off-heap-memory).
  */
 
 /** Linux allows a process 65,530 mappings by default. A store that has this many buffers creates ordinary ones. */

@@ -24,7 +24,7 @@ interface Slab {
 }
 
 /**
- * Provides segments of one size as parts of large slabs (ADR 108). Separate buffers would lie between the short-lived ones of
+ * Provides segments of one size as parts of large slabs (docs/design/store.md#off-heap-memory). Separate buffers would lie between the short-lived ones of
  * the process, in a heap that can only shrink at its end. A slab without segments returns to the system when it is collected.
  */
 export class SegmentPool {

@@ -87,7 +87,7 @@ export class Counters {
 
   /**
    * The difference between cluster time and monotonic time for the counter in a slot. A suspension of the machine advances only the
-   * latter (ADR 137). The deadline of the entry is from before it, and so tells the earlier difference. With the present one, the
+   * latter (docs/design/bcache.md#time). The deadline of the entry is from before it, and so tells the earlier difference. With the present one, the
    * counter would live on for the time of the suspension.
    */
   #offsetAt(slot: number, counter: Counter): number {

@@ -1,5 +1,5 @@
 // After a suspension, cluster time lags behind the wall clock, but a new process starts at the wall clock. So a record
-// in a file or in the second tier carries the lag of its writer, as its first tag (ADR 176).
+// in a file or in the second tier carries the lag of its writer, as its first tag (docs/design/bcache.md#the-second-tier).
 //
 // Example: a has slept for 8 hours. At 9:00 its cluster time is 1:00, and it saves a value that expires at 2:00, with
 // a lag of 8 hours. After a restart the lag is 0, so the value expires at 10:00.

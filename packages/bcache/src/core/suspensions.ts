@@ -5,7 +5,7 @@ import { isCounter, lastBirthOf, readCounter } from './counter.js';
 const maxRemembered = 64;
 
 /**
- * The suspensions of this machine. They do not advance cluster time (ADR 137), in which the records of the second tier expire. Without
+ * The suspensions of this machine. They do not advance cluster time (docs/design/bcache.md#time), in which the records of the second tier expire. Without
  * a correction, a value that has expired in memory would return from there as a fresh one.
  */
 export class Suspensions {

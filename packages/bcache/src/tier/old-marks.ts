@@ -26,7 +26,7 @@ function idOfMark({ kind, space, key }: Change): number {
 /**
  * The marks that `Marks` has no room for, as hashes. When these are too many as well, the oldest apply to their whole
  * family: the tags of a namespace with the same stem, the prefixes of a namespace, or the namespaces with the same
- * stem. That can hide a valid value, and never shows a deleted one (ADR 176).
+ * stem. That can hide a valid value, and never shows a deleted one (docs/design/bcache.md#the-second-tier).
  */
 export class OldMarks {
   /** The highest stamp of all. */

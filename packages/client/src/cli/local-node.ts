@@ -12,7 +12,7 @@ import { ClientError } from '../errors.js';
 import { parseSourceUrl } from '../import/source-url.js';
 import { hint } from './output.js';
 
-/** Returns the connection to the embedded node that the flags or the environment mean, or else `given`. (ADR 187) */
+/** Returns the connection to the embedded node that the flags or the environment mean, or else `given`. (docs/design/embedded.md#local-access) */
 export async function withLocalNode(given: Connection, purpose: 'clients' | 'ui'): Promise<Connection> {
   const { dataDir, isDefaultAddress } = given;
   const at = (address: string, secret = secretOfShell()): Connection => ({

@@ -7,7 +7,7 @@ export const fenceKey = 'dcache-import-fence';
 
 /**
  * Makes sure that a batch which was given up has no effect later. Each batch is a transaction that watches one key, and is sent only
- * after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import. (ADR 145)
+ * after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import. (docs/design/commands.md#import-and-export)
  */
 export class Fence {
   readonly #id = randomUUID();

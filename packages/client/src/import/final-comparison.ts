@@ -27,7 +27,7 @@ const stillWriting = 'so clients still write to it; stop them before the compari
 
 /**
  * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in the comparison
- * says nothing about its end. (ADR 145)
+ * says nothing about its end. (docs/design/commands.md#import-and-export)
  */
 export async function compareSides(options: FinalComparison): Promise<void> {
   const { source, target, mirror, report, isMerging, copyChanges } = options;

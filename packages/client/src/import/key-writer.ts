@@ -35,7 +35,7 @@ const itemBytes = 64;
 /** A stream up to this size is one `RESTORE`, which also keeps the times of its consumers. */
 const wholeStreamBytes = 2 * 1_048_576;
 
-/** Versions of Redis encode a stream item of these sizes differently, and abort at the other form. (ADR 146) */
+/** Versions of Redis encode a stream item of these sizes differently, and abort at the other form. (docs/design/commands.md#copies-for-redis) */
 const ambiguousSizes = [16_378, 2_097_146];
 
 /** The key that is being read. */

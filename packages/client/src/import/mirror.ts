@@ -25,7 +25,7 @@ export interface PassOptions {
 
 /**
  * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last copy. So
- * repeating any step does no harm. (ADR 125)
+ * repeating any step does no harm. (docs/design/commands.md#import-and-export)
  */
 export class Mirror {
   readonly #options: MirrorOptions;

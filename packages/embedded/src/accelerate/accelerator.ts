@@ -8,7 +8,7 @@ import { accelerateIoredis, isIoredis } from './ioredis.js';
 import { accelerateNodeRedis, isNodeRedis } from './node-redis.js';
 import { realClock } from './real-clock.js';
 
-/** Lets Redis clients answer the reads of a cache in the thread of the application, from the store of its node (ADR 148). */
+/** Lets Redis clients answer the reads of a cache in the thread of the application, from the store of its node (docs/design/reads.md#accelerated-clients). */
 export class Accelerator implements Acceleration {
   readonly reads: ReadonlyMap<string, ApplicationRead> = applicationReads();
   readonly address: string;

@@ -28,7 +28,7 @@ done`;
 /**
  * Tells whether the command has received a signal itself. It is in the process group of the wrapper, because it would otherwise lose the
  * terminal. So Ctrl-C reaches both, while `kill` or Docker reaches only the wrapper, and Node.js does not tell who sent a signal. An idle
- * shell in the same group shows the difference. It also passes on a SIGKILL, which the wrapper cannot. (ADR 168)
+ * shell in the same group shows the difference. It also passes on a SIGKILL, which the wrapper cannot. (docs/design/embedded.md#the-wrapper)
  */
 export class GroupWatcher {
   /** When the shell last reported each signal. */

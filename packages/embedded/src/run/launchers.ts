@@ -1,4 +1,4 @@
-/** Package managers and shells start an application, but do not reliably forward signals to it. (ADR 186) */
+/** Package managers and shells start an application, but do not reliably forward signals to it. (docs/design/embedded.md#the-wrapper) */
 import { hasSignal, type ProcessInfo, processWithId } from './process-table.js';
 
 export function isPackageManager({ command }: ProcessInfo): boolean {

@@ -15,7 +15,7 @@ const shutdownSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUI
 
 /**
  * The command and all processes that it has started. An orphan is recognized by a mark in its environment, or because
- * it was seen before its parent ended. (ADR 186)
+ * it was seen before its parent ended. (docs/design/embedded.md#the-wrapper)
  */
 export class ProcessTree {
   readonly mark: string = randomUUID();

@@ -1,5 +1,5 @@
 /**
- * `dcache run`: an embedded node for a program that cannot call `embedRedis` itself. (ADR 168)
+ * `dcache run`: an embedded node for a program that cannot call `embedRedis` itself. (docs/design/embedded.md#the-wrapper)
  *
  * Read next: `flags.ts`, `command-line.ts`, `child.ts`, `process-tree.ts`, `group-watcher.ts`.
  */

@@ -37,7 +37,7 @@ function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
   });
 }
 
-/** Creates a listpack of strings and integers, for Redis 7, or with `hasShortSizes` for later servers. (ADR 146) */
+/** Creates a listpack of strings and integers, for Redis 7, or with `hasShortSizes` for later servers. (docs/design/commands.md#copies-for-redis) */
 export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes = false): Uint8Array {
   const parts = elements.flatMap((element) => {
     const own = typeof element === 'bigint' ? packedInteger(element) : packedString(element);

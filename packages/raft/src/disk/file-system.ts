@@ -72,7 +72,7 @@ const readFlags = isWindows ? 'r+' : 'r';
 /** In Deno, a file descriptor is only valid in the thread that has opened it. */
 const sharesDescriptors = process.versions['deno'] === undefined;
 
-/** The errors of file systems that cannot sync a directory, such as the shared folders of virtual machines. (ADR 154) */
+/** The errors of file systems that cannot sync a directory, such as the shared folders of virtual machines. (docs/design/log.md#durability) */
 const noDirectorySync = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 'EACCES', 'EISDIR'] : [])]);
 
 /** The errors of Windows while another program, such as a virus scanner, has a file open. */

@@ -25,7 +25,7 @@ import { RaftError } from '../errors.js';
  * than that, and no frame follows, then the frame is torn. It was never acknowledged and is removed. Any other damage is corruption
  * and causes an error. (This assumes that a device writes each 512-byte sector completely or not at all.)
  *
- * A *deferred* frame gets its sync later (ADR 164). `unsynced` counts the frames that are not durable when it is written, including
+ * A *deferred* frame gets its sync later (docs/design/log.md#durability). `unsynced` counts the frames that are not durable when it is written, including
  * itself. A power failure can damage any of these in any way, because the device may read a page while the next frame is copied into
  * it. So the log ends before a damaged deferred frame, unless a later frame states that it was durable.
  */

@@ -10,7 +10,7 @@ import { keysIn } from '../syntax/key-places.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { isEmbeddedStandby } from './outage-rules.js';
 
-/** Limit for the keys of a command, and for the arguments of a session command, which are handled in one turn. (ADR 139) */
+/** Limit for the keys of a command, and for the arguments of a session command, which are handled in one turn. (docs/design/commands.md#large-commands) */
 const maxCount = 200_000;
 
 function checkCount(command: RespCommand, args: Arguments): void {

@@ -3,7 +3,7 @@ import type { RespCache } from '../node/cache.js';
 
 /**
  * No write comes between a job and its log entry. Only that entry itself can change a key first: it evicts keys of a
- * store that exceeds its limit, and removes expired fields. Other keys need no check (ADR 172).
+ * store that exceeds its limit, and removes expired fields. Other keys need no check (docs/design/scripts.md#from-a-script-to-a-log-entry).
  */
 export function checksOfJobs({ store, usage, eviction }: RespCache, nowMs: number): NeedsCheck {
   const stats = eviction === 'none' ? undefined : usage.stats();

@@ -1,4 +1,4 @@
-/** Commands with a very long list of independent keys or ids run as several commands (ADR 139). */
+/** Commands with a very long list of independent keys or ids run as several commands (docs/design/commands.md#large-commands). */
 import { DcacheError, RespError, type RespReply } from '@dcache/protocol/commands';
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';

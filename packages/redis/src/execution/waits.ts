@@ -11,7 +11,7 @@ import type { Step } from './step.js';
 const togetherMs = 100;
 
 /**
- * Runs a command that can wait for items. It waits on the leader, as a job (ADR 116). This node ends the wait when its time is over
+ * Runs a command that can wait for items. It waits on the leader, as a job (docs/design/commands.md#blocking-commands). This node ends the wait when its time is over
  * or its client leaves. Rejects with a `RespError` or a `DcacheError`.
  */
 export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {

@@ -43,7 +43,7 @@ export function writeCount(write: Command): number {
 }
 
 /**
- * A run: consecutive writes of one connection as one command of the log (ADR 114). The reads between them are not in the log. This
+ * A run: consecutive writes of one connection as one command of the log (docs/design/commands.md#order-within-a-connection). The reads between them are not in the log. This
  * node answers them at their places while it applies the writes.
  */
 export class WriteRun implements WriteReceiver {

@@ -13,7 +13,7 @@ const largeCollectionBytes = 65_536;
 const heapCheckBytes = 1_048_576;
 
 /**
- * The memory of one command, transaction or script (ADR 107). The store, the readers of dumps and all other code that copies
+ * The memory of one command, transaction or script (docs/design/commands.md#memory-of-a-request). The store, the readers of dumps and all other code that copies
  * or expands data call `spend`, so a command is limited without code of its own.
  *
  * The limit is `maxReadBytes`. Each large collection that the request names raises it once, because a request may read all

@@ -16,7 +16,7 @@ export const defaultLimits = {
   'zset-max-listpack-value': 64,
   'list-max-listpack-size': -2,
   'list-compress-depth': 0,
-  /** No setting of Redis. From 8 on, dumped streams have the sizes of Redis 8.8 and Valkey 9.1 (ADR 146). */
+  /** No setting of Redis. From 8 on, dumped streams have the sizes of Redis 8.8 and Valkey 9.1 (docs/design/commands.md#copies-for-redis). */
   'dump-stream-version': 7,
 };
 export type EncodingLimits = Record<keyof typeof defaultLimits, number>;

@@ -13,7 +13,7 @@ const turnSteps = 60_000_000;
 const patternSteps = 64;
 const maxRecent = 32;
 
-/** Patterns of channels, which are matched within a limit of work. (ADR 138) */
+/** Patterns of channels, which are matched within a limit of work. (docs/design/messages.md#pattern-matching) */
 export class PatternMatcher extends PatternIndex {
   /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
   readonly #recentBytes = new Map<string, Uint8Array>();

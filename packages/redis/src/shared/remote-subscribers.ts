@@ -22,7 +22,7 @@ interface Peer {
   asking: Promise<void> | undefined;
 }
 
-/** The numbers of subscribers on the other nodes, for the reply of PUBLISH. They are kept here, because a script cannot wait. (ADR 169) */
+/** The numbers of subscribers on the other nodes, for the reply of PUBLISH. They are kept here, because a script cannot wait. (docs/design/messages.md#subscriber-counts) */
 export class RemoteSubscribers {
   readonly feed: SubscriberFeed;
   readonly #links: RelayLinks;

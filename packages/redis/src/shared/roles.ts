@@ -4,7 +4,7 @@ import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 
 /**
  * What kind of Redis a port claims to be. Clients that find this out by themselves need one answer. `mixed` is the port that all
- * protocols share: it answers the questions of all three kinds. (ADR 117)
+ * protocols share: it answers the questions of all three kinds. (docs/design/protocols.md#one-port)
  */
 export type RespRole = 'mixed' | 'standalone' | 'cluster' | 'sentinel';
 

@@ -25,7 +25,7 @@ export interface TimeLimitOptions {
 }
 
 /**
- * Returns a function that throws when the time of a script that starts now is over (ADR 110). `usedKeys` returns the number of
+ * Returns a function that throws when the time of a script that starts now is over (docs/design/scripts.md#time-limits). `usedKeys` returns the number of
  * different keys that it has used. Work on new keys does not count, because their number has a limit of its own. So a script that
  * deletes a large queue gets the time that it needs, and an endless loop gets only `timeoutMs`.
  */

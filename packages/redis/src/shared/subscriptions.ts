@@ -163,7 +163,7 @@ export class Subscriptions {
     return count;
   }
 
-  /** If not all patterns can be tested in time, those of the clients with the fewest bytes of patterns come first. (ADR 138) */
+  /** If not all patterns can be tested in time, those of the clients with the fewest bytes of patterns come first. (docs/design/messages.md#pattern-matching) */
   readonly #rank = (candidates: readonly string[]): readonly string[] => {
     const bytes = new Map<Subscriber, number>();
     const clientsOf = (pattern: string): Subscriber[] => [...this.#clients.pattern.get(pattern)!];

@@ -137,7 +137,7 @@ function sortNow(
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
   const options = optionsOf(args, true);
   const { target, shown } = options;
-  // Few arguments can make a write with many items (ADR 139).
+  // Few arguments can make a write with many items (docs/design/commands.md#large-commands).
   if ((sortable(entries, args[1]!)?.size ?? 0) * Math.max(1, shown.length) >= manyItems)
     entries.server.cache.announceBusy?.();
   const found = sortNow(args, entries, options, database);

@@ -22,7 +22,7 @@ export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'c
 }
 
 /**
- * Lets the application of an embedded node read the store in its own thread (ADR 148). The node does all that needs a timer, because
+ * Lets the application of an embedded node read the store in its own thread (docs/design/reads.md#accelerated-clients). The node does all that needs a timer, because
  * the tests of an application may have replaced its timers.
  */
 export class ApplicationLink {

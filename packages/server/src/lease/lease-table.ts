@@ -7,7 +7,7 @@ import { Count, countsIn, groupOf, newLeaseMemory, Time, timesIn } from './lease
 const maxDecodedBytes = 262_144;
 
 /**
- * The read lease of this node, and the keys that the unapplied entries of its log can change (ADR 147). Raft writes it, and each thread
+ * The read lease of this node, and the keys that the unapplied entries of its log can change (docs/design/reads.md#leases-of-followers). Raft writes it, and each thread
  * reads it with a `LeaseView`.
  *
  * An eviction does not count as a change. So a node can still find a key that another node has just evicted, with the value of its last

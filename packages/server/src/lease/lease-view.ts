@@ -13,7 +13,7 @@ const askAgainMs = 10;
  */
 export const logTimeMarginMs = 100;
 
-/** Lets a thread read the store without a message, while the node changes the `LeaseTable` and the store (ADR 147). */
+/** Lets a thread read the store without a message, while the node changes the `LeaseTable` and the store (docs/design/reads.md#leases-of-followers). */
 export class LeaseView {
   readonly #times: SharedNumbers;
   readonly #counts: Int32Array;

@@ -17,7 +17,7 @@ export interface TouchSource {
 
 /**
  * Writes recently read keys to the log, so that reads affect the eviction order and all replicas still evict the same
- * entries (ADR 2).
+ * entries (docs/design/store.md#eviction).
  *
  * Every node does this for its own reads; a follower sends its batches to the leader, like any write. If only the
  * leader did it, keys that clients read on followers would be evicted as unread. The store samples only keys whose

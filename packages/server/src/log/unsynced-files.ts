@@ -2,7 +2,7 @@ import type { DiskFile, FileSystem } from '@dcache/raft';
 
 /**
  * Returns `files` without any sync. A crash of the process loses nothing, because the operating system has the data. After a crash of
- * the machine, the files can lack any part, also a vote. So the caller must never open them again then (ADR 164).
+ * the machine, the files can lack any part, also a vote. So the caller must never open them again then (docs/design/log.md#durability).
  */
 export function withoutSyncs(files: FileSystem): FileSystem {
   return {

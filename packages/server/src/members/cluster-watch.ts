@@ -35,7 +35,7 @@ const successorMs = 10_000;
 export const sayAgainMs = 300_000;
 
 /**
- * Collects the view for `decideAction`, and carries out the actions that need no backup. It also reports wrong settings. (ADR 19)
+ * Collects the view for `decideAction`, and carries out the actions that need no backup. It also reports wrong settings. (docs/design/membership.md#bootstrap)
  *
  * Nodes of another cluster are never added, and a pool with two
  * clusters is logged repeatedly. A node that is alone with its cluster among the nodes of another one stops, but only

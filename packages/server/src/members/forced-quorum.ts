@@ -19,7 +19,7 @@ const againMs = 250;
 
 /**
  * Lets the nodes that answer continue with their data, because an operator knows that the others are gone for good. The one with the
- * newest log leads. Resolves when it has removed the lost voters. Rejects with a `DcacheError`. (ADR 142)
+ * newest log leads. Resolves when it has removed the lost voters. Rejects with a `DcacheError`. (docs/design/membership.md#a-lost-majority)
  */
 export async function forceQuorum({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<void> {
   const refuse = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);

@@ -15,7 +15,7 @@ interface Claim {
 }
 
 /**
- * Decides which of several equal nodes founds the cluster, by tags in gossip. (ADR 112)
+ * Decides which of several equal nodes founds the cluster, by tags in gossip. (docs/design/membership.md#bootstrap-by-vote)
  *
  * The node with the lowest name makes a claim once enough nodes have met. Each node backs one claim at a time, and keeps to it
  * until the claimant has withdrawn it. A claimant founds the cluster when all nodes that it knows back its claim. So two

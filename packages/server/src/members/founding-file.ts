@@ -6,7 +6,7 @@ import type { LocalLog } from '../log/local-log.js';
 
 /*
  * The chosen node stores the id of its cluster before the first entry. After a crash between the two, the others adopt this id and
- * do not vote again. So this file exists meanwhile, and tells the node to continue. (ADR 112)
+ * do not vote again. So this file exists meanwhile, and tells the node to continue. (docs/design/membership.md#bootstrap-by-vote)
  */
 const name = 'bootstrapping';
 

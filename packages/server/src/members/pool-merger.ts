@@ -13,7 +13,7 @@ const maxMet = 16;
  * none. For example, this is a founder that was restarted alone. If its old instance was declared dead, no member
  * probes it any more. Without this class, neither side would notice the other until gossip searches for lost members,
  * after half a minute or more. After the join, the node learns about this cluster, and gives up or logs the conflict
- * (ADR 19). Only a node with the name of the missing member is contacted: another program may use the address now, and
+ * (docs/design/membership.md#bootstrap). Only a node with the name of the missing member is contacted: another program may use the address now, and
  * two unrelated gossip pools must not be merged.
  */
 export class PoolMerger {

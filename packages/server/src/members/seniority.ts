@@ -3,7 +3,7 @@ import { memberTags } from './member-tags.js';
 
 /*
  * Which of two embedded clusters goes on when they meet. The id of such a cluster contains the time of its start, so every member
- * knows it without a leader. (ADR 141)
+ * knows it without a leader. (docs/design/membership.md#two-clusters-meet)
  *
  *     id  dca0 | seconds since 1970: 8 hexadecimal digits | 4 random digits
  */

@@ -10,7 +10,7 @@ const pollIntervalMs = 250;
 /**
  * Keeps a node with a disk running for `--stop-wait` at most, while the cluster would lose its majority without it. A rolling update
  * of Kubernetes does not wait for a pod with a lower number that is down. A node in memory need not wait, because it leaves the
- * cluster. (ADR 143)
+ * cluster. (docs/design/membership.md#updates-of-the-helm-chart)
  */
 export async function waitUntilSpared(
   { settings, clock, logger }: Pick<NodeContext, 'settings' | 'clock' | 'logger'>,

@@ -45,7 +45,7 @@ interface Pending {
 const noListener: StreamListener = { count: () => new Uint8Array(), deliver: () => {}, fail: () => {}, gap: () => {} };
 
 /**
- * Gives the pub/sub messages of all nodes one order, in memory and beside the log (ADR 191).
+ * Gives the pub/sub messages of all nodes one order, in memory and beside the log (docs/design/messages.md#the-message-stream).
  *
  * A node sends its messages to the leader, one request at a time. The leader's `Sequencer` numbers each request as a batch
  * and sends it to all nodes. The sender learns the outcome by finding the batch in its own stream.

@@ -278,7 +278,7 @@ export class ServerNode {
   }
 }
 
-/** Calls `listener` when the cluster has begun again, which raises the revision to the next multiple of `renewedBy`. (ADR 87) */
+/** Calls `listener` when the cluster has begun again, which raises the revision to the next multiple of `renewedBy`. (docs/design/membership.md#a-lost-majority) */
 function onRenewal({ changes }: Group, listener: () => void): void {
   let renewals = 0;
   changes.listen(({ kind, revision }) => {

@@ -16,7 +16,7 @@ const maxReadMs = 2_000 * timeoutScale;
 
 /**
  * Returns a function that tells whether the node is ready. It remembers whether the node was ready before. A replacement becomes
- * ready when the cluster survives the next failure, because a deployment goes on then. (ADR 140)
+ * ready when the cluster survives the next failure, because a deployment goes on then. (docs/design/membership.md#shutdown-and-deployments)
  */
 export function readinessOf(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;

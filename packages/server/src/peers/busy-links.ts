@@ -19,7 +19,7 @@ interface BusyLink {
 const maxFrameBytes = 1_024;
 
 /**
- * Connections that carry only the announcements of long work (ADR 110), beside encrypted peer connections.
+ * Connections that carry only the announcements of long work (docs/design/scripts.md#time-limits), beside encrypted peer connections.
  *
  * A node announces from within a script, while its event loop is blocked. A TLS socket holds every write until the event
  * loop has confirmed the previous one, so the announcements would arrive after the script, and the node would lose its

@@ -22,7 +22,7 @@ export interface TimeProbeContext {
 
 /**
  * Finds out why a stamp is behind the log time of this follower. Either the entry was applied late, or one of the two clocks is
- * wrong. A round trip to the leader tells them apart (ADR 1). Nodes with right clocks and short delays send nothing.
+ * wrong. A round trip to the leader tells them apart (docs/design/log.md#log-time). Nodes with right clocks and short delays send nothing.
  */
 export class TimeProbe {
   readonly #context: TimeProbeContext;

@@ -20,7 +20,7 @@ const pollIntervalMs = 30_000;
 /**
  * Decides whether a node without a proof may be a peer, if the nodes have tokens but no Serf key. Such nodes are
  * accepted only while tokens are given to a running cluster, node by node. As soon as all members have proved
- * themselves, proofs are required until this process ends. A new cluster requires them from the start. (ADR 79)
+ * themselves, proofs are required until this process ends. A new cluster requires them from the start. (docs/design/protocols.md#peers-prove-a-token)
  */
 export class UnprovenPeers {
   readonly #options: UnprovenPeersOptions;

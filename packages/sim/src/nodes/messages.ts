@@ -33,7 +33,7 @@ interface Subscription {
 }
 
 /**
- * Checks the promises of pub/sub (ADR 191), with a subscriber on each node:
+ * Checks the promises of pub/sub (docs/design/messages.md#the-message-stream), with a subscriber on each node:
  *
  * - All subscribers get their messages in one order, which agrees with what any client has observed.
  * - A subscriber gets each message of its time once, or is disconnected. Disconnections are counted, because a run

@@ -1,5 +1,5 @@
 /**
- * Checks messages against the writes of their publisher (ADR 114 and 191), in the runs of
+ * Checks messages against the writes of their publisher (docs/design/commands.md#order-within-a-connection, docs/design/messages.md#the-message-stream), in the runs of
  * `npm run sim -- --driver --pipelines --seeds 200`.
  */
 import { encodeRespReply, RespPush, type RespReply } from '@dcache/protocol';

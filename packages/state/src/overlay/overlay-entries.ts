@@ -121,7 +121,7 @@ export class OverlayEntries implements EntryTable {
 
   /**
    * Keeps only the names of keys that were read or deleted, and forgets absent keys. So a script can delete all that
-   * fits in the store (ADR 172). Call it between commands, when nothing refers to a state.
+   * fits in the store (docs/design/scripts.md#from-a-script-to-a-log-entry). Call it between commands, when nothing refers to a state.
    */
   shrink(): void {
     if (this.#recent.size < maxRecent) return;

@@ -22,7 +22,7 @@ interface Source {
  * revision and expiry time.
  *
  * The hash of a large record is kept, so that it is read only once. This happens when the sum is needed, or when too many records
- * wait. So a record that changes again before that is not read at all. The sum is the same either way (ADR 150).
+ * wait. So a record that changes again before that is not read at all. The sum is the same either way (docs/design/store.md#large-values).
  */
 export class ContentHash {
   readonly #source: Source;

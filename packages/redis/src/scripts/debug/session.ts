@@ -26,7 +26,7 @@ const changed = 'another client has changed a key that the script has used';
 
 /**
  * The debugging of one script, from EVAL to the end of the connection. Between two commands, it holds only a `Recording`: no
- * interpreter, no lock and no view of the store. See docs/adr/0099-debugger-for-scripts.md.
+ * interpreter, no lock and no view of the store. See docs/design/scripts.md#the-debugger.
  */
 export class DebugSession {
   readonly #client: RespClient;

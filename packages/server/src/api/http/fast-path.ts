@@ -18,7 +18,7 @@ const waitMs = 1_000;
 /**
  * Serves the most common requests of HTTP/1.1: those with a short head and a body of known length. Any other request
  * moves its connection to `node:http` permanently, so that the two parsers never read the same bytes differently. A
- * request costs about three fifths of what it costs in `node:http`, and a pipelined read a tenth (ADR 32).
+ * request costs about three fifths of what it costs in `node:http`, and a pipelined read a tenth (docs/design/protocols.md#http-and-grpc).
  */
 export class HttpFastPath implements FastPathHost {
   readonly options: HttpFastPathOptions;

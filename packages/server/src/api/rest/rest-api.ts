@@ -32,7 +32,7 @@ export interface RestApiOptions {
 
 /**
  * Redis commands over HTTP, in the REST protocol of Upstash. Each request becomes a Redis connection within this process, so that
- * rights, limits, order and metrics are those of every Redis client (ADR 123).
+ * rights, limits, order and metrics are those of every Redis client (docs/design/protocols.md#redis-commands-over-http).
  */
 export class RestApi {
   readonly #options: RestApiOptions;
