@@ -251,6 +251,20 @@ export const serverBugs = [
     edits: [['this.#cache.revision >= revision', 'true']],
   },
   {
+    name: 'message-overtakes-a-notification',
+    story: 'a waiting message is delivered at the first change of its write',
+    file: 'redis/dist/shared/message-order.js',
+    simulation: 'pipelines',
+    edits: [['change.revision - 1', 'change.revision']],
+  },
+  {
+    name: 'message-overtakes-an-invalidation',
+    story: 'a message leaves before the collected invalidations of BCAST',
+    file: 'redis/dist/shared/publisher.js',
+    simulation: 'pipelines',
+    edits: [['tracking.sendBatches();', '']],
+  },
+  {
     name: 'write-overtakes-a-message',
     story: 'a write behind a script shares its entry, and so precedes the message of that script',
     file: 'redis/dist/execution/job-batch.js',

@@ -55,6 +55,10 @@ export interface CacheNodeOptions {
   readonly machine: (onStamp: StampListener) => CacheStateMachine;
   /** Wraps the transport, to observe or change its messages, and `end` is called if the node disconnects it. */
   readonly watch: (transport: Transport) => Transport;
+  /** Whether keyspace notifications are on. */
+  readonly notifies?: boolean | undefined;
+  /** Whether reads without a level, such as those of Redis commands, have the level `lease`. */
+  readonly readsAtLease?: boolean | undefined;
   readonly isFounder: boolean;
   readonly raft: Partial<RaftNodeOptions<readonly Reply[]>>;
   /** The current members in gossip. */
@@ -113,7 +117,7 @@ export class CacheNode {
         standalone: false,
         zone: zoneOf(id),
         defaultTtlMs: 0,
-        readConsistency: ReadLevel.linearizable,
+        readConsistency: parts.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
         requestTimeoutMs: 5_000,
         inMemory: parts.isInMemory,
         lostMajority: 'renew',
@@ -164,7 +168,7 @@ export class CacheNode {
         relay,
         limits: defaultLimits,
         version: '',
-        notifyKeyspaceEvents: '',
+        notifyKeyspaceEvents: parts.notifies ? 'Kg' : '',
         clock,
         logger: silentLogger,
         metrics: new RequestMetrics(new SlowLog(0, clock, silentLogger)),

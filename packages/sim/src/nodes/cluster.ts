@@ -31,6 +31,9 @@ export interface DriverSettings {
   readonly maxPending?: number;
   /** Whether transfers between accounts are Lua scripts. */
   readonly usesScripts?: boolean;
+  /** As in `CacheNodeOptions`, like the next field. */
+  readonly notifies?: boolean;
+  readonly readsAtLease?: boolean;
   /** Whether a node in memory that has ended is started again under its name. */
   readonly reusesNames?: boolean;
   /** Default: a few seconds, so that removals happen in every run. */
@@ -131,6 +134,8 @@ export class DriverCluster {
       connections,
       isDurable: settings.isDurable,
       removeFailedAfterMs: settings.removeFailedAfterMs,
+      notifies: settings.notifies,
+      readsAtLease: settings.readsAtLease,
       mutation: settings.mutation,
       // The lease of the driver allows clock speeds to differ by a fifth.
       clockRate: () => {

@@ -35,6 +35,8 @@ export interface MemberWorld {
   readonly connections: Connections;
   readonly isDurable: boolean;
   readonly removeFailedAfterMs: number | undefined;
+  readonly notifies: boolean | undefined;
+  readonly readsAtLease: boolean | undefined;
   readonly mutation: DriverMutation | undefined;
   /** The clock speed for a new process. */
   clockRate(): number;
@@ -261,6 +263,8 @@ export class Member {
       name: this.name,
       isInMemory: !isDurable,
       removeFailedAfterMs: this.#world.removeFailedAfterMs,
+      notifies: this.#world.notifies,
+      readsAtLease: this.#world.readsAtLease,
       process,
       storage,
       connections,

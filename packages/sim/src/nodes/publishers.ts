@@ -9,10 +9,15 @@ import { ask, type CacheNode } from './cache-node.js';
 import { ClientSocket } from './client-socket.js';
 import type { Connections } from './connections.js';
 import type { Member } from './member.js';
+import { observeWrite } from './notified-writes.js';
 import type { PipelineWorld } from './pipelines.js';
 
 /** The events that are counted here. */
-export const publisherEvents: readonly string[] = ['message behind its write', 'write behind its message'];
+export const publisherEvents: readonly string[] = [
+  'message behind its write',
+  'write behind its message',
+  'message behind its notifications',
+];
 
 const channel = 'written';
 /** After this time on a steady link, a node has caught up with the stream of the leader. In milliseconds. */
@@ -45,9 +50,11 @@ export class Publishers {
   readonly #world: PipelineWorld;
   readonly #connections: Connections;
   readonly #publishers = new Map<string, Publisher>();
+  readonly #notifies: boolean;
   #count = 0;
 
-  constructor(world: PipelineWorld, connections: Connections) {
+  constructor(world: PipelineWorld, connections: Connections, notifies = false) {
+    this.#notifies = notifies;
     this.#world = world;
     this.#connections = connections;
   }
@@ -77,6 +84,7 @@ export class Publishers {
 
   /** Connects a publisher to any node. */
   begin(): void {
+    if (this.#notifies) observeWrite(this.#world, `notified${++this.#count}`);
     const { scheduler, members, renewals } = this.#world;
     const [own, leader] = [scheduler.pick(members()), this.#world.leader()];
     if (!own.node || own.process!.isPaused || !leader) return;

@@ -118,6 +118,8 @@ class DriverRun {
       watchBytes: scheduler.pick([1_024, 4_096, 65_536]),
       ...(isOfMachines ? { maxPending: 2, usesScripts: true } : {}),
       ...(isOfScripts || this.#hasPipelines ? { usesScripts: true } : {}),
+      // Notifications keep the writes of a script from being merged, so half of the runs have none.
+      ...(this.#hasPipelines && { notifies: options.seed % 2 === 1, readsAtLease: usesLease }),
       ...(this.#hasPipelines && special.below(4) === 0 ? { maxPending: 2 + special.below(3) } : {}),
       ...(options.faults?.includes('lost majority') ? { reusesNames: true } : {}),
       ...(hasRightClocks ? { hasRightClocks, wrongClock: 0 } : {}),
@@ -150,7 +152,9 @@ class DriverRun {
     };
     this.#messages = new Messages(ofPipelines, this.#cluster.connections);
     this.#pipelines = new Pipelines(ofPipelines);
-    this.#publishers = this.#hasPipelines ? new Publishers(ofPipelines, this.#cluster.connections) : undefined;
+    this.#publishers = this.#hasPipelines
+      ? new Publishers(ofPipelines, this.#cluster.connections, this.#settings.notifies)
+      : undefined;
     this.#applications = new Applications({
       scheduler,
       usesLease,

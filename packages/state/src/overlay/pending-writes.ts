@@ -1,3 +1,4 @@
+import { assert } from '@dcache/base';
 import {
   atTime,
   CommandType,
@@ -140,6 +141,7 @@ export class PendingWrites {
   #renewed(name: string): KeyWrites {
     const own = this.#ownOf(name);
     for (const place of own.places) {
+      assert(this.#writes[place] !== undefined, 'a key refers to a write that was already replaced');
       const bytes = this.#toldBytes === 0 ? 0 : commandBytes(this.#writes[place]!);
       if (bytes < this.#toldBytes) this.#toldBytes -= bytes;
       else this.#writes[place] = undefined;
