@@ -1,5 +1,5 @@
 // Measures the hit ratios of bcache's eviction policies on recorded traces: `npm run bench -- bcache-hitratio [traces]`.
-// The default folder is ../shared/conformance/traces, or CONFORMANCE_DIR/traces. The reference values are from
+// The default folder is CONFORMANCE_DIR/traces. The reference values are from
 // Caffeine's simulator.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,8 +7,7 @@ import { gunzipSync } from 'node:zlib';
 import { createCache } from '../packages/bcache/dist/index.js';
 
 const folder =
-  process.argv[2] ??
-  join(process.env.CONFORMANCE_DIR ?? join(import.meta.dirname, '../../shared/conformance'), 'traces');
+  process.argv[2] ?? join(process.env.CONFORMANCE_DIR ?? join(import.meta.dirname, '../conformance'), 'traces');
 if (!existsSync(folder)) {
   console.error(`no traces at ${folder}; name their folder as the argument or in CONFORMANCE_DIR`);
   process.exit(2);

@@ -1,7 +1,7 @@
 // Measures the hit ratios of the store's eviction policies on recorded traces, and compares them with LRU and the
 // offline optimum:
 //
-//   npm run bench -- hitratio [DIR]        (default ../shared/conformance/traces beside the repository)
+//   npm run bench -- hitratio [DIR]        (default CONFORMANCE_DIR/traces)
 //
 // A trace is a gzip file with one key per line. The policies are those of @dcache/store, used as the server does: a
 // read of an existing key is a touch, and a miss is followed by a set. All entries have the same size. The cache holds
@@ -102,7 +102,7 @@ function hitsOfOptimum(trace, places) {
 }
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const folder = process.argv[2] ?? join(root, '../shared/conformance/traces');
+const folder = process.argv[2] ?? join(process.env.CONFORMANCE_DIR ?? join(root, 'conformance'), 'traces');
 if (!existsSync(folder)) {
   console.error(`there is no folder ${folder}; name one that holds traces: npm run bench -- hitratio DIR`);
   process.exit(2);

@@ -17,6 +17,34 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # These need only Node.js.
+  basic:
+    name: ${{ matrix.command }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [npm run check, npm test, npm test -- computing]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: ${{ matrix.command }}
+
+  image:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: docker build -t dcache . && docker run --rm dcache --version
+
   test:
     name: ${{ matrix.steps }}
     runs-on: ubuntu-24.04
@@ -26,7 +54,7 @@ jobs:
       matrix:
         steps: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["gate"]' ||
-          '["check fast versions", "processes", "simulations", "zoo", "systems redis", "chaos-memory chaos-threads chaos-durable"]') }}
+          '["check fast versions", "processes", "simulations", "zoo", "systems redis", "chaos-memory chaos-threads chaos-durable chaos-platform"]') }}
     container:
       # Debian 12 has the version of Redis that the tests compare with.
       image: node:20-bookworm

@@ -71,7 +71,7 @@ const folderOrders = {
     ),
 };
 /** What all kinds of nodes share. The earlier folders of the server may import these files. */
-const sharedByNodes = /\/node\/(node-basis|server-context|lifecycle|diagnostics)\.js$/;
+const sharedByNodes = /\/node\/(node-context|server-context|lifecycle|diagnostics)\.js$/;
 const maxFolderFiles = 40;
 /**
  * Rules of connections that exist once, for the main thread and for I/O threads: the constructor of what applies them, and the

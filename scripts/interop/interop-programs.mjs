@@ -54,14 +54,14 @@ const env = {
   ROOT: fileURLToPath(new URL('../..', import.meta.url)),
   FREE_PORTS: (await Promise.all(Array.from({ length: 10 }, () => freePort()))).join(),
 };
-// A worker of BullMQ that is closed while it reconnects connects again without end, and would keep its process alive.
-const runTests = (file, timeoutMs) =>
-  console.log(run(process.execPath, ['--test', '--test-force-exit', `--test-timeout=${timeoutMs}`, file], folder, env));
+const runTests = (file, timeoutMs, ...flags) =>
+  console.log(run(process.execPath, ['--test', ...flags, `--test-timeout=${timeoutMs}`, file], folder, env));
 try {
   runTests('programs.test.js', 60_000);
   runTests('dashboards.test.js', 60_000);
   for (const { child } of nodes) child.kill('SIGKILL');
-  runTests('queue.test.js', 180_000);
+  // A worker of BullMQ that is closed while it reconnects connects again without end, and would keep its process alive.
+  runTests('queue.test.js', 180_000, '--test-force-exit');
   runTests('migration.test.js', 180_000);
 } catch (error) {
   console.error(error.message);

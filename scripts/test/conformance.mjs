@@ -1,5 +1,5 @@
 // Runs etcd's data-driven Raft scripts against the core: `npm run conformance -- DIR` runs all scripts in DIR and its
-// subfolders. The default is ../shared/conformance. Prints one line per script, the differences, and a summary. Exits
+// subfolders. The default is CONFORMANCE_DIR. Prints one line per script, the differences, and a summary. Exits
 // with 1 if a script fails, and with 2 if there are no scripts.
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -14,7 +14,7 @@ if (!existsSync(built)) {
 const { runScripts, differenceText } = await import(built);
 
 const given = process.argv[2] ?? process.env.CONFORMANCE_DIR;
-let folder = given === undefined ? join(root, '..', 'shared', 'conformance') : resolve(given);
+let folder = resolve(given ?? process.env.CONFORMANCE_DIR ?? join(root, 'conformance'));
 if (existsSync(join(folder, 'etcd-raft'))) folder = join(folder, 'etcd-raft');
 if (!existsSync(folder)) {
   console.error(`${folder} does not exist: give the folder of the scripts as an argument`);

@@ -10,7 +10,6 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { eventually } from '@dcache/testing';
 import { Cluster, http, Node, run } from './harness.js';
 import { buildReleased } from './released.js';
 import { packStored, repliesTo } from './stored-data.js';
@@ -89,10 +88,9 @@ async function write(commit: string, work: string): Promise<void> {
   try {
     await new Cluster([node.start()]).formed(1);
     await fill('snapshot_');
-    await eventually('the log has a snapshot', async () => {
+    const metrics = async (): Promise<string> => (await http(node.rpcPort, 'GET', '/-/metrics')).text;
+    while (!/^raft_snapshots_written_total [1-9]/m.test(await metrics()))
       await node.set('filler', 'x'.repeat(1_000_000));
-      return /^raft_snapshots_written_total [1-9]/m.test((await http(node.rpcPort, 'GET', '/-/metrics')).text);
-    });
     await node.set('filler', '');
     await fill('log_');
     // The expected replies come after a restart, because early releases did not store their settings.
