@@ -1,12 +1,13 @@
 /** What all programs that use a data directory agree on. It needs Node.js, so the index does not export it. */
-import { exportPort, importPort, networkId, socketName } from './directory-bridge.js';
+
 import { lchown, readFile, stat } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { exportPort, importPort, networkId, socketName } from './host/directory-bridge.js';
 import { parseAddress } from './index.js';
 
-export { networkId, relay } from './directory-bridge.js';
+export { networkId, relay } from './host/directory-bridge.js';
 
 /** The process that hosts the embedded node of a data directory. (docs/design/embedded.md#local-access) */
 export interface Owner {
@@ -66,7 +67,10 @@ export function isInOtherContainer({ network }: Owner): boolean {
 /** Lets other containers with this directory reach the owner, until the returned function is called. */
 export async function shareWithContainers(directory: string, { address, questions }: Owner): Promise<() => void> {
   if (networkId() === undefined) return () => {};
-  const ports = [['clients', parseAddress(address)!.port], ['questions', questions!.port]] as const;
+  const ports = [
+    ['clients', parseAddress(address)!.port],
+    ['questions', questions!.port],
+  ] as const;
   const servers = await Promise.all(ports.map(([name, port]) => exportPort(directory, name, port)));
   await Promise.all(ports.map(([name]) => inheritOwnership(join(directory, socketName(name)))));
   return () => {

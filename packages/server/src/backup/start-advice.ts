@@ -24,7 +24,7 @@ export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: stri
       : `This instance is probably outside their private network (${fault}); ${networkAdvice()}`;
   return (
     `cannot join cluster ${cluster} at ${addresses.join(', ')}, and keeps trying while that cluster serves. ${cause}. ` +
-    `To take over on purpose, stop the other instances, or start this instance once without ${settingName('discovery')}`
+    `To take over on purpose, stop the other instances, or start this instance once without ${settingAdvice('discovery', (name) => name, 'discovery')}`
   );
 }
 

@@ -45,7 +45,10 @@ export function importPort(directory: string, name: BridgeName): Promise<number>
   if (!importedPorts.has(key)) {
     const server = forwarderTo({ path: shortPath(openSync(directory, 'r'), name) });
     const listening = once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
-    importedPorts.set(key, listening.then(() => (server.address() as AddressInfo).port));
+    importedPorts.set(
+      key,
+      listening.then(() => (server.address() as AddressInfo).port),
+    );
   }
   return importedPorts.get(key)!;
 }
@@ -61,7 +64,9 @@ export function relay(client: Socket, node: Socket): void {
 function forwarderTo(target: NetConnectOpts): Server {
   const accept = (client: Socket): void => relay(client, connect({ ...target, allowHalfOpen: true }));
   // A connection that cannot be accepted must not end the process.
-  return createServer({ noDelay: true, allowHalfOpen: true }, accept).on('error', () => {}).unref();
+  return createServer({ noDelay: true, allowHalfOpen: true }, accept)
+    .on('error', () => {})
+    .unref();
 }
 
 /** The address of a socket has at most 107 bytes. */
