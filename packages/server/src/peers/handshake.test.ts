@@ -27,7 +27,10 @@ const hello = {
 
 test('the encoding of a hello never changes', () => {
   const body = '01' + '01' + '0008' + '026331' + '0000000000000005' + '0000000000000006' + '016e' + '020708';
-  assert.equal(Buffer.from(encodeHello(hello)).toString('hex'), `dc504545520d0a00${'001c'}${body}`);
+  assert.equal(
+    Buffer.from(encodeHello({ ...hello, protocolMax: 1, feature: 8 })).toString('hex'),
+    `dc504545520d0a00${'001c'}${body}`,
+  );
 });
 
 test('a hello and its answer are complete however the stream is split, and the following bytes are kept', () => {
