@@ -13,10 +13,10 @@ docker container prune -f > /dev/null
 docker image prune -f > /dev/null
 docker image inspect base > /dev/null 2>&1 || docker import base.tar base
 docker build -q -t node:24-slim stand-in
-# Each page of a process can take one of the 65,530 mappings that the host allows. Swap keeps the compiler below that.
+# Each page of a process can take one of the 65,530 mappings that the host allows. Swap keeps npm and the compiler below that.
 [ -e /swap ] || { fallocate -l 2G /swap && chmod 600 /swap && mkswap /swap; }
 swapon /swap
-export BUILD_FLAGS='--memory 400m --memory-swap -1'
+export BUILD_FLAGS='--memory 200m --memory-swap -1'
 `;
 
 /** Runs Node.js in the guest, in the directory `share` of `work`. Returns its exit code. */
