@@ -27,7 +27,7 @@ function application(t: TestContext) {
       return nodes.at(-1)!;
     },
     async client(line: string, env = {}): Promise<string> {
-      const { code, stdout, stderr } = await run(process.execPath, [clientBin, ...line.split(' ')], {
+      const { code, stdout, stderr } = await run(process.execPath, [clientBin, '--timeout=60s', ...line.split(' ')], {
         cwd,
         env: { DCACHE_SECRET: secret, ...env },
       });

@@ -1,7 +1,7 @@
 /** Reads the files that people write: settings, secrets and certificates. It needs Node.js, so the index lacks it. */
 import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
-import { secretText, tokenMistake } from './index.js';
+import { secretText, tokenMistake } from '../index.js';
 
 const chunkBytes = 65_536;
 /** A file of tokens or certificate authorities can be larger than any configuration file. */
