@@ -10,7 +10,7 @@ import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
 import { encodeLogEntry } from '@dcache/protocol';
 import { type Command, CommandType, ExpireOnly, ExpiryType, type Update, UpdateType } from '@dcache/protocol/commands';
-import { RandomWrites } from '@dcache/sim';
+import { type NodeVersion, RandomWrites, simulateHolderCrash } from '@dcache/sim';
 import { eventually, freePort, onlyInFullRun, paceLoad } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
 import { embedRedis } from 'dcache/embedded';
@@ -450,4 +450,19 @@ test('instances of the released version with discovery are replaced one by one u
   await Promise.all(instances.map(({ stopWriting }) => stopWriting()));
   for (const { client } of instances) assert.deepEqual((await client.smembers('written')).sort(), acknowledged.sort());
   assert.doesNotMatch(log, /handover|fails over|standby/);
+});
+
+test('read leases stay safe with the released version as leader, follower or holder', {
+  skip: whyNotReleased(),
+}, async () => {
+  const packages = new URL('../..', pathToFileURL((await builtRelease()).server));
+  const files = ['raft/dist/index.js', 'server/dist/simulation.js', 'sim/dist/nodes/cache-node.js'];
+  const modules = await Promise.all(files.map((file) => import(new URL(file, packages).href)));
+  const old: NodeVersion = Object.assign({}, ...modules);
+  for (const ids of [[], [1], [2], [3], [1, 2], [2, 3]])
+    for (const restartsAs of [undefined, old]) {
+      const versions = Object.fromEntries(ids.map((id) => [id, old]));
+      const { hasStaleRead } = await simulateHolderCrash({ versions, restartsAs });
+      assert.ok(!hasStaleRead, `released nodes: [${ids}]; the holder restarts as released: ${restartsAs === old}`);
+    }
 });

@@ -14,7 +14,7 @@ export class ClientSocket {
   /** `onChange` is called after `receive`, and when the process has ended. */
   constructor(
     scheduler: Scheduler,
-    { node, process }: Member,
+    { node, process }: Pick<Member, 'node' | 'process'>,
     receive: (chunk: Uint8Array) => void,
     onChange: () => void,
   ) {

@@ -4,6 +4,8 @@ import type { Scheduler } from '../scheduler.js';
 import { addressOf, clusterId, voterLimit, zoneOf } from './cache-node.js';
 import type { Member } from './member.js';
 
+type Peer = Pick<Member, 'id' | 'name' | 'hasLeft' | 'isUp' | 'downSinceMs'>;
+
 /** How long gossip needs to detect a failed node. */
 const detectionMs = 1_500;
 
@@ -15,13 +17,13 @@ const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 
  */
 export class Gossip {
   readonly #scheduler: Scheduler;
-  readonly #members: ReadonlyMap<NodeId, Member>;
+  readonly #members: ReadonlyMap<NodeId, Peer>;
   /** For each node, the time until which gossip wrongly reports it as failed. */
   readonly #slandered = new Map<NodeId, number>();
   /** The time until which a node of another cluster is in the pool. */
   #strangerUntilMs = 0;
 
-  constructor(scheduler: Scheduler, members: ReadonlyMap<NodeId, Member>) {
+  constructor(scheduler: Scheduler, members: ReadonlyMap<NodeId, Peer>) {
     this.#scheduler = scheduler;
     this.#members = members;
   }
@@ -49,7 +51,7 @@ export class Gossip {
     return all;
   }
 
-  #statusOf({ id, hasLeft, isUp, downSinceMs }: Member): GossipMember['status'] {
+  #statusOf({ id, hasLeft, isUp, downSinceMs }: Peer): GossipMember['status'] {
     const { nowMs } = this.#scheduler;
     if (hasLeft) return 'left';
     if (nowMs < (this.#slandered.get(id) ?? 0)) return 'failed';

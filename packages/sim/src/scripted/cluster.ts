@@ -1,0 +1,164 @@
+import { SeededRandom } from '@dcache/base';
+import { DiskStorage, MemoryStorage, type Message, type NodeId, SimulatedDisk } from '@dcache/raft';
+import { CacheStateMachine, LeaseView } from 'dcache/simulation';
+import { CacheNode } from '../nodes/cache-node.js';
+import { Connections } from '../nodes/connections.js';
+import { Gossip } from '../nodes/gossip.js';
+import { VirtualProcess } from '../nodes/process.js';
+import { slowFileSystem } from '../nodes/slow-disk.js';
+import { settle } from '../nodes/turn.js';
+import { Scheduler } from '../scheduler.js';
+
+/** The classes from which a node is built. They can be those of another release. */
+export interface NodeVersion {
+  readonly CacheNode: typeof CacheNode;
+  readonly CacheStateMachine: typeof CacheStateMachine;
+  readonly DiskStorage: typeof DiskStorage;
+  readonly LeaseView: typeof LeaseView;
+}
+
+const thisVersion: NodeVersion = { CacheNode, CacheStateMachine, DiskStorage, LeaseView };
+const timeLimitMs = 120_000;
+
+export interface ScriptedOptions {
+  /** The one-way delay between nodes. */
+  readonly hopMs: number;
+  /** The duration of a sync. With 0, the cluster is in memory. */
+  readonly syncMs: number;
+  readonly readsAtLease?: boolean;
+  /** By node id. Default: this version. */
+  readonly versions?: Readonly<Record<NodeId, NodeVersion>> | undefined;
+  /** Returns the message that is sent instead, for a mutation. */
+  readonly rewrite?: ((message: Message) => Message) | undefined;
+}
+
+/** Three complete nodes in virtual time, without random faults. Only hops, syncs and timers take time. Node 1 leads. */
+export class ScriptedCluster {
+  readonly scheduler: Scheduler = new Scheduler(new SeededRandom(1));
+  readonly connections: Connections = new Connections(this.scheduler, () => {});
+  readonly members: readonly [ScriptedMember, ScriptedMember, ScriptedMember];
+  readonly gossip: Gossip;
+  readonly options: ScriptedOptions;
+  /** The number of syncs of all nodes. */
+  syncs = 0;
+
+  constructor(options: ScriptedOptions) {
+    this.options = options;
+    this.connections.quality = {
+      minDelayMs: options.hopMs,
+      maxDelayMs: options.hopMs,
+      stragglers: 0,
+      loss: 0,
+      duplication: 0,
+    };
+    this.members = [new ScriptedMember(1, this), new ScriptedMember(2, this), new ScriptedMember(3, this)];
+    this.gossip = new Gossip(this.scheduler, new Map(this.members.map((member) => [member.id, member])));
+  }
+
+  /** Bootstraps the cluster, and advances the time until `script` has ended. */
+  async run<Result>(script: () => Promise<Result>): Promise<Result> {
+    let isDone = false;
+    const finish = (): void => {
+      isDone = true;
+    };
+    const result = this.#bootstrap().then(script);
+    result.then(finish, finish);
+    do await settle();
+    while (!isDone && this.scheduler.step(timeLimitMs));
+    if (!isDone) throw new Error(`the script has not ended within ${timeLimitMs} ms of virtual time`);
+    return result;
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.scheduler.after(ms, resolve));
+  }
+
+  async #bootstrap(): Promise<void> {
+    for (const member of this.members) await member.start(this.options.versions?.[member.id], member.id === 1);
+    const { log } = this.members[0].node.group;
+    while (log.status().confState.voters.length < this.members.length) await this.sleep(100);
+    await this.sleep(100);
+  }
+}
+
+export class ScriptedMember {
+  readonly id: NodeId;
+  readonly name: string;
+  readonly isUp = true;
+  readonly hasLeft = false;
+  readonly downSinceMs = 0;
+  /** The duration of the syncs that begin from now on. */
+  syncMs: number;
+  process!: VirtualProcess;
+  node!: CacheNode;
+  readonly #cluster: ScriptedCluster;
+  readonly #disk: SimulatedDisk;
+  #find!: (key: Uint8Array) => unknown;
+
+  constructor(id: NodeId, cluster: ScriptedCluster) {
+    this.id = id;
+    this.name = `node${id}`;
+    this.syncMs = cluster.options.syncMs;
+    this.#cluster = cluster;
+    this.#disk = new SimulatedDisk({ random: new SeededRandom(id) });
+  }
+
+  async start(version: NodeVersion = thisVersion, isFounder = false): Promise<void> {
+    const { id, name } = this;
+    const { scheduler, connections, gossip, options } = this.#cluster;
+    const { rewrite = (message) => message } = options;
+    const process = new VirtualProcess(scheduler, 1, 0);
+    const { clock } = process;
+    const random = new SeededRandom(id);
+    const onSync = (): number => {
+      this.#cluster.syncs++;
+      return this.syncMs;
+    };
+    const fileSystem = slowFileSystem(this.#disk.mount(), scheduler, process, onSync, false);
+    const disk = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
+    const isInMemory = options.syncMs === 0;
+    this.process = process;
+    this.node = await version.CacheNode.start({
+      id,
+      name,
+      isInMemory,
+      isFounder,
+      process,
+      connections,
+      readsAtLease: options.readsAtLease,
+      storage: isInMemory ? new MemoryStorage() : await version.DiskStorage.open(disk),
+      machine: (onStamp) => new version.CacheStateMachine({ maxBytes: 2 ** 24, eviction: 'none' }, onStamp),
+      watch: (transport) => ({ ...transport, send: (to, messages) => transport.send(to, messages.map(rewrite)) }),
+      raft: { random, defer: (run) => process.defer(run) },
+      gossip: () => gossip.members(),
+      clocksOf: () => undefined,
+      onFatal: (error) => {
+        if (!process.isEnded) throw error;
+      },
+      watchBytes: 1_024,
+      changed: () => {},
+      publishesAgain: false,
+    });
+    const { leaseTable, log } = this.node.group;
+    this.#find = new version.LeaseView(leaseTable.memory, clock, () => log.renewLease()).guard(
+      () => undefined,
+      () => 0,
+    );
+  }
+
+  /** Whether an accelerated client may read this key from the store now. Like such a read, it asks for a lease. */
+  mayRead(key: string): boolean {
+    return this.#find(Buffer.from(key)) !== 'ask';
+  }
+
+  /** Asks for leases until the process ends. */
+  keepReading(): void {
+    this.process.clock.every(5, () => this.mayRead('other'));
+  }
+
+  /** Simulates a power failure. */
+  crash(): void {
+    this.#disk.crash();
+    this.process.end();
+  }
+}
