@@ -8,7 +8,7 @@ import { entriesOf } from './entries.js';
 test('a scan returns no entry that has expired, also before the log removes it', () => {
   const store = new Store();
   let nowMs = 999;
-  const cache = { store, nowMs: () => nowMs };
+  const cache = { store, usage: { countOf: () => ({ entries: 2 }) }, nowMs: () => nowMs };
   const server = { cache, limits: { maxValueBytes: 1 } } as unknown as RespServer;
   store.set(utf8('a'), utf8('1'), { revision: 1, expiresAtMs: 1_000 });
   store.set(utf8('b'), utf8('2'), { revision: 2 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { HyperLogLog } from './hyperloglog.js';
+import { countOf, HyperLogLog, hasCounted } from './hyperloglog.js';
 
 test('the estimate is near the number of different elements, in both encodings', () => {
   const value = new HyperLogLog();
@@ -13,6 +13,12 @@ test('the estimate is near the number of different elements, in both encodings',
     const encoded = value.encode();
     assert.equal(encoded[4], count <= 1_000 ? 1 : 0);
     assert.deepEqual(HyperLogLog.read(encoded).registers, value.registers);
+    assert.equal(countOf(encoded), value.count);
+    for (let i = 0; i < 200; i++) {
+      const element = utf8(`other ${i}`);
+      const copy = HyperLogLog.read(encoded);
+      assert.equal(hasCounted(encoded, [utf8('element 1'), element]), copy.isDense && !copy.add(element));
+    }
   }
 });
 
