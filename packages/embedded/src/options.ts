@@ -66,6 +66,11 @@ export interface EmbeddedOptions {
   readonly maxBytes?: number | string | undefined;
   /** What happens at `maxBytes`. Default `'none'`: writes that need memory fail with `OOM`, and no key is evicted. */
   readonly eviction?: 'none' | 'volatile' | 'sieve' | undefined;
+  /**
+   * The consistency of reads through a socket. Default `'linearizable'`. `'lease'` saves their round trip to another instance, but relies
+   * on clocks of similar speed. `'local'` can return stale values.
+   */
+  readonly readConsistency?: 'linearizable' | 'lease' | 'local' | undefined;
   /** Keyspace notifications, in the letters of Redis, such as `'Ex'`. A `CONFIG SET` replaces it for the cluster. Default none. */
   readonly notifyKeyspaceEvents?: string | undefined;
   /** CPU time after which a Lua script is aborted, in milliseconds. Default 1,000. */

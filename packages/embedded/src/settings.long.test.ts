@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { clientBin, freePort } from '@dcache/testing';
+import { clientBin, eventually, freePort } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-settings-'));
@@ -93,4 +93,25 @@ test('at a start from the backup, only a changed option replaces what CONFIG SET
   const expected = ['maxmemory', '20000000', 'notify-keyspace-events', 'lK'];
   assert.deepEqual(await second.call('CONFIG', 'GET', 'maxmemory', 'notify-*'), expected);
   assert.match(second.output, /the stored setting maxmemory "20000000" overrides maxBytes/);
+});
+
+test('readConsistency sets the level of reads, and an unknown level is refused', async (t) => {
+  const listen = `127.0.0.1:${await freePort()}`;
+  const first = new Application(t, { listen, dataDir: join(folder, 'first'), readConsistency: 'local' });
+  await first.call('SET', 'key', 'value');
+  const second = new Application(t, {
+    listen: `127.0.0.1:${await freePort()}`,
+    dataDir: join(folder, 'second'),
+    peers: listen,
+    expect: 0,
+    readConsistency: 'local',
+  });
+  await second.call('SET', 'key', 'later');
+  await eventually('the write is applied', async () => (await second.call('GET', 'key')) === 'later');
+  await first.signal('SIGKILL');
+  assert.equal(await second.call('GET', 'key'), 'later', 'a local read needs no majority');
+
+  const refused = new Application(t, { readConsistency: 'strong' as 'local' });
+  assert.equal(await refused.ended, 3);
+  assert.match(refused.output, /readConsistency is .?strong.*local, lease, linearizable/);
 });
