@@ -48,7 +48,7 @@ test('the paths and the encoding of dcache.v1 never change', () => {
       ...['Increment', 'Touch', 'Scan', 'DeleteMany', 'Watch', 'Near', 'GetNear'].map(
         (name) => `/dcache.v1.Cache/${name}`,
       ),
-      ...['Status', 'TransferLeadership', 'Leave', 'SnapshotSave', 'SnapshotRestore'].map(
+      ...['Status', 'Identify', 'TransferLeadership', 'Leave', 'SnapshotSave', 'SnapshotRestore'].map(
         (name) => `/dcache.v1.Admin/${name}`,
       ),
     ],

@@ -85,7 +85,8 @@ export class CatchUp {
   onTransferEnd(id: NodeId, isInstalled: boolean, nowMs: number): void {
     const follower = this.#followers.get(id);
     if (isInstalled) this.#installedMs.set(id, nowMs);
-    if (follower && isInstalled) follower.creditBytes = this.#totalBytes + this.#options.budgetBytes() / 8;
+    const hasBacklog = follower !== undefined && follower.atBytes < this.#totalBytes;
+    if (isInstalled && hasBacklog) follower.creditBytes = this.#totalBytes + this.#options.budgetBytes() / 8;
     else this.#followers.delete(id);
   }
 

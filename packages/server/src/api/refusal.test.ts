@@ -34,7 +34,7 @@ async function refused(
 ): Promise<{ status: HelloStatus; gossip: RefuserGossip | undefined }> {
   const socket = connect(parseAddress(rpcAddr)!);
   const nonce = new Uint8Array(16);
-  const [protocolMin, protocolMax, feature, name] = [1, 1, featureLevel, 'who'] as const;
+  const [protocolMin, protocolMax, feature, name] = [1, 2, featureLevel, 'who'] as const;
   socket.write(encodeHello({ protocolMin, protocolMax, feature, cluster, from: 1, to: 2, name, nonce }));
   const parts: Buffer[] = [];
   for await (const part of socket) parts.push(part as Buffer);
