@@ -57,14 +57,18 @@ for (const [file, text] of texts)
 
 for (const file of texts.keys()) {
   const name = /^docs\/design\/(?!README)(.+)$/.exec(file)?.[1];
-  if (name && !texts.get('docs/design/README.md').includes(`](${name})`)) faults.push(`docs/design/README.md must link to ${name}`);
+  if (name && !texts.get('docs/design/README.md').includes(`](${name})`))
+    faults.push(`docs/design/README.md must link to ${name}`);
 }
 
 const pageInSource = 'docs/[a-z/-]+\\.md(#[a-z0-9_-]+)?';
-const mentions = execFileSync('git', ['grep', '--untracked', '-noE', pageInSource, '--', '*.ts', '*.mjs', '*.js'], { cwd: root });
+const mentions = execFileSync('git', ['grep', '--untracked', '-noE', pageInSource, '--', '*.ts', '*.mjs', '*.js'], {
+  cwd: root,
+});
 for (const [, place, page, anchor] of mentions.toString().matchAll(/^(.+:\d+):([^#\n]+)(?:#(.+))?$/gm)) {
   if (!texts.has(page)) faults.push(`${place} names ${page}, which does not exist`);
-  else if (anchor && !anchorsOf(texts.get(page)).has(anchor)) faults.push(`${place} names ${page}#${anchor}, but the page has no such heading`);
+  else if (anchor && !anchorsOf(texts.get(page)).has(anchor))
+    faults.push(`${place} names ${page}#${anchor}, but the page has no such heading`);
 }
 
 /** A line with only a link to a file, and the code block below it. */

@@ -4,9 +4,10 @@
 //
 // --handover runs without discovery. --untimed boots at once and checks no duration, for a busy machine.
 // The scenarios `chaos` and `deployments` take --rounds, and `chaos` also --seed.
-import { longScenarios } from './long-scenarios.mjs';
+
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
+import { longScenarios } from './long-scenarios.mjs';
 import { Platform } from './platform.mjs';
 
 async function replace(platform, old, options) {
@@ -93,7 +94,9 @@ async function play(name, platform) {
   // node-redis resends nothing, and version 6 gives a queued command up after 5 s.
   const failoverErrors = values.client === 'ioredis' ? 0 : 80;
   const limits = {
-'old-killed': { errors: failoverErrors, waitMs: 15_000 }, chaos: { errors: failoverErrors * values.rounds, waitMs: 40_000 } }[name] ?? { errors: 0, waitMs: 2_000 };
+    'old-killed': { errors: failoverErrors, waitMs: 15_000 },
+    chaos: { errors: failoverErrors * values.rounds, waitMs: 40_000 },
+  }[name] ?? { errors: 0, waitMs: 2_000 };
   assert.ok(errors.length <= limits.errors, [...new Set(errors)].join('\n'));
   assert.ok(values.untimed || longestMs <= limits.waitMs, 'a request has waited too long');
   assert.ok(lost === 0 && keys >= 1_000 * Number(values.megabytes), 'acknowledged writes are lost');

@@ -10,7 +10,10 @@ async function chaos(platform, first, { seed, rounds }) {
   const below = (limit) => createHash('sha256').update(`${seed} ${draws++}`).digest().readUInt32BE() % limit;
   const running = [first];
   for (let round = 0; round < Number(rounds); round++) {
-    const faults = [...(running.length < 5 ? ['start', 'start'] : []), ...(running.length > 1 ? ['stop', 'kill', 'pause'] : [])];
+    const faults = [
+      ...(running.length < 5 ? ['start', 'start'] : []),
+      ...(running.length > 1 ? ['stop', 'kill', 'pause'] : []),
+    ];
     const fault = faults[below(faults.length)];
     // The oldest instance usually leads.
     const at = below(2) * below(running.length);

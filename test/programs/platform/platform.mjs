@@ -135,7 +135,16 @@ export class Platform {
       if ((lost > 0 && tries < 30) || (twice > 0 && tries < 5)) continue;
       const doubleLocks = this.#locks.length - new Set(this.#locks).size;
       const ended = this.#instances.filter(({ hasCrashed }) => hasCrashed).length;
-      return { doubleLocks, ended, requests: this.#visits.length, errors: this.#errors, longestMs: this.#longestMs, keys, lost, twice };
+      return {
+        doubleLocks,
+        ended,
+        requests: this.#visits.length,
+        errors: this.#errors,
+        longestMs: this.#longestMs,
+        keys,
+        lost,
+        twice,
+      };
     }
   }
 

@@ -3,7 +3,7 @@ import { nameOf } from '@dcache/state';
 import type { RelayLinks } from '../node/peers.js';
 import { PatternMatcher } from './pattern-matcher.js';
 import { type Counted, decodeCounts, SubscriberFeed } from './subscriber-feed.js';
-import { type SubscriptionKind, type Subscriptions } from './subscriptions.js';
+import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** Asks a node for its feed, and is its answer. A node without Redis clients gives an empty answer. */
 const question = Buffer.from('subscribers');
