@@ -1,10 +1,25 @@
-import { Copies, type Item, item, noBytes, objectBytes, spend } from '@dcache/base';
+import { Copies, type Item, item, noBytes, objectBytes, spend, unfilledBytes } from '@dcache/base';
+
+const SCRATCH_BYTES = 262_144;
 
 const copies = new Copies();
+let scratch: Uint8Array | undefined;
 
 /** Memory for items that are being changed. */
 export function allocate(length: number): Uint8Array {
   return copies.allocate(length);
+}
+
+/** Memory that the caller must fill completely. */
+export function allocateUnfilled(length: number): Uint8Array {
+  return length > 4_096 ? unfilledBytes(length) : allocate(length);
+}
+
+/** The same, but valid only until the next call. A new buffer costs several times as much as filling and hashing it. */
+export function borrow(length: number): Uint8Array {
+  if (length > SCRATCH_BYTES) return unfilledBytes(length);
+  scratch ??= new Uint8Array(SCRATCH_BYTES);
+  return scratch.subarray(0, length);
 }
 
 /** A copy of some bytes of an item, which the caller can keep. */

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { seededHash } from '../hash.js';
+import { allocate } from './item-copy.js';
 
 /** Longer members do not fit into a page. Part of the format, like the functions below. */
 export const MAX_MEMBER_BYTES = 400;
@@ -18,7 +19,7 @@ export const memberHash: (bytes: Uint8Array, at: number, length: number) => numb
  */
 export function memberKey(member: Uint8Array): Uint8Array {
   if (member.length <= MAX_MEMBER_BYTES) return member;
-  const key = new Uint8Array(KEPT_BYTES + HASH_BYTES);
+  const key = allocate(KEPT_BYTES + HASH_BYTES);
   key.set(member.subarray(0, KEPT_BYTES));
   key.set(createHash('sha256').update(member).digest(), KEPT_BYTES);
   return key;
