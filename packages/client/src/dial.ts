@@ -2,15 +2,29 @@ import { type ChannelOptions, experimental } from '@grpc/grpc-js';
 
 const scheme = 'dcache';
 const signalOption = 'dcache.signal';
+/** Longer than the operating system tries to connect. `LinkCredentials` closes established connections. */
+const attemptMs = 180_000;
 
 /**
- * The target and options of a channel whose TCP connections end with `signal`. grpc-js cannot cancel a connection
+ * The target and options of a channel whose connection attempts end with `signal`. grpc-js cannot cancel a connection
  * attempt, so a host that drops packets would keep the process alive for minutes after `close`.
  */
 export function abortableTarget(address: string, signal: AbortSignal): { target: string; options: ChannelOptions } {
   experimental.registerResolver(scheme, AbortableResolver);
   // A function, because grpc-js serializes the options for its log.
   return { target: `${scheme}:${address}`, options: { [signalOption]: () => signal } };
+}
+
+/** Follows `signal` for one attempt. A socket never removes its listener, so `signal` would keep each closed socket. */
+function attemptSignal(signal: AbortSignal): AbortSignal {
+  const attempt = new AbortController();
+  const abort = (): void => {
+    clearTimeout(timer);
+    attempt.abort();
+  };
+  const timer = setTimeout(() => signal.removeEventListener('abort', abort), attemptMs).unref();
+  signal.addEventListener('abort', abort, { once: true });
+  return attempt.signal;
 }
 
 /** Adds the signal to each address of the DNS resolver. grpc-js passes an address to `net.connect` as its options. */
@@ -25,7 +39,7 @@ class AbortableResolver implements experimental.Resolver {
         get signal() {
           // `net.connect` reports a signal that is already aborted, but still connects.
           signal.throwIfAborted();
-          return signal;
+          return attemptSignal(signal);
         },
       })),
     });
