@@ -92,3 +92,10 @@ test('the metrics token reads only the metrics, which count each kind of refused
     .catch(() => {});
   assert.equal(await refusals(), 3);
 });
+
+test('the client ignores a node with other data than its variables name', async (t) => {
+  const { start, client, backup } = application(t);
+  await start({ backup });
+  for (const env of [{ DCACHE_BACKUP: `${backup}-staging` }, { DCACHE_DATA_DIR: 'staging' }])
+    assert.match(await client('ui', env), /^5 .*ignores the embedded node at --addr/);
+});

@@ -83,8 +83,22 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   );
   const asked = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
   let nodes = asked.filter((node): node is RunningNode => node.status !== undefined);
+  if (given.isDefaultAddress) {
+    const [first] = nodes;
+    nodes = nodes.filter((node) => !hasOtherData(node, dataDir, backup));
+    if (first && nodes.length === 0 && !given.isJson)
+      hint(
+        `ignores the embedded node at --addr ${first.address}, which has another ${dataDir ? 'data directory' : 'backup location'}`,
+      );
+  }
   for (const fits of criteria) if (nodes.some(fits)) nodes = nodes.filter(fits);
   return nodes;
+}
+
+/** Staging and production can share a working directory or a secret, so the location of the data decides. */
+function hasOtherData(node: LocalNodeEntry, dataDir: string | undefined, backup: string | undefined): boolean {
+  if (dataDir) return node.dataDir !== resolve(dataDir) && node.dataDir !== resolve(node.cwd ?? '', dataDir);
+  return !!backup && !!node.backup && node.backup !== backup;
 }
 
 function chosenNode(nodes: readonly RunningNode[]): RunningNode | undefined {
