@@ -31,6 +31,8 @@ const resourceLimits = { maxYoungGenerationSizeMb: youngMib };
 /** Time limit for the status and the metrics, in milliseconds. */
 const answerMs = 2_000;
 
+const emptyKeyWarning =
+  'backupKey is empty, so the backup is not encrypted; check its environment variable, or omit the option';
 const emptySecretWarning =
   'secret is empty, so the node has no password and every user of this machine can read and change the data; ' +
   'check its environment variable, or omit the option';
@@ -248,6 +250,9 @@ export async function embedWith(
   const onConsole = new ConsoleLogger();
   if (entryPoint === 'embedRedis' && 'secret' in options && config.secret === undefined)
     (options.logger ?? onConsole).warn({}, emptySecretWarning);
+  const hasEmptyKey = 'backupKey' in options && !/[^\s,]/.test(String(options.backupKey ?? ''));
+  if (entryPoint === 'embedRedis' && config.backup && hasEmptyKey)
+    (options.logger ?? onConsole).warn({}, emptyKeyWarning);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {

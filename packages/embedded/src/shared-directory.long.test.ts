@@ -111,6 +111,12 @@ test('an empty secret and a wait for another process cause warnings', async (t) 
   assert.match(warnings.join(), /^secret is empty.*waits for the process/);
 });
 
+test('an empty backup key causes a warning', async (t) => {
+  const warnings: string[] = [];
+  await start(t, { backup: pathToFileURL(newDirectory()).href, backupKey: undefined }, warnings);
+  assert.match(warnings.join(), /backupKey is empty, so the backup is not encrypted/);
+});
+
 test('dcache-client and the web UI reach a node by its data directory, with the secret only', async (t) => {
   const dataDir = newDirectory();
   const run = async (line: string, DCACHE_SECRET = secret): Promise<string> => {

@@ -360,3 +360,11 @@ test('an invisible character does not move the data to another folder', async ()
   for (const folder of ['/data\u200b', '\u200b/data', '/data\u00a0# the volume'])
     await assert.rejects(load(['--conf', await file('folder.yaml', `data-dir: ${folder}`)]), /line 1, column \d+ has/);
 });
+
+test('an empty backup key causes a warning', async () => {
+  const warningsOf = async (environment: NodeJS.ProcessEnv) =>
+    (await load(['--backup', 's3://bucket/p'], environment)).warnings.join();
+  assert.match(await warningsOf({ DCACHE_BACKUP_KEY: '' }), /DCACHE_BACKUP_KEY.*not encrypted/);
+  assert.equal(await warningsOf({ DCACHE_BACKUP_KEY: 'none' }), '');
+  assert.equal(await warningsOf({}), '');
+});

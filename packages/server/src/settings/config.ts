@@ -38,9 +38,18 @@ export async function loadConfiguration(
     ...(file?.warnings ?? []),
     ...literal,
     ...unitWarnings(effective),
+    emptyKeyWarning(effective) ?? [],
     dataDirFault(effective) ?? [],
   ].flat();
   return { action, completion, effective: withStoredName(effective), warnings: all };
+}
+
+/** A template leaves the value empty if its secret is missing. */
+function emptyKeyWarning(effective: readonly Effective[]): string | undefined {
+  const [backup, key] = ['backup', 'backup-key'].map((name) => effective.find(({ setting }) => setting.name === name));
+  if (!backup?.written || !key || key.source === 'default' || /[^\s,]/.test(String(key.written ?? '')))
+    return undefined;
+  return `--backup-key (${key.place}) is empty, so the backup is not encrypted; give a key, or remove the setting`;
 }
 
 /**
