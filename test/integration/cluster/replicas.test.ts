@@ -73,11 +73,14 @@ test('a node that lost its data gets a snapshot under load, and then evicts the 
   let stop = startLoad(others, 2);
   await victim.kill();
   await worked(others, 40);
+  const { appliedIndex } = await others[0]!.status();
   victim.start('--join', others[0]!.serfAddress);
   await cluster.formed(3);
-  await eventually(
-    'a snapshot was installed',
-    async () => (await metric(victim, 'raft_snapshots_installed_total')) > 0,
+  // Every new member installs a snapshot. Only its index shows that the evictions came with it, and not from the log.
+  await eventually('a snapshot with the writes of the load was installed', () =>
+    [...victim.output.matchAll(/"index":(\d+).*a snapshot was installed/g)].some(
+      ([, index]) => Number(index) >= appliedIndex,
+    ),
   );
   await stop();
   await cluster.converged();
