@@ -25,6 +25,8 @@ export interface ScriptedOptions {
   readonly hopMs: number;
   /** The duration of a sync. With 0, the cluster is in memory. */
   readonly syncMs: number;
+  /** With 0.5, each sync takes 0.5 to 1.5 times as long. Default 0. */
+  readonly jitter?: number;
   readonly readsAtLease?: boolean;
   /** By node id. Default: this version. */
   readonly versions?: Readonly<Record<NodeId, NodeVersion>> | undefined;
@@ -106,13 +108,13 @@ export class ScriptedMember {
   async start(version: NodeVersion = thisVersion, isFounder = false): Promise<void> {
     const { id, name } = this;
     const { scheduler, connections, gossip, options } = this.#cluster;
-    const { rewrite = (message) => message } = options;
+    const { jitter = 0, rewrite = (message) => message } = options;
     const process = new VirtualProcess(scheduler, 1, 0);
     const { clock } = process;
     const random = new SeededRandom(id);
     const onSync = (): number => {
       this.#cluster.syncs++;
-      return this.syncMs;
+      return this.syncMs * scheduler.between(1 - jitter, 1 + jitter);
     };
     const fileSystem = slowFileSystem(this.#disk.mount(), scheduler, process, onSync, false);
     const disk = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
