@@ -6,6 +6,9 @@ import { fileURLToPath } from 'node:url';
 /** Name of the file -> the question that it answers. */
 const benchmarks = {
   application: 'How long do pages and jobs take with an embedded node, beside Redis and PostgreSQL?',
+  zones: 'How long do pages and jobs take between availability zones, beside Redis at equal durability?',
+  latency: 'What do network hops, syncs and a slow node cost a request, in virtual time?',
+  commands: 'Which operations cost many times the CPU time of Redis, or stall other clients?',
   'one-caller': 'How long does one caller wait for three servers, beside redis-server with replicas?',
   server: 'How fast are HTTP and gRPC, beside bare servers and etcd? With `versions`: on which Node.js?',
   'resp-writes': 'How much processor time does a Redis write cost each node?',
@@ -33,7 +36,7 @@ const benchmarks = {
   raft: 'How many durable writes does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
-const usesBundle = ['application', 'embedded', 'footprint', 'replay', 'one-caller'];
+const usesBundle = ['application', 'zones', 'commands', 'embedded', 'footprint', 'replay', 'one-caller'];
 const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
 function run(command, args, cwd) {

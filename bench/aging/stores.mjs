@@ -9,14 +9,16 @@ import { installPacked } from '../../scripts/interop/packed.mjs';
 
 export const ownLib = fileURLToPath(new URL('../../lib', import.meta.url));
 
+/** Installs BullMQ and ioredis into a temporary directory, and returns its path. */
+export function installClients() {
+  return installPacked('aging', { 'package.json': '{ "private": true }' }, ['bullmq@6', 'ioredis@5']);
+}
+
 /** Loads BullMQ and ioredis from a folder that has them. Without one, it installs them into a temporary folder. */
 export function loadClients(folder) {
-  const files = { 'package.json': '{ "private": true }' };
-  const require = createRequire(
-    resolve(folder ?? installPacked('aging', files, ['bullmq@6', 'ioredis@5']), 'index.js'),
-  );
-  const { Queue, Worker } = require('bullmq');
-  return { Queue, Worker, Redis: require('ioredis').Redis };
+  const require = createRequire(resolve(folder ?? installClients(), 'index.js'));
+  const { FlowProducer, Queue, Worker } = require('bullmq');
+  return { FlowProducer, Queue, Worker, Redis: require('ioredis').Redis };
 }
 
 /** The words before a command that let it see a container of this size. The limit is not enforced. */

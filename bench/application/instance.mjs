@@ -10,14 +10,22 @@ import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { createClient } from 'redis';
 import { medianUs } from '../cluster.mjs';
 
-const { options, url: redisUrl, postgres, packages, lib } = JSON.parse(process.argv[2]);
+const {
+  options,
+  url: redisUrl,
+  postgres,
+  packages,
+  lib,
+  accelerates = true,
+  waitsForReplica,
+} = JSON.parse(process.argv[2]);
 const require = createRequire(join(packages, 'package.json'));
 const bullmq = require('bullmq');
 const { Redis } = require('ioredis');
 
 const node = options && (await (await import(resolve(lib, 'embedded.js'))).embedRedis(options));
 const url = node?.url ?? redisUrl;
-const accelerated = (client) => node?.accelerate(client) ?? client;
+const accelerated = (client) => (node && accelerates ? node.accelerate(client) : client);
 const [plain, cache] = url ? [new Redis(url), accelerated(new Redis(url))] : [];
 const value = 'v'.repeat(100);
 
@@ -30,11 +38,25 @@ const job = { name: 'welcome', data: { to: 'someone@example.org' } };
 const add = () => queue.add(job.name, job.data);
 await queue.waitUntilReady();
 
+/** Sends `WAIT` directly after each call of `method` that writes, so that it needs no round trip of its own. */
+function waitAfter(client, method, isWrite = () => true) {
+  if (!waitsForReplica) return;
+  const call = client[method].bind(client);
+  client[method] = (...args) => {
+    const reply = call(...args);
+    return isWrite(...args) ? Promise.all([reply, client.wait(1, 0)]).then(([first]) => first) : reply;
+  };
+}
+for (const client of [plain, connection])
+  waitAfter(client, 'sendCommand', ({ name }) => /^(set|eval|evalsha)$/.test(name));
+
 /** A page reads the session and 20 KB from the cache. It writes twice: it counts for the rate limit, and extends the session. */
 async function servePages() {
   await plain.mset('page', 'p'.repeat(20_000), 'value', value);
   const limiter = new RateLimiterRedis({ storeClient: plain, points: 1e9, duration: 60 });
-  const store = new RedisStore({ client: accelerated(await createClient({ url }).connect()) });
+  const client = accelerated(await createClient({ url }).connect());
+  waitAfter(client, 'expire');
+  const store = new RedisStore({ client });
   const app = express().set('etag', false);
   app.use(session({ store, secret: 'secret', resave: false, saveUninitialized: false, cookie: { maxAge: 3_600_000 } }));
   app.get('/login', (request, response) => {

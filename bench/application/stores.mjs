@@ -1,5 +1,6 @@
-// The stores of `application.mjs`. Each one starts its servers and the application.
+// The stores of `application.mjs` and `zones.mjs`. Each one starts its servers and the application.
 import { execFileSync, fork, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { chmodSync, chownSync, mkdtempSync } from 'node:fs';
 import { Agent, get } from 'node:http';
@@ -27,17 +28,42 @@ export const stores = {
   },
 };
 
+/** The stores of `zones.mjs`, grouped by where a write is when it is acknowledged. */
+export const zoneStores = Object.entries({
+  'on one machine, not synced': {
+    'Redis in another zone, `everysec`': redis('everysec').start,
+    "one instance, `fsync: 'everysec'`": stores.everysec.start,
+  },
+  'on one disk': {
+    'Redis in another zone, `always`': redis('always').start,
+    'one instance with `dataDir`': stores.always.start,
+  },
+  'in memory in two zones': {
+    'Redis with two replicas, `WAIT 1`': redis('everysec', 2).start,
+    'three instances in memory': (context) => startThree(context, { dataDir: undefined }),
+  },
+  'on disks in two zones': {
+    'Redis with two replicas, `always`, `WAIT 1`': redis('always', 2).start,
+    'three instances with `dataDir`': startThree,
+    'the same without `accelerate`': (context) => startThree(context, {}, false),
+    'without `accelerate`, with reads at `lease`': (context) =>
+      startThree(context, { readConsistency: 'lease' }, false),
+  },
+}).flatMap(([durability, group]) => Object.entries(group).map(([title, start]) => ({ title, durability, start })));
+
 const newFolder = ({ bench }) => mkdtempSync(join(bench.folder, 'data-'));
 
-function redis(fsync) {
-  const flags = ['--appendonly', 'yes', '--appendfsync', fsync];
+/** With replicas, the application waits for one of them after each write. */
+function redis(fsync, replicas = 0) {
   const start = async (context) => {
-    const { rpc } = await startRedis(
-      context.bench,
-      ['--dir', newFolder(context), ...flags],
-      process.env.NEW_REDIS_SERVER,
-    );
-    return startApplication(context, { url: `redis://127.0.0.1:${rpc}` });
+    const { bench, host = '127.0.0.1' } = context;
+    const flags = ['--appendonly', 'yes', '--appendfsync', fsync, '--repl-diskless-sync-delay', '0'];
+    if (context.host) flags.push('--bind', '127.0.0.1', host, '--protected-mode', 'no');
+    const startServer = (...more) =>
+      startRedis(bench, ['--dir', newFolder(context), ...flags, ...more], process.env.NEW_REDIS_SERVER);
+    const { rpc } = await startServer();
+    for (let i = 0; i < replicas; i++) await startServer('--replicaof', host, String(rpc));
+    return startApplication(context, { url: `redis://${host}:${rpc}`, waitsForReplica: replicas > 0 });
   };
   return { start };
 }
@@ -49,11 +75,16 @@ function embedded(optionsWith) {
   };
 }
 
-/** Three instances with disks. Returns a follower, because two of three requests arrive at one. */
-async function startThree(context) {
-  const peers = await Promise.all([0, 1, 2].map(async () => `127.0.0.1:${await freePort()}`));
+/** Three instances that have disks by default. Returns a follower, because two of three requests arrive at one. */
+async function startThree(context, changes = {}, accelerates = true) {
+  const { host = '127.0.0.1' } = context;
+  const secret = context.host && randomUUID();
+  const peers = await Promise.all([0, 1, 2].map(async () => `${host}:${await freePort()}`));
   const start = (listen) =>
-    startApplication(context, { options: { listen, peers, expect: 3, dataDir: newFolder(context) } });
+    startApplication(context, {
+      options: { listen, peers, expect: 3, secret, dataDir: newFolder(context), ...changes },
+      accelerates,
+    });
   const all = await Promise.all(peers.map(start));
   return (await all[0].ask('role')) === 'leader' ? all[1] : all[0];
 }
