@@ -39,7 +39,7 @@ export class TimeProbe {
     const leader = log.leader();
     if (leader === 0 || log.isLeader || time.nowMs() - stampMs <= maxBehindMs) return;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#sentMs < intervalMs || leader === 0) return;
+    if (nowMs - this.#sentMs < intervalMs) return;
     this.#sentMs = nowMs;
     links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#number).finish());
   }
