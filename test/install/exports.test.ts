@@ -1,4 +1,4 @@
-/** Programs that use a released export keep working. `UPDATE=1` adds the new exports to the list, and never removes one. */
+/** Programs that use a released export keep working. `UPDATE=1` adds the new exports of the archive to the list, and never removes one. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -56,6 +56,12 @@ test('each public package and each entry point of the archive has the exports of
       names.filter((name) => !others.get(entry)?.includes(name)).map((name) => `${entry}: ${name}`),
     );
   assert.deepEqual(lacking(listed, present), []);
+  // The archive does not expose the inner packages, so their new exports are no promise.
+  for (const entry of present.keys()) {
+    if (!entry.startsWith('packages/')) continue;
+    if (listed.has(entry)) present.set(entry, listed.get(entry)!);
+    else present.delete(entry);
+  }
   if (process.env['UPDATE']) {
     const wrapped = (names: string[]): string => `${names.sort().join(' ')} `.replace(/(.{1,130}) /g, '  $1\n');
     writeFileSync(listFile, [...present].map(([entry, names]) => `${entry}\n${wrapped(names)}`).join('\n'));
