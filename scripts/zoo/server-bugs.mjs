@@ -30,7 +30,7 @@ export const serverBugs = [
     name: 'commits-without-a-holder',
     story: 'a leader commits an entry that a follower with a read lease lacks',
     file: 'raft/dist/core/replication.js',
-    edits: [['if (member.holdsCommits)', 'if (false)']],
+    edits: [['member.commitLimit', 'index']],
   },
   {
     name: 'counts-no-keys',
