@@ -88,5 +88,5 @@ test('a node warns once of a limit that its host cannot hold beside the process'
   const logger = { ...silentLogger, warn: (_: object, line: string) => void lines.push(line) };
   const warnings = new LimitWarnings({ id: 'n1', asked: { maxBytes: undefined, eviction: undefined } }, logger);
   for (const mib of [64, 160, 160]) warnings.checkHost(mib * 2 ** 20, { memoryBytes: 2 ** 28, heapBytes: 2 ** 27 });
-  assert.match(lines.join('\n'), /^the keys may take 160 MiB .* has 256 MiB .* maxmemory 48mb$/);
+  assert.match(lines.join('\n'), /^the keys may take 160 MiB .* has 256 MiB .* maxmemory 48mb, which evicts .*$/);
 });

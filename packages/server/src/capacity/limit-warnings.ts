@@ -28,7 +28,7 @@ export class LimitWarnings {
       { id: this.#options.id },
       `the keys may take ${inMib(maxBytes)} MiB (${settingName('max-bytes')}), but the machine or container has ` +
         `${inMib(host.memoryBytes)} MiB of memory, so the system may kill this process; give it more, or send ` +
-        `CONFIG SET maxmemory ${inMib(defaultDataBytes)}mb`,
+        `CONFIG SET maxmemory ${inMib(defaultDataBytes)}mb, which evicts or refuses the data above that limit`,
     );
   }
 
